@@ -75,8 +75,8 @@ pub enum StoreOp {
         /// About how many bytes to read.
         bytes_max: u64,
     },
-    /// Drop every file that lies wholly between these names, the damaged one among them. Asked for only when the copies of
-    /// all buckets that may have records there are durably marked as being rebuilt.
+    /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are removed. Asked for
+    /// only when the copies of all buckets that may have records there are durably marked as being rebuilt.
     Discard(Spoiled),
 }
 
@@ -360,8 +360,6 @@ pub struct BootState {
     pub holdings: Vec<(Place, Holding)>,
     /// `cleared_at` of every partition head on disk.
     pub cleared: Vec<(RecordKey, Hlc)>,
-    /// Heads that can't be read: without them, what was cleared would be seen again.
-    pub lost_heads: Vec<RecordKey>,
     /// Where the scrub was.
     pub scrub: ScrubMemory,
     /// Records kept for other nodes.

@@ -6,12 +6,9 @@ use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use torc_core::key::RecordKey;
 use torc_core::storage::{BootState, LINEAGE_MAX, Meta, StoreError};
-use torc_core::time::Hlc;
 
 use crate::error::OpenError;
-use crate::loads;
 use crate::log::Writer;
 use crate::meta::{self, Facts};
 use crate::scan::Scan;
@@ -26,8 +23,7 @@ pub(crate) fn boot(
     unflushed: &mut Unflushed,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
-    let tables = &shared.tables;
-    let facts = facts(dir, tables, unflushed)?;
+    let facts = facts(dir, &shared.tables, unflushed)?;
     let (mut state, mut boots) = (facts.state, facts.boots);
     state.incarnation = state.incarnation.saturating_add(1);
     boots.sort_unstable();
@@ -42,9 +38,6 @@ pub(crate) fn boot(
     let written = writer.write_now(|batch| changed.map(|fact| fact.write(batch)));
     for (name, place) in written.map_err(OpenError::io(dir))? {
         unflushed.insert(name, place);
-    }
-    for head in facts.heads {
-        read_head(tables, unflushed, head, &mut state);
     }
     let logs = unflushed.groups.read_all();
     state.logs = logs.map_err(|_| OpenError::damaged(dir, "the log of a group"))?;
@@ -70,23 +63,4 @@ fn random_nonce() -> u64 {
     // Two boots of one disk must differ, and no more.
     let time = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as u64);
     getrandom::u64().unwrap_or_else(|_| time()) | 1
-}
-
-/// Reads one partition's head. Called for those alone that were ever written: looking for heads among all records would
-/// make a node that can't start of one damaged block.
-fn read_head(tables: &Tables, unflushed: &Unflushed, head: RecordKey, state: &mut BootState) {
-    match loads::read(tables, &head, unflushed.find(head.as_bytes()).as_ref()) {
-        Ok(Some(record)) => {
-            let cleared_at = record.as_lww().map_or(Hlc::ZERO, |lww| lww.cleared_at);
-            if cleared_at > Hlc::ZERO {
-                state.cleared.push((head, cleared_at));
-            }
-        }
-        Ok(None) => {}
-        Err(StoreError::Damaged | StoreError::Unreadable | StoreError::DiskFull | StoreError::OutOfService) => {
-            // Without it, what FLUSHDB has cleared would be seen again: let the others say what this partition holds.
-            tracing::error!(?head, "the head of a partition can't be read: its copy is rebuilt");
-            state.lost_heads.push(head);
-        }
-    }
 }

@@ -7,7 +7,7 @@ use torc_core::causality::codec;
 use torc_core::id::{self, BucketId, Epoch, Life, NodeId, PartitionId};
 use torc_core::key::RecordKey;
 use torc_core::storage::{
-    BootState, CleanMarker, Generation, HintMemory, Holding, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory,
+    BootState, CleanMarker, Generation, HintMemory, Holding, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
 };
 use torc_core::time::{Hlc, Wall};
 
@@ -31,7 +31,7 @@ const FACTS: [u8; 4] = [0xff; 4];
 /// m  a clean stop                                       life, birth, clock, boot         the core's trees
 /// p  a peer's boots         node u32                    incarnation, nonce, before, heard
 /// c  a copy                 partition u16, bucket u32   how much of it there is
-/// h  a partition's head     its name
+/// h  a partition's head     its name                    cleared at
 /// g  a reap generation      partition u16, bucket u32   pinned, reaped, epoch
 /// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
 /// k  kept for a home        node u32, a name            since                            the stored form of the record
@@ -139,9 +139,13 @@ pub(crate) fn no_marker() -> Stored {
     Stored::new(b'm', &[], &[], &[]).removed()
 }
 
-/// That a partition has a head: written with it, so that a boot need not look for it among all records.
-pub(crate) fn stored_head(head: &RecordKey) -> Stored {
-    Stored::new(b'h', head.as_bytes(), &[], &[])
+/// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was cleared.
+pub(crate) fn stored_head(head: &Write) -> Stored {
+    let fact = |words: &[u64]| Stored::new(b'h', head.key.as_bytes(), words, &[]);
+    match head.record.as_ref().and_then(|record| record.as_lww()) {
+        Some(record) if record.cleared_at > Hlc::ZERO => fact(&[record.cleared_at.0]),
+        Some(_) | None => fact(&[]).removed(),
+    }
 }
 
 fn of_place((partition, bucket): id::Place) -> Vec<u8> {
@@ -165,8 +169,6 @@ pub(crate) struct Facts {
     pub state: BootState,
     /// The last boots: their numbers and nonces.
     pub boots: Vec<(u64, u64)>,
-    /// The heads of partitions.
-    pub heads: Vec<RecordKey>,
 }
 
 impl Facts {
@@ -208,7 +210,7 @@ impl Facts {
                 };
                 state.holdings.push((place(of_what)?, holding));
             }
-            (b'h', []) => self.heads.push(RecordKey::from_bytes(of_what)?),
+            (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
             (b'g', &[pinned, reaped, epoch]) => {
                 let (partition, bucket) = place(of_what)?;
                 let epoch = Epoch(epoch);

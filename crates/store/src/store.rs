@@ -271,9 +271,8 @@ impl Store {
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {
                 unflushed.committing(token, write_record(write, batch));
-                // The head of a partition comes with the fact that it has one.
                 if write.key.is_partition_head() {
-                    unflushed.committing(token, meta::stored_head(&write.key).write(batch));
+                    unflushed.committing(token, meta::stored_head(write).write(batch));
                 }
             }
         });

@@ -19,6 +19,15 @@ pub enum Record {
 pub struct KindMismatch;
 
 impl Record {
+    /// The head of a partition in which everything up to `cleared_at` is gone.
+    #[must_use]
+    pub fn partition_head(cleared_at: Hlc) -> Self {
+        Self::Lww(LwwRecord {
+            cleared_at,
+            ..LwwRecord::default()
+        })
+    }
+
     /// Merges `other` into this record.
     ///
     /// # Errors

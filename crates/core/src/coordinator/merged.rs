@@ -129,12 +129,8 @@ impl Places {
             *at = (*at).max(clear.2);
         }
         let head = |(partition, cleared_at)| {
-            let record = LwwRecord {
-                cleared_at,
-                ..LwwRecord::default()
-            };
             let key = self.partitions.head((partition, self.bucket));
-            (key, Arc::new(Record::Lww(record)))
+            (key, Arc::new(Record::partition_head(cleared_at)))
         };
         highest.into_iter().map(head).collect()
     }

@@ -1,7 +1,7 @@
 //! Where scrub, rebuild and the replica meet: copies that can't be relied on are marked, pulled from the other homes, and
 //! counted again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::Node;
 use crate::bucket::{Bucket, Durability, StorageClass};
@@ -75,7 +75,8 @@ impl Node {
             StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => None,
         };
         let failed = page.is_none();
-        let page = page.unwrap_or_default();
+        let mut page = page.unwrap_or_default();
+        self.replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.note_damage(key));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
         let place = self.site.places.partitions().touched(&giving.range);
@@ -199,14 +200,11 @@ impl Node {
 
     /// What the disk says to hold counts, but for what it may have lost, or never had.
     pub(super) fn take_stock(&mut self, boot: &BootState) {
-        let partitions = self.site.places.partitions();
         let said: BTreeMap<Place, Holding> = boot.holdings.iter().copied().collect();
-        let lost_heads: BTreeSet<Place> = boot.lost_heads.iter().map(|head| partitions.place_of(head)).collect();
         for place in self.all_places() {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            let is_doubtful = !is_kept || lost_heads.contains(&place);
             let is_home = self.site.places.is_home(self.site.id, place);
-            let holding = said.get(&place).copied().filter(|_| !is_home || !is_doubtful);
+            let holding = said.get(&place).copied().filter(|_| !is_home || is_kept);
             self.site.holdings.set(place, holding);
             self.take_up(place);
         }

@@ -20,7 +20,7 @@ use crate::replica::reads::ReadJob;
 use crate::replica::service::{Awaited, Replica, class_of};
 use crate::ring::Partitions;
 use crate::site::Site;
-use crate::storage::{Range, StoreError, StoreOp, StoreReply};
+use crate::storage::{Page, Range, StoreError, StoreOp, StoreReply};
 use crate::time::Hlc;
 
 #[derive(Debug)]
@@ -145,6 +145,16 @@ impl Cleared {
 }
 
 impl Replica {
+    /// If the head of a page's partition is damaged, puts in what this node knows of it. A node that copies the partition would
+    /// otherwise show what was cleared.
+    pub fn add_damaged_head(&self, page: &mut Page) {
+        let head = page.damaged.iter().find(|key| key.is_partition_head());
+        if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
+            let record = Record::partition_head(self.cleared.at(head));
+            page.records.insert(0, (head.clone(), record.into()));
+        }
+    }
+
     /// Adds to an answer the highest clock of a partition's records, as soon as that is known.
     pub(super) fn survey(&mut self, id: JobId, job: &mut ReadJob, place: Place, site: &mut Site) {
         match self.cleared.surveys.get_mut(&place) {

@@ -406,7 +406,6 @@ fn boot_state(image: &Image, nonce: u64) -> BootState {
         } else {
             Vec::new()
         },
-        lost_heads: Vec::new(),
         cleared: heads
             .filter_map(|(key, record)| Some((key.clone(), record.as_lww()?.cleared_at)))
             .collect(),

@@ -34,8 +34,13 @@ impl From<Error> for TablesError {
     }
 }
 
+/// True if no later try can read it either.
+pub(super) fn is_lost(error: &Error) -> bool {
+    is_damage(error) || matches!(error, Error::Io(error) if error.kind() == ErrorKind::NotFound)
+}
+
 /// True if a file was read and is wrong.
-pub(super) fn is_damage(error: &Error) -> bool {
+fn is_damage(error: &Error) -> bool {
     match error {
         // A file that ends before what its index says is in it.
         Error::Io(error) => error.kind() == ErrorKind::UnexpectedEof,

@@ -25,10 +25,11 @@ use crate::error::OpenError;
 use crate::meta;
 use crate::shared::lock;
 pub(crate) use error::TablesError;
-use error::guard;
 pub use error::is_guarded;
+use error::{guard, is_lost};
 pub(crate) use files::TableFile;
 pub(crate) use items::Items;
+use runs::Among;
 use tree::Tree;
 
 /// The most files that a store has open: those that stay open for later reads, the log, and what flushes, merges and readers are
@@ -40,8 +41,10 @@ const NEWEST: SeqNo = SeqNo::MAX;
 const RUNS_MAX: usize = 26;
 /// Merges may fail, or wait for a damaged file to be given up. Then nobody waits, and there is room for so many.
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
-/// Names that are removed in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
-const REMOVALS_BYTES_MAX: usize = 16 << 20;
+/// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
+const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
+/// What is written anew in all. It needs room on the disk and in the manifest, and flushes wait meanwhile.
+const SAVED_BYTES_MAX: usize = 1 << 30;
 /// What a manifest has room for.
 const MANIFEST_RUNS_MAX: usize = 255;
 
@@ -166,36 +169,59 @@ impl Tables {
         lock(&self.spoiled)
     }
 
-    /// Gives up every table whose names lie between those two. What other tables hold between them would show what was replaced or
-    /// removed since, so it is removed: first, for then no crash can uncover it. No fact is among them.
+    /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
+    /// between them, which may be the last copy. It removes the other names, or older tables would show what was replaced since.
     pub fn discard(&self, spoiled: &Spoiled) -> Result<(), TablesError> {
         let _alone = lock(&self.flushing);
-        let given_up = self.give_up(&spoiled.first, &spoiled.last);
+        let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
         // If that failed, the next merge meets the damage again, and tells of it.
         self.is_damaged.store(false, Relaxed);
         given_up
     }
 
-    fn give_up(&self, first: &Bytes, last: &Bytes) -> Result<(), TablesError> {
+    fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> Result<(), TablesError> {
         let records = &self.records;
         // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
         records.brake.must_stop.store(true, Relaxed);
         let _no_merge = lock(&records.merging);
         records.brake.must_stop.store(false, Relaxed);
-        let mut others = records.read().runs.names_beside(first, last).peekable();
+        let [mut all, mut wider] =
+            [Among::All, Among::Wider].map(|among| records.read().runs.names(first, last, among));
+        let mut saved = Bytes::new();
+        let mut next = || {
+            if room == 0 {
+                let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved));
+                return Ok(name.transpose()?.map(|name| (name, None)));
+            }
+            let Some(name) = all.next().transpose()? else {
+                return Ok(None);
+            };
+            let stored = records
+                .get(&name)
+                .or_else(|error| if is_lost(&error) { Ok(None) } else { Err(error) })?;
+            saved = name.clone();
+            let item = (name, stored.map(|stored| Bytes::copy_from_slice(&stored)));
+            room = room.saturating_sub(weight(&item));
+            Ok(Some(item))
+        };
+        let mut items = std::iter::from_fn(|| guard(&mut next).map_err(io::Error::other).transpose()).peekable();
         // No record has this name. A table that reaches up to it does not lie between the two, and stays.
         let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
-        while others.peek().is_some() {
+        while items.peek().is_some() {
             let mut bytes = 0;
-            let removals = std::iter::from_fn(|| {
-                let name = others.next_if(|_| bytes < REMOVALS_BYTES_MAX)?;
-                bytes += name.as_ref().map_or(0, Bytes::len);
-                Some(name.map(|name| (name, None)))
+            let table = std::iter::from_fn(|| {
+                let item = items.next_if(|_| bytes < SAVED_TABLE_BYTES_MAX)?;
+                bytes += item.as_ref().map_or(0, weight);
+                Some(item)
             });
-            flush(records, removals.chain([Ok((beyond.clone(), None))]))?;
+            flush(records, table.chain([Ok((beyond.clone(), None))]))?;
         }
         records.write(|tree| tree.drop_range(&first[..]..=&last[..]))
     }
+}
+
+fn weight((name, stored): &(Bytes, Option<Bytes>)) -> usize {
+    name.len() + stored.as_ref().map_or(0, Bytes::len)
 }
 
 fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> Result<bool, TablesError> {

@@ -5,12 +5,19 @@ use std::io;
 
 use bytes::Bytes;
 use lsm_tree::merge::Merger;
-use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Table};
 
 use super::NEWEST;
-use super::error::is_damage;
+use super::error::is_lost;
+
+/// In which tables names are looked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Among {
+    All,
+    /// Those that reach beyond the range.
+    Wider,
+}
 
 /// Tables whose names don't overlap, in order, for each run; the newest run first.
 pub(super) struct Runs(Vec<Vec<Table>>);
@@ -37,20 +44,27 @@ impl Runs {
         Ok(None)
     }
 
-    /// The names between two that are in tables which reach beyond them, in order. Damaged blocks are passed over: what older tables
-    /// hold under them comes from these.
-    pub fn names_beside(&self, first: &[u8], last: &[u8]) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
+    /// The names between two, in order. Damaged blocks and lost files are passed over: what older tables hold under them comes from
+    /// these.
+    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
-        let is_beside = |table: &&Table| !range.contains_range(&table.metadata.key_range);
-        let tables = self.0.iter().flatten().filter(is_beside);
-        let items = tables.map(|table| {
+        let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
+        let items = self.0.iter().flatten().filter(is_among).map(|table| {
             let items = table.range(range.min().clone()..=range.max().clone());
-            items.filter(|item| !item.as_ref().is_err_and(is_damage))
+            // A damaged index fails again and again, and the table would never end.
+            let mut errors = 0..table.metadata.data_block_count;
+            let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
+            items.filter(|item| !item.as_ref().is_err_and(is_lost))
         });
-        let newest = MvccStream::new(Merger::new(items.collect()));
-        newest.map(|item| match item {
+        let names = Merger::new(items.collect()).map(|item| match item {
             Ok(item) => Ok(Bytes::copy_from_slice(&item.key.user_key)),
             Err(error) => Err(io::Error::other(error)),
+        });
+        let mut before = Bytes::new();
+        names.filter(move |name| {
+            !name
+                .as_ref()
+                .is_ok_and(|name| std::mem::replace(&mut before, name.clone()) == name)
         })
     }
 }

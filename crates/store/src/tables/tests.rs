@@ -170,7 +170,7 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
     assert_eq!(all(&tables), "a 1, c 2, d 1");
     tables.discard(&spoiled).expect("given up");
     flush(&tables, "b 3");
-    assert_eq!(all(&tables), "a 1, b 3, d 1");
+    assert_eq!(all(&tables), "a 1, b 3, c 2, d 1");
 }
 
 /// What one damaged table had uncovered could not be removed, because another one was in the way, and stayed when that one was given
@@ -178,14 +178,14 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
 #[test]
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     let (_dir, tables) = new();
-    flush(&tables, "a 1, b 1, z 1");
-    flush(&tables, "c 1, y 1");
+    flush(&tables, "a 1, b 1, c 1, z 1");
+    flush(&tables, "c 2, y 1");
     flush(&tables, "b, d 1");
     let (_, bad) = tables.files().into_iter().nth(1).expect("three tables");
     change(&bad.path, |bytes| bytes[..40].fill(0));
     tables.discard(&spoiled("b", "d")).expect("given up");
     tables.discard(&spoiled("c", "y")).expect("given up");
-    assert_eq!(all(&tables), "a 1, z 1");
+    assert_eq!(all(&tables), "a 1, d 1, z 1");
 }
 
 /// While a damaged table was given up, a merge carried older names that lay beside it into a table that stayed.
@@ -199,11 +199,12 @@ fn no_merge_saves_what_is_to_be_given_up() {
     }
     flush(&tables, "b 2, c, y 2");
     std::thread::scope(|scope| {
-        let given_up = scope.spawn(|| tables.discard(&spoiled("b", "y")));
+        // There is room to save one record.
+        let given_up = scope.spawn(|| tables.give_up(&"b".into(), &"y".into(), 2));
         while !given_up.is_finished() && !merge(&tables.records, PullDown(5, 6)).expect("merged") {}
         given_up.join().expect("no panic").expect("given up");
     });
-    assert_eq!(all(&tables), "a 1, z 1");
+    assert_eq!(all(&tables), "a 1, b 2, z 1");
 }
 
 /// A merge ended together with a flush, and showed the tables as they had been before that: what was flushed was gone, or old again.
@@ -304,7 +305,7 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     tables.flush(failure).expect_err("as asked for");
     flush(&tables, "c 1");
     tables.discard(&spoiled("a", "b")).expect("given up");
-    assert_eq!(all(&tables), "c 1");
+    assert_eq!(all(&tables), "a 1, b 1, c 1");
     drop(tables);
     Tables::open(dir.path(), CACHE_BYTES).expect("sound");
 }

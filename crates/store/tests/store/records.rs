@@ -5,7 +5,7 @@ use std::process::Command;
 
 use bytes::Bytes;
 use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::{Context, Dot, LwwRecord, Payload, Record, SiblingsRecord, Value, Version};
+use torc_core::causality::{Context, Dot, Payload, Record, SiblingsRecord, Value, Version};
 use torc_core::id::{ActorId, BucketId, Epoch, Life, NodeId, PartitionId};
 use torc_core::key::RecordKey;
 use torc_core::storage::{
@@ -157,10 +157,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     for (bucket, hash, at) in [(2, 0, 11), (2, 200 << 56, 12), (3, 0, 13), (u32::MAX - 1, u64::MAX, 14)] {
         let head = RecordKey::new(BucketId(bucket), hash, b"", b"");
         let cleared_at = Hlc(at);
-        let record = Record::Lww(LwwRecord {
-            cleared_at,
-            ..LwwRecord::default()
-        });
+        let record = Record::partition_head(cleared_at);
         let record = write(&head, Some(record.into()), StorageClass::Disk);
         tested.write(vec![record], Durability::Synced);
         heads.push((head, cleared_at));

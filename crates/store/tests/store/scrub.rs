@@ -5,12 +5,16 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use torc_core::bucket::StorageClass;
+use torc_core::bucket::{Durability, StorageClass};
+use torc_core::causality::Record;
+use torc_core::key::RecordKey;
 use torc_core::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
+use torc_core::time::Hlc;
 use torc_store::Store;
 
 use crate::harness::{
     PATIENCE, Tested, all_of, copy_dir, damage, directory, files, flush, key, open_with, options, scan, small, table,
+    write,
 };
 
 const COUNT: u64 = 3_000;
@@ -201,18 +205,19 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     scrub_finds_nothing(&mut tested, 1 << 20);
 }
 
+/// All records between the first and the last name of a damaged file went with it. If another home had just lost its disk, some of
+/// them were the last copies of acknowledged writes.
 #[test]
-fn a_file_that_was_given_up_is_gone_and_the_cache_with_it() {
+fn what_can_be_read_outlasts_a_file_that_is_given_up() {
     let (dir, mut tested) = opened(damage_a_block);
-    // What can be read is in the cache now.
     let readable = (0..COUNT).filter(|&number| tested.get(&key(number)).is_ok()).count();
     let found = scrub(&mut tested, 1 << 20).expect("goes on");
     for spoiled in found.spoiled {
         assert_eq!(tested.ask(StoreOp::Discard(spoiled)), StoreReply::Done);
     }
-    let mut is_there = |&number: &u64| tested.get(&key(number)).expect("nothing is damaged any more").is_some();
+    let mut is_there = |&number: &u64| tested.get(&key(number)).expect("sound") == Some(value(number));
     let left = (0..COUNT).filter(&mut is_there).count();
-    assert!(left < readable, "{left} of {readable}: the cache answers");
+    assert_eq!(left, readable);
     assert_eq!(tested.put(&key(1), b"again"), StoreReply::Done);
     let sound = scrub(&mut tested, 1 << 20).expect("readable");
     assert_eq!((sound.damaged.len(), sound.spoiled.len()), (0, 0));
@@ -247,4 +252,21 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     let merges = tested.store.stats().merges;
     write(&mut tested, &|store| store.stats().merges > merges);
     assert!(!table.exists(), "it stays on the disk");
+}
+
+/// The start read from the head of a partition when it was cleared. With a damaged head and no other copy, all that FLUSHDB had deleted
+/// was back.
+#[test]
+fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
+    let dir = directory();
+    let mut tested = open_with(small(dir.path())).expect("opens");
+    let head = RecordKey::new(key(0).bucket(), 0, b"", b"");
+    let record = Some(Record::partition_head(Hlc(7)).into());
+    tested.write(vec![write(&head, record, StorageClass::Disk)], Durability::Synced);
+    tested.stop();
+    flush(&small(dir.path()));
+    damage(&table(dir.path()), |_| 40);
+    let mut tested = open_with(small(dir.path())).expect("opens");
+    assert_eq!(tested.get(&head), Err(StoreError::Damaged));
+    assert_eq!(tested.boot.cleared, [(head, Hlc(7))]);
 }
