@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use anyhow::{anyhow, ensure};
+use serde_json::Value;
 use ureq::Agent;
-use ureq::http::Response;
+use ureq::http::{Request, Response};
 
 /// Longer than any request of the load is allowed to take at the server.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
@@ -53,6 +55,21 @@ impl Client {
         Self {
             agent: config.new_agent(),
         }
+    }
+
+    /// A request of an operator: it has to succeed. An empty answer is `null`.
+    pub fn json(&self, method: &str, url: &str, body: Option<&Value>) -> anyhow::Result<Value> {
+        let body = body.map(Value::to_string).unwrap_or_default();
+        let request = Request::builder().method(method).uri(url);
+        let answer = match body.as_str() {
+            "" => self.agent.run(request.body(())?),
+            body => self
+                .agent
+                .run(request.header("content-type", "application/json").body(body)?),
+        };
+        let answer = read(answer).map_err(|error| anyhow!("{method} {url} {body}: {error}"))?;
+        ensure!(answer.status < 300, "{method} {url} {body}: {}", answer.body.trim());
+        Ok(serde_json::from_str(&answer.body).unwrap_or_default())
     }
 
     /// # Errors

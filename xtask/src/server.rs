@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
 
 use crate::children;
+use crate::client::Client;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 const READY_TIME_MAX: Duration = Duration::from_secs(120);
@@ -19,8 +20,8 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 /// Where free ports are looked for: below the range that the kernel hands out.
 const FIRST_PORT: u16 = 20_000;
 const LAST_PORT: u16 = 32_000;
-/// Five nodes use ten ports each.
-const PORTS: u16 = 50;
+/// Eight nodes use ten ports each.
+const PORTS: u16 = 80;
 
 /// When a write counts as done, by its names on both sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -124,7 +125,22 @@ impl Server {
             pids: Vec::new(),
         };
         server.launch()?;
+        let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_) | Kind::TorcOfShards(_));
+        if is_one_torc && durability != Durability::Always {
+            server.make_bucket_anew()?;
+        }
         Ok(server)
+    }
+
+    /// The bucket `redis` of a new cluster is `synced`, and a bucket's durability can't change.
+    fn make_bucket_anew(&self) -> anyhow::Result<()> {
+        let (client, url) = (
+            Client::new(),
+            format!("http://127.0.0.1:{}/v1/buckets/redis", self.base_port + 2),
+        );
+        let settings = serde_json::json!({"conflict": "lww", "durability": self.durability.torc()});
+        client.json("DELETE", &url, None)?;
+        client.json("PUT", &url, Some(&settings)).map(drop)
     }
 
     /// kill -9, then the same again on the same folder.
@@ -197,10 +213,7 @@ impl Server {
 
     fn launch_torc(&mut self, more: &str) -> anyhow::Result<()> {
         let config = self.folder.join("torc.toml");
-        std::fs::write(
-            &config,
-            torc_config(&self.folder.join("n1"), self.base_port, self.durability, more),
-        )?;
+        std::fs::write(&config, torc_config(&self.folder.join("n1"), self.base_port, more))?;
         let mut command = Command::new(&self.program);
         command.arg("serve").arg("--config").arg(&config);
         let (folder, port) = (self.folder.clone(), self.base_port + 3);
@@ -308,14 +321,11 @@ impl Drop for Server {
     }
 }
 
-/// The configuration of one node whose `redis` bucket has a durability; `more` is a line of it.
-fn torc_config(folder: &Path, base_port: u16, durability: Durability, more: &str) -> String {
+/// The configuration of a node that is called as its folder; `more` are lines of it.
+pub fn torc_config(folder: &Path, base_port: u16, more: &str) -> String {
+    let name = toml::Value::String(folder.file_name().unwrap_or_default().display().to_string());
     let folder = toml::Value::String(folder.display().to_string());
-    format!(
-        "name = \"n1\"\ndir = {folder}\nhost = \"127.0.0.1\"\nbase_port = {base_port}\n{more}\n\
-         [[buckets]]\nname = \"redis\"\nmode = \"available\"\nconflict = \"lww\"\ndurability = \"{}\"\n",
-        durability.torc()
-    )
+    format!("name = {name}\ndir = {folder}\nbase_port = {base_port}\n{more}\n")
 }
 
 /// Whether a server says PONG: one that still loads its data says something else.
@@ -345,19 +355,13 @@ mod tests {
     use std::net::TcpListener;
     use std::path::Path;
 
-    use super::{Durability, PORTS, free_base_port, torc_config};
+    use super::{PORTS, free_base_port, torc_config};
 
     #[test]
     fn the_configuration_is_toml_whatever_the_folder_is_called() {
-        let text = torc_config(
-            Path::new("/a \"b\"\\c"),
-            20_000,
-            Durability::EverySecond,
-            "memory_max = \"64MiB\"",
-        );
+        let text = torc_config(Path::new("/a \"b\"\\c"), 20_000, "memory_max = \"64MiB\"");
         let parsed: toml::Table = toml::from_str(&text).expect("valid");
         assert_eq!(parsed["dir"].as_str(), Some("/a \"b\"\\c"));
-        assert_eq!(parsed["buckets"][0]["durability"].as_str(), Some("buffered"));
         assert_eq!(parsed["memory_max"].as_str(), Some("64MiB"));
     }
 

@@ -1,5 +1,6 @@
-//! How fast the work that nobody waits for may go: delivering hints, comparing trees, scrubbing, reaping. An operator can pause
-//! each, bound its rate or ask for a run now (`Input::Control`). Settings live as long as the process.
+//! How fast the work that nobody waits for may go: delivering hints, comparing trees, scrubbing, reaping, copying.
+//! An operator can pause each, bound its rate or ask for a run now (`Input::Control`).
+//! Settings live as long as the process.
 
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -12,11 +13,19 @@ pub enum Work {
     Scrub,
     /// Forgetting dead records that all homes agree upon.
     Reaping,
+    /// Copying partitions from other homes, for moves and rebuilds. A pause holds up moves alone.
+    Transfers,
 }
 
 impl Work {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Hints, Self::AntiEntropy, Self::Scrub, Self::Reaping];
+    pub const ALL: [Self; 5] = [
+        Self::Hints,
+        Self::AntiEntropy,
+        Self::Scrub,
+        Self::Reaping,
+        Self::Transfers,
+    ];
 
     /// As it is written in paths, metrics and on the command line.
     #[must_use]
@@ -26,6 +35,7 @@ impl Work {
             Self::AntiEntropy => "anti_entropy",
             Self::Scrub => "scrub",
             Self::Reaping => "reaping",
+            Self::Transfers => "transfers",
         }
     }
 
@@ -171,6 +181,8 @@ pub struct Background {
     pub scrub: Pace,
     /// Reaping.
     pub reaping: Pace,
+    /// Moves and rebuilds.
+    pub transfers: Pace,
 }
 
 impl Default for Background {
@@ -181,6 +193,7 @@ impl Default for Background {
             anti_entropy: Pace::at(8 << 20),
             scrub: Pace::at(4 << 20),
             reaping: Pace::at(4 << 20),
+            transfers: Pace::at(32 << 20),
         }
     }
 }
@@ -194,6 +207,7 @@ impl Background {
             Work::AntiEntropy => &self.anti_entropy,
             Work::Scrub => &self.scrub,
             Work::Reaping => &self.reaping,
+            Work::Transfers => &self.transfers,
         }
     }
 
@@ -204,6 +218,7 @@ impl Background {
             &mut self.anti_entropy,
             &mut self.scrub,
             &mut self.reaping,
+            &mut self.transfers,
         ] {
             pace.is_yielding = is_yielding;
         }
@@ -216,6 +231,7 @@ impl Background {
             Work::AntiEntropy => &mut self.anti_entropy,
             Work::Scrub => &mut self.scrub,
             Work::Reaping => &mut self.reaping,
+            Work::Transfers => &mut self.transfers,
         };
         if change.paused == Some(true) {
             pace.runs_called_off = pace.runs_asked;

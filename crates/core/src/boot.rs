@@ -34,6 +34,10 @@ pub struct Boots {
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
     confirmed: BTreeSet<NodeId>,
+    /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has joined since.
+    witnesses: BTreeSet<NodeId>,
+    /// Places of which the disk held hints, and since which epoch of each.
+    kept_since: Vec<(PartitionId, BucketId, u64)>,
     started: Time,
     peers: BTreeMap<NodeId, PeerMemory>,
     /// Answers that wait until what they rest on is durable.
@@ -52,8 +56,13 @@ pub enum Verdict {
 impl Boots {
     /// As the disk says.
     #[must_use]
-    pub fn new(state: &BootState, started: Time) -> Self {
+    pub fn new(state: &BootState, site: &Site) -> Self {
+        let members = site.places.members().iter().map(|member| member.id);
+        let kept: BTreeSet<Place> = state.hints.iter().map(|hint| site.places.place_of(&hint.key)).collect();
+        let since = |(partition, bucket)| (partition, bucket, site.generation(partition, bucket).epoch.0);
         Self {
+            witnesses: members.filter(|node| *node != site.id).collect(),
+            kept_since: kept.into_iter().map(since).collect(),
             incarnation: state.incarnation,
             lineage: state.lineage.clone(),
             settling: None,
@@ -64,7 +73,7 @@ impl Boots {
             confirmed: BTreeSet::new(),
             peers: state.peers.iter().copied().collect(),
             replies: BTreeMap::new(),
-            started,
+            started: site.now.time,
         }
     }
 
@@ -82,7 +91,7 @@ impl Boots {
     #[must_use]
     pub fn is_waiting(&self, site: &Site) -> bool {
         let is_early = site.now.time < self.started.plus_ms(CONFIRM_MS_MAX);
-        self.marker.is_some() && is_early && site.places.members().len() > 1
+        self.marker.is_some() && is_early && !self.witnesses.is_empty()
     }
 
     /// True while peers that live can be expected to make friends with this node.
@@ -115,7 +124,8 @@ impl Boots {
             settled: self.settled,
             asks: !site.peers.is_introduced(peer),
             must_learn: self.learning || self.asks_generations,
-            pinned: pinned(site),
+            pinned: numbers(site, |generation| generation.pinned),
+            kept_since: self.kept_since.clone(),
         };
         site.send(&[peer], Message::Boot(boot));
     }
@@ -136,7 +146,8 @@ impl Boots {
             },
             regressed: !boot.settled && (is_foreign(&known, boot) || is_behind(from, boot, site)),
             reaped: boot.must_learn.then(|| Generations {
-                known: pinned(site),
+                known: numbers(site, |generation| generation.pinned),
+                epochs: numbers(site, |generation| generation.epoch.0),
                 rebuilding: unsure_of,
             }),
         };
@@ -206,12 +217,12 @@ impl Boots {
         }
         if let Some(marker) = self.marker
             && marker.incarnation == reply.highest_before
+            && self.witnesses.contains(&from)
         {
             self.confirmed.insert(from);
             // One peer may have been away while a later boot of this node went on with the same life, whose disk was then
             // replaced by an older copy. Such a boot was confirmed by more than half of the peers: one of them knows it.
-            let peers = site.places.members().len() - 1;
-            if 2 * self.confirmed.len() > peers {
+            if 2 * self.confirmed.len() > self.witnesses.len() {
                 self.marker = None;
                 site.minter.resume(&marker);
             }
@@ -229,6 +240,11 @@ impl Boots {
     #[must_use]
     pub fn has_a_past(&self) -> bool {
         self.lineage.len() > 1
+    }
+
+    /// Hints of these places are still kept: the others are nobody's concern any more.
+    pub fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
+        self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
     }
 
     /// This node asks what was reaped, or no longer.
@@ -279,11 +295,14 @@ fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
     }
 }
 
-/// What this disk has promised of reaping.
-fn pinned(site: &Site) -> Vec<(PartitionId, BucketId, u64)> {
-    let generations = site.generations.iter();
-    generations
-        .map(|(place, generation)| (place.0, place.1, generation.pinned))
+/// One number of each generation that this disk has promised to reaping.
+fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, BucketId, u64)> {
+    let promised = site
+        .generations
+        .iter()
+        .filter(|entry| entry.1.pinned > 0 && site.places.part(*entry.0).is_some());
+    promised
+        .map(|(place, generation)| (place.0, place.1, number(generation)))
         .collect()
 }
 
@@ -297,11 +316,18 @@ fn has_promised(node: NodeId, place: Place, reaped: Generation, site: &Site) -> 
 /// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all
 /// that tells an older copy of a disk, made since its last boot, from the disk itself.
 fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
-    let known: BTreeMap<(PartitionId, BucketId), u64> =
-        boot.pinned.iter().map(|&(p, b, number)| ((p, b), number)).collect();
-    let mut reaped = site.generations.iter().filter(|entry| entry.1.reaped > 0);
+    let by_place = |list: &[(PartitionId, BucketId, u64)]| -> BTreeMap<Place, u64> {
+        list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
+    };
+    let (known, kept_since) = (by_place(&boot.pinned), by_place(&boot.kept_since));
+    let mut reaped = site
+        .generations
+        .iter()
+        .filter(|entry| site.places.is_home(site.id, *entry.0));
     reaped.any(|(place, generation)| {
-        has_promised(peer, *place, *generation, site) && known.get(place).copied().unwrap_or(0) < generation.reaped
+        let kept_then = kept_since.get(place).is_some_and(|since| *since <= generation.epoch.0);
+        (kept_then || has_promised(peer, *place, *generation, site))
+            && known.get(place).copied().unwrap_or(0) < generation.reaped
     })
 }
 
@@ -326,6 +352,7 @@ mod tests {
             asks: false,
             must_learn: false,
             pinned: Vec::new(),
+            kept_since: Vec::new(),
         }
     }
 

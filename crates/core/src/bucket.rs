@@ -52,7 +52,7 @@ pub struct Bucket {
     pub name: Arc<str>,
     /// Available or consistent.
     pub mode: Mode,
-    /// Copies wanted. The ring says how many there are (`Ring::effective_n`): 1 on one node, 2 on two.
+    /// Copies wanted. The ring says how many there are (`Ring::copies`): 1 on one node, 2 on two.
     pub n: u8,
     /// Answers awaited by reads that name none.
     pub r: QuorumSize,

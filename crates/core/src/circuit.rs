@@ -157,6 +157,14 @@ impl Circuits {
         }
     }
 
+    /// These, in order, are the peers from now on.
+    pub fn set_peers(&mut self, peers: &[NodeId], now: Time) {
+        self.circuits.retain(|node, _| peers.binary_search(node).is_ok());
+        for &peer in peers {
+            self.circuits.entry(peer).or_insert_with(|| Circuit::new(now));
+        }
+    }
+
     /// True if a read should ask others instead, if these are enough. False of this node and of strangers.
     pub fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
         self.circuits

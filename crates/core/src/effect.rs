@@ -6,10 +6,10 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::background::{PaceChange, Work};
-use crate::cluster::{self, Step};
+use crate::cluster;
 use crate::command::Request;
 use crate::gossip::watch::Reason;
-use crate::id::{NodeId, OpId, Place, RequestId, Token};
+use crate::id::{NodeId, OpId, RequestId, Token};
 use crate::liveness::Liveness;
 use crate::message::Envelope;
 use crate::outcome::Outcome;
@@ -60,8 +60,11 @@ pub enum Input {
         /// Which of its reads.
         attempt: u16,
     },
-    /// The ring has changed, and this node will know it after a restart.
-    Ring(Arc<Ring>),
+    /// A page of the cluster has come from a node that this one does not know as a member.
+    Page(Box<cluster::Page>),
+    /// An operator wants the cluster group founded anew without these members. Nothing happens unless they are the ones that
+    /// `Node::rescue_plan` names.
+    Rescue(Vec<NodeId>),
     /// The store's health has changed.
     StoreHealth(StoreHealth),
     /// An operator changes how background work goes.
@@ -103,16 +106,8 @@ pub enum Effect {
         /// Its result.
         outcome: Outcome,
     },
-    /// This node has done its part of a move: the next step of a partition may be taken, for all buckets with as many copies as
-    /// this one, if nothing about it has changed since that was decided. It is said again until the ring has changed.
-    Propose {
-        /// Where.
-        place: Place,
-        /// The epoch of the partition.
-        expected: u64,
-        /// What.
-        step: Step,
-    },
+    /// This node acts on a new ring from now on.
+    Ring(Arc<Ring>),
     /// The connection to this peer may be broken although it looks whole: make it anew. `Input::Peer` says when it is.
     Reconnect {
         /// Whom.
@@ -125,7 +120,16 @@ pub enum Effect {
 /// Events for logs, metrics and alarms.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Notice {
-    /// A peer's ring or buckets differ from ours under the same number.
+    /// The cluster group has judged a command. The steps of moves are not told.
+    Decided {
+        /// Its entry.
+        index: u64,
+        /// What was asked.
+        command: Box<cluster::Command>,
+        /// What came of it.
+        result: Result<cluster::Answer, cluster::Refusal>,
+    },
+    /// A peer belongs to another cluster.
     RingConflict {
         /// The peer.
         node: NodeId,

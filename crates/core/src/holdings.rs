@@ -1,7 +1,7 @@
 //! What this node holds of each partition of each bucket, as its disk says. A copy of which the disk says nothing counts for no
 //! read, whatever the ring says: so neither a new disk nor an old one is ever taken for more than it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{BucketId, PartitionId, Place};
 use crate::ring::Partitions;
@@ -13,6 +13,7 @@ pub struct Holdings {
     held: BTreeMap<Place, Holding>,
     /// How many places of a bucket are being rebuilt, if any.
     rebuilding: BTreeMap<BucketId, usize>,
+    clearing: BTreeSet<Place>,
 }
 
 impl Holdings {
@@ -44,6 +45,12 @@ impl Holdings {
         held.map(|entry| *entry.0)
     }
 
+    /// Places that are being cleared out.
+    #[must_use]
+    pub fn clearing(&self) -> &BTreeSet<Place> {
+        &self.clearing
+    }
+
     /// Buckets of which some place is being rebuilt.
     pub fn buckets_rebuilding(&self) -> impl Iterator<Item = BucketId> {
         self.rebuilding.keys().copied()
@@ -61,6 +68,11 @@ impl Holdings {
             Some(holding) => self.held.insert(place, holding),
             None => self.held.remove(&place),
         };
+        if holding == Some(Holding::Clearing) {
+            self.clearing.insert(place);
+        } else {
+            self.clearing.remove(&place);
+        }
         let count = self.rebuilding.entry(place.1).or_default();
         *count += usize::from(holding == Some(Holding::Rebuilding));
         *count -= usize::from(before == Some(Holding::Rebuilding));

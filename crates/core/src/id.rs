@@ -3,20 +3,9 @@
 
 use std::fmt;
 
-use twox_hash::XxHash3_64;
-
-/// A node, for ever: the first 32 bits of the XXH3-64 of its configured name. Two names with one id are refused when
-/// the configuration is read.
+/// A member of the cluster. Ids are given in order, and never twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct NodeId(pub u32);
-
-impl NodeId {
-    /// The id of the node that is configured under `name`.
-    #[must_use]
-    pub fn of_name(name: &str) -> Self {
-        Self((XxHash3_64::oneshot(name.as_bytes()) >> 32) as u32)
-    }
-}
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -16,16 +16,16 @@ use crate::key::RecordKey;
 use crate::mutants::{Mutant, active};
 use crate::reaping::Copies;
 use crate::site::Site;
-use crate::storage::{Page, Range, StoreOp, StoreReply};
+use crate::storage::{Page, Range, Room, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// Records of a page.
-const PAGE_RECORDS_MAX: u32 = 500;
+const PAGE_RECORDS_MAX: u32 = 250;
 /// Payload bytes of a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
-/// How soon a place is looked at again, in milliseconds: what was to be removed is gone by then.
-const AGAIN_MS: u64 = 50;
-/// The same if it could not be read.
+/// How soon to look whether a page is removed, in milliseconds. Clients have the node's thread meanwhile.
+const AGAIN_MS: u64 = 4;
+/// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 
 /// How much of a place must go.
@@ -44,6 +44,8 @@ pub struct Leftovers {
     /// Where the first of them is to be read on; `None`: from its beginning.
     next: Option<Bytes>,
     has_found_some: bool,
+    /// A record of the page that is being removed.
+    removing: Option<RecordKey>,
     reading: Option<(Place, Token)>,
     due: Time,
 }
@@ -54,7 +56,7 @@ impl Leftovers {
         let known = self.left.entry(place).or_insert(extent);
         *known = extent.max(*known);
         if self.left.keys().next() == Some(&place) {
-            self.next = None;
+            (self.next, self.reading) = (None, None);
         }
     }
 
@@ -72,11 +74,17 @@ impl Leftovers {
     }
 
     /// Asks for the next page if it is time for it.
-    pub fn go_on(&mut self, site: &mut Site) {
+    pub fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
         let Some((&place, &extent)) = self.left.first_key_value() else {
             return;
         };
-        if self.due() > site.now.time || site.out_of_service {
+        if self.due() > site.now.time {
+            return;
+        }
+        self.removing.take_if(|key| !is_busy_with(key));
+        let is_stuck = site.out_of_service || site.health.room == Room::Gone;
+        if is_stuck || self.removing.is_some() {
+            self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
             return;
         }
         let whole = site.places.partitions().range(place);
@@ -108,7 +116,7 @@ impl Leftovers {
                 self.due = site.now.time.plus_ms(RETRY_MS);
             }
         }
-        self.go_on(site);
+        self.go_on(|key| copies.is_busy_with(key), site);
         None
     }
 
@@ -123,6 +131,7 @@ impl Leftovers {
             .collect();
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
+            self.removing = Some(old[0].0.clone());
             site.stats.quarantined_records += old.len() as u64;
             copies.reap(old, site);
         }
@@ -140,9 +149,9 @@ impl Leftovers {
 
 /// Of a memory bucket nothing old is on the disk.
 fn class_of((_, bucket): Place, extent: Extent, site: &Site) -> StorageClass {
-    match (extent, site.bucket(bucket)) {
-        (Extent::Everything, Some(bucket)) => bucket.storage,
-        (Extent::Records, _) | (Extent::Everything, None) => StorageClass::Disk,
+    match extent {
+        Extent::Everything => site.class_of(bucket),
+        Extent::Records => StorageClass::Disk,
     }
 }
 
@@ -164,7 +173,7 @@ mod tests {
         leftovers.add((PartitionId(3), BucketId(1)), Extent::Records);
         let mut asked = 0;
         for _ in 0..100 {
-            leftovers.go_on(&mut site);
+            leftovers.go_on(|_| false, &mut site);
             if let Some((_, token)) = leftovers.reading {
                 asked += 1;
                 let failed = StoreReply::Failed(StoreError::Unreadable);
@@ -184,7 +193,7 @@ mod tests {
         leftovers.add(place, Extent::Records);
         for is_there in [true, false] {
             assert!(!leftovers.is_clear(place));
-            leftovers.go_on(&mut site);
+            leftovers.go_on(|_| false, &mut site);
             let (_, token) = leftovers.reading.expect("a page is read");
             let record = (key.clone(), Arc::new(Record::Lww(LwwRecord::default())));
             let records = if is_there { vec![record] } else { Vec::new() };

@@ -19,6 +19,7 @@ pub mod entropy;
 pub mod event;
 pub mod forwards;
 pub mod gossip;
+pub mod handshake;
 pub mod hints;
 pub mod holdings;
 pub mod id;

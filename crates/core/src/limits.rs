@@ -12,6 +12,16 @@ pub const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 pub const SORT_KEY_BYTES_MAX: usize = 1_024;
 /// Longest value of a bucket that says nothing else, in bytes. Torc is tuned for values under 10 KB.
 pub const VALUE_BYTES_MAX: u32 = 1 << 20;
+/// The most that a bucket may allow, in bytes: a frame between nodes has to hold the value and its siblings' names.
+pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
+/// The most siblings that a bucket may allow: every read and write of the key handles all of them.
+pub const SIBLINGS_MAX_MAX: u32 = 10_000;
+/// Most buckets of a cluster: a node keeps a mark for each partition of each, and a move copies them one by one.
+pub const BUCKETS_MAX: usize = 256;
+/// Most placements of a cluster: each lists all partitions in the cluster's state, and has Merkle trees of its own.
+pub const PLACEMENTS_MAX: usize = 32;
+/// Highest capacity of a member: enough to give it in gigabytes.
+pub const CAPACITY_MAX: u32 = 1_000_000;
 /// Longest content type, in bytes.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
@@ -110,6 +120,14 @@ pub const FORWARD_GAPS_MAX: usize = 1 << 14;
 pub const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
+/// Records of a page that one home pulls from another: the node's thread merges so many in about a millisecond.
+pub const PULL_RECORDS_MAX: u32 = 250;
+/// Payload bytes of such a page.
+pub const PULL_BYTES_MAX: usize = 1 << 20;
+/// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
+pub const PULLS_MAX: usize = 4;
+/// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
+pub const PULLS_GIVEN_MAX: usize = 32;
 /// Fewest and most partitions of a ring.
 pub const PARTITIONS_MIN: u32 = 1;
 /// See [`PARTITIONS_MIN`]: the partition is two bytes of the key on disk.

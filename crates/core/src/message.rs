@@ -20,7 +20,7 @@ use crate::time::{Hlc, Wall};
 pub struct RingEpoch {
     /// Rises with each change.
     pub number: u64,
-    /// XXH3-64 of the canonical ring and buckets.
+    /// The cluster's id.
     pub hash: u64,
 }
 
@@ -120,14 +120,11 @@ impl Message {
     #[must_use]
     pub fn is_for_introduced(&self) -> bool {
         match self {
-            Self::Read(_)
-            | Self::Write(_)
-            | Self::Pull(_)
-            | Self::Entropy(_)
-            | Self::Reaping(_)
-            | Self::Raft(..)
-            | Self::Cluster(_) => true,
+            Self::Read(_) | Self::Write(_) | Self::Pull(_) | Self::Entropy(_) | Self::Reaping(_) | Self::Raft(..) => {
+                true
+            }
             Self::Forward(_)
+            | Self::Cluster(_)
             | Self::ReadReply(_)
             | Self::WriteReply(_)
             | Self::ForwardReply(_)
@@ -481,6 +478,8 @@ pub struct Boot {
     pub must_learn: bool,
     /// The reap generations that it has promised, where there are any.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
+    /// Places of which its disk held hints, and since which epoch of each.
+    pub kept_since: Vec<(PartitionId, BucketId, u64)>,
 }
 
 /// What a peer remembers of a node that has just started.
@@ -501,6 +500,8 @@ pub struct BootReply {
 pub struct Generations {
     /// Those above 0.
     pub known: Vec<(PartitionId, BucketId, u64)>,
+    /// Under which epoch of each place something was reaped last.
+    pub epochs: Vec<(PartitionId, BucketId, u64)>,
     /// Places whose copy at the peer is being rebuilt: it may not know all of theirs.
     pub rebuilding: Vec<Place>,
 }
@@ -514,6 +515,8 @@ pub struct Pull {
     pub epoch: Epoch,
     /// Which bucket, from where to where.
     pub range: Range,
+    /// Fingerprints of the records that the asking node has there. They are not sent.
+    pub held: Vec<u64>,
 }
 
 /// A page for a rebuilding replica.

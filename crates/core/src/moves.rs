@@ -1,16 +1,20 @@
 //! Moves: how a partition gets from one home to the next, as one node sees it. What is decided about it says what the node is to it;
-//! once the node has done what that asks for, it proposes the next step. Who crashes reads in the ring where it was.
+//! once the node has done what that asks for, it proposes the next step. A node that crashes reads in the ring where it was.
 //!
 //! ```text
 //! newcomer: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ home
 //! home: ─────────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ former: clears out ──Clear──▶ nobody
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{Part, Stage, Step};
+use crate::cluster::{self, Change, Cluster, Homes, Move, Part, Stage, Step};
 use crate::id::{NodeId, Place, Token};
 use crate::mutants::{Mutant, active};
+use crate::time::Time;
+
+/// Steps that become ready within so many milliseconds share an entry of the group's log.
+const GATHER_MS: u64 = 100;
 
 /// What a node is to a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,74 +48,90 @@ pub fn role_of(node: NodeId, part: &Part) -> Role {
     }
 }
 
-/// The step that follows once a node has done what its role asks for.
+/// True if this home must read the copy of one that goes without a successor.
 #[must_use]
-pub fn next_step(node: NodeId, part: &Part) -> Option<Step> {
-    let is_switched = part.change.is_some_and(|change| change.stage == Stage::Leaving);
-    match role_of(node, part) {
-        Role::Newcomer if part.change.is_none() => {
-            let goal = part.goal.as_ref()?;
-            let at = goal
-                .iter()
-                .filter(|home| !part.homes.contains(home))
-                .position(|home| *home == node)?;
-            // One for one; whoever is left over makes one home more.
-            let gives = part.homes.iter().filter(|home| !goal.contains(home)).nth(at).copied();
-            let takes = Some(node);
-            Some(Step::Join { gives, takes })
-        }
-        Role::Joining => Some(Step::Switch),
-        Role::Leaving => Some(Step::Finish),
-        Role::Former => Some(Step::Clear(node)),
-        // Somebody else says that the leaving home knows it.
-        Role::Home if active(Mutant::LeaverNotTold) && is_switched => Some(Step::Finish),
-        Role::Newcomer | Role::Home | Role::Nobody => None,
+pub fn inherits(node: NodeId, part: &Part) -> bool {
+    let shrinks = |change: Change| change.stage == Stage::Joining && change.takes.is_none();
+    part.change.is_some_and(shrinks) && part.next_homes().contains(&node) && !part.ready.contains(&node)
+}
+
+/// The step that a node proposes once it has done what its role asks for.
+#[must_use]
+pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Option<Step> {
+    let part = cluster.part(place)?;
+    if part.former.contains(&node) {
+        return Some(Step::Clear(node));
     }
+    let lives = |node: &NodeId| !cluster.was_removed(*node);
+    let Some(change) = part.change else {
+        // Homes go without a successor when all newcomers have come.
+        let is_own = |(at, next): &(usize, Move)| next.takes == Some(node) || (*at == 0 && next.takes.is_none());
+        part.goal.as_ref().filter(|goal| goal.contains(&node))?;
+        let (_, Move { gives, takes, .. }) = cluster.moves(place).into_iter().enumerate().find(is_own)?;
+        return Some(Step::Join { gives, takes });
+    };
+    let (speaker, step) = match change.stage {
+        Stage::Joining => (change.takes, Step::Switch),
+        Stage::Leaving if active(Mutant::LeaverNotTold) => return Some(Step::Finish),
+        Stage::Leaving => (change.gives.filter(lives), Step::Finish),
+    };
+    if let Some(speaker) = speaker {
+        return (speaker == node).then_some(step);
+    }
+    // No node comes, or no living one goes: all that stay must do their share.
+    let stayers: Homes = part.next_homes().into_iter().filter(lives).collect();
+    if stayers.iter().all(|stayer| part.ready.contains(stayer)) {
+        return (stayers.is_empty() || stayers.contains(&node)).then_some(step);
+    }
+    (stayers.contains(&node) && !part.ready.contains(&node)).then_some(Step::Ready(node))
 }
 
 /// What is under way at this node.
 #[derive(Debug, Default)]
 pub struct Moves {
-    /// Places of which a newcomer has a whole copy.
+    /// Places of which a newcomer has its first copy, or of which a home has read what it inherits.
     pub copied: BTreeSet<Place>,
-    /// Places that are cleared out.
-    pub clearing: BTreeSet<Place>,
-    /// The last word on what is held that is not durable yet: before it is, no step is proposed that rests on it.
-    pub saving: Option<Token>,
+    /// The disk does not say yet what is held of these places. No step rests on them until it does.
+    saving: BTreeMap<Place, Token>,
+    asked: BTreeMap<Token, Place>,
+    /// When steps are proposed next, beside the node's housekeeping.
+    pub due: Time,
 }
 
 impl Moves {
-    /// A fact is durable. Facts become so in order: the last speaks for all.
-    pub fn on_stored(&mut self, token: Token) {
-        self.saving = self.saving.filter(|last| *last != token);
+    /// The disk was asked to say what is held of a place.
+    pub fn on_asked(&mut self, place: Place, token: Token) {
+        self.saving.insert(place, token);
+        self.asked.insert(token, place);
+    }
+
+    /// Something is durable; gives the place if it was the last word on one.
+    pub fn on_stored(&mut self, token: Token) -> Option<Place> {
+        let place = self
+            .asked
+            .remove(&token)
+            .filter(|place| self.saving.get(place) == Some(&token))?;
+        self.saving.remove(&place).map(|_| place)
+    }
+
+    /// True if the disk says what this node holds of a place.
+    #[must_use]
+    pub fn is_saved(&self, place: Place) -> bool {
+        !self.saving.contains_key(&place)
+    }
+
+    /// A step may be ready.
+    pub fn look_soon(&mut self, now: Time) {
+        self.due = self.due.min(now.plus_ms(GATHER_MS));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{Change, Homes};
 
     fn nodes(ids: &[u32]) -> Homes {
         ids.iter().map(|id| NodeId(*id)).collect()
-    }
-
-    #[test]
-    fn each_newcomer_takes_the_place_of_another_home() {
-        let part = Part {
-            homes: nodes(&[1, 2, 3]),
-            goal: Some(nodes(&[4, 2, 5, 6])),
-            ..Part::default()
-        };
-        let step = |id| next_step(NodeId(id), &part);
-        let join = |gives: Option<u32>, takes| {
-            let (gives, takes) = (gives.map(NodeId), Some(NodeId(takes)));
-            Some(Step::Join { gives, takes })
-        };
-        assert_eq!(step(4), join(Some(1), 4));
-        assert_eq!(step(5), join(Some(3), 5));
-        assert_eq!(step(6), join(None, 6));
-        assert_eq!(step(2), None);
     }
 
     #[test]

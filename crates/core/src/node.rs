@@ -9,6 +9,7 @@ mod messages;
 mod moves;
 mod reaping;
 mod request;
+mod ring;
 mod view;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,6 @@ use std::sync::Arc;
 
 use crate::admission::Admission;
 use crate::boot::Boots;
-use crate::bucket::Catalog;
 use crate::cluster::group::Group;
 use crate::command::Command;
 use crate::coordinator::forward::{Forward, drawback_of};
@@ -24,6 +24,7 @@ use crate::coordinator::{Event, Meta, Operation, Origin, Progress, RunsAt, valid
 use crate::effect::{Effect, Input, Outbox};
 use crate::entropy::Entropy;
 use crate::gossip::Gossip;
+use crate::gossip::member::Usage;
 use crate::hints::Hints;
 use crate::id::{CommitId, NodeId, OpId, RequestId, Token};
 use crate::leftovers::Leftovers;
@@ -53,21 +54,6 @@ const GROUP_SEED: u64 = 0x0067_726f_7570;
 /// How often the housekeeping of peers and rebuilds runs, in milliseconds.
 const HOUSEKEEPING_MS: u64 = 500;
 
-/// What a node is told at its start.
-#[derive(Clone, Debug)]
-pub struct NodeConfig {
-    /// Itself.
-    pub id: NodeId,
-    /// The ring, computed from the configured members.
-    pub ring: Arc<Ring>,
-    /// The buckets.
-    pub catalog: Arc<Catalog>,
-    /// Seeds every random choice of the node.
-    pub seed: u64,
-    /// It takes part in the cluster group. Nothing follows what the group decides yet, so the server's nodes don't.
-    pub in_group: bool,
-}
-
 /// A node's core state.
 #[derive(Debug)]
 pub struct Node {
@@ -93,6 +79,8 @@ pub struct Node {
     pulls: BTreeMap<Token, Giving>,
     /// It is about to stop.
     is_leaving: bool,
+    /// What the driver has measured last.
+    usage: Option<Usage>,
     /// Peers that may not know it yet.
     uninformed: Vec<NodeId>,
     /// What waits for time was looked after at this moment.
@@ -103,22 +91,23 @@ pub struct Node {
 
 impl Node {
     /// A node that has just started with what its disk held. Effects of starting go to `out`.
+    /// `seed` seeds every random choice.
+    ///
+    /// # Panics
+    /// If the disk knows no cluster: a node founds or joins one first ([`crate::cluster::Page`]).
     #[must_use]
-    pub fn new(config: NodeConfig, boot: BootState, now: Now, out: &mut Outbox) -> Self {
-        let NodeConfig {
-            id,
-            ring,
-            catalog,
-            seed,
-            in_group,
-        } = config;
+    pub fn new(seed: u64, boot: BootState, now: Now, out: &mut Outbox) -> Self {
+        let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
+        let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
         let hlc = boot.marker.map_or(crate::time::Hlc::ZERO, |marker| marker.hlc);
-        let mut site = Site::new(id, ring, catalog, HlcClock::resume(hlc, now.wall), seed, now);
+        let mut site = Site::new(id, ring, HlcClock::resume(hlc, now.wall), seed, now);
         let operations = Operations::new(&mut site.random);
         if boot.marker.is_some() {
             site.minter.await_resumption();
         }
-        let boots = Boots::new(&boot, now.time);
+        let generations = boot.generations.iter();
+        site.generations = generations.map(|entry| ((entry.0, entry.1), entry.2)).collect();
+        let boots = Boots::new(&boot, &site);
         let members = site.places.members().iter().map(|member| member.id);
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
         let mut node = Self {
@@ -138,16 +127,17 @@ impl Node {
             moves: Moves::default(),
             postponed: Vec::new(),
             asked_before_ring: 0,
-            group: Group::new(in_group, &boot.logs, seed ^ GROUP_SEED, now.time),
+            group,
             pulls: BTreeMap::new(),
             is_leaving: false,
+            usage: None,
             uninformed: Vec::new(),
             timed_at: Time(0),
             housekeeping_at: now.time,
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
-        let generations = boot.generations.iter();
-        node.site.generations = generations.map(|entry| ((entry.0, entry.1), entry.2)).collect();
+        node.follow_members();
+        node.site.trees.follow(id, node.site.places.ring());
         node.site.trees.restore(&boot.trees);
         node.take_stock(&boot);
         std::mem::swap(out, &mut node.site.out);
@@ -170,7 +160,8 @@ impl Node {
             Input::Unsent { node, op, attempt } => self.on_refused(node, op, attempt, Refusal::Busy),
             Input::Unanswered { node, op, attempt } => self.site.refuse(node, Some(op), attempt, Refusal::Busy),
             Input::StoreHealth(health) => self.on_health(health),
-            Input::Ring(ring) => self.on_ring(ring),
+            Input::Page(page) => self.group.on_page(*page, &mut self.site),
+            Input::Rescue(lost) => self.group.rescue(&lost, &mut self.site),
             Input::Control { work, change } => {
                 self.site.background.change(work, change);
                 self.timed_at = Time(0);
@@ -214,6 +205,8 @@ impl Node {
             .min(self.hints.next_deadline(&self.site))
             .min(self.reaping.due())
             .min(self.leftovers.due())
+            .min(self.rebuild.due())
+            .min(self.moves.due)
             .min(self.group.due())
             .min(
                 self.postponed
@@ -297,15 +290,18 @@ impl Node {
         let Some(reply) = self.replica.on_stored(token, reply, &mut self.site) else {
             return;
         };
+        let Some(reply) = self.rebuild.on_stored(token, reply, &mut self.site) else {
+            return;
+        };
         let Some(reply) = self.on_stored_for_reaping(token, reply) else {
             return;
         };
         match self.scrub.on_stored(token, reply, &mut self.site) {
-            Ok(places) => self.pull(&places),
+            Ok(places) => places.into_iter().for_each(|place| self.take_up(place)),
             Err(reply) => {
                 let done = reply == StoreReply::Done;
                 if done {
-                    self.moves.on_stored(token);
+                    self.on_holding_saved(token);
                 }
                 if !self.hints.on_stored(token, done, &mut self.site) {
                     self.boots.on_stored(token, done, &mut self.site);
@@ -335,19 +331,24 @@ impl Node {
         self.entropy.go_on(&mut self.site);
         self.hints.go_on(&mut self.site);
         self.go_on_reaping();
-        self.leftovers.go_on(&mut self.site);
+        self.leftovers
+            .go_on(|key| self.replica.is_busy_with(key), &mut self.site);
         self.go_on_settling();
         self.group.go_on(&mut self.site);
+        if now.time >= self.rebuild.due().min(self.housekeeping_at) {
+            self.go_on_rebuilding();
+        }
+        if now.time >= self.moves.due.min(self.housekeeping_at) {
+            self.go_on_moving();
+        }
         if now.time < self.housekeeping_at {
             return;
         }
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
+        self.boots.retain_kept(|place| self.hints.has_for(place, &self.site));
         self.boots.go_on(&mut self.site);
         self.reaping.on_tick(&mut self.site);
-        self.rebuild.on_tick(&self.site);
-        self.go_on_rebuilding();
-        self.go_on_moving();
         self.mend();
         if now.time >= self.pulse_at {
             self.pulse_at = now.time.plus_ms(PULSE_MS);
@@ -362,6 +363,7 @@ impl Node {
 
     /// Does what the parts of this node asked of one another, until nothing is left.
     fn settle(&mut self) {
+        self.hear_of_ring();
         loop {
             self.act_on_ring();
             if self.site.damage.is_pressing() {

@@ -28,6 +28,8 @@ struct Peer {
     liveness: Liveness,
     since: Time,
     session: u64,
+    /// The ring that its last message named.
+    ring_number: u64,
     /// How many commands were forwarded to it.
     forwarded: u64,
     /// When it last said anything.
@@ -77,6 +79,34 @@ impl Peers {
             rotate_at: now.time.plus_ms(SESSION_ROTATION_MS),
             window_ends_at: now.time.plus_ms(CLOCK_WINDOW_MS),
         }
+    }
+
+    /// These, in order, are the peers from now on.
+    pub fn set_peers(&mut self, peers: &[NodeId]) {
+        self.peers.retain(|node, _| peers.binary_search(node).is_ok());
+        for &peer in peers {
+            self.peers.entry(peer).or_default();
+        }
+    }
+
+    /// The ring that a peer's last message named.
+    #[must_use]
+    pub fn ring_number_of(&self, node: NodeId) -> u64 {
+        self.peers.get(&node).map_or(0, |peer| peer.ring_number)
+    }
+
+    /// Notes it.
+    pub fn set_ring_number(&mut self, node: NodeId, number: u64) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.ring_number = number;
+        }
+    }
+
+    /// True if the peer is connected and answers this node, whatever its disk is worth.
+    #[must_use]
+    pub fn is_heard(&self, node: NodeId) -> bool {
+        let is_heard = |peer: &Peer| peer.connected && !peer.unreachable && peer.liveness == Liveness::Alive;
+        self.peers.get(&node).is_some_and(is_heard)
     }
 
     /// True if the node is a member.

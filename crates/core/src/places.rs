@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::bucket::{Bucket, Catalog, Mode};
-use crate::cluster::Part;
+use crate::bucket::Bucket;
+use crate::cluster::{Cluster, Part};
 use crate::id::{Epoch, NodeId, PartitionId, Place};
 use crate::key::RecordKey;
 use crate::message::{ReadWant, RingEpoch};
@@ -23,18 +23,16 @@ pub struct Places {
     ring: Arc<Ring>,
     /// A newer one, on which this node does not act yet: what it changes is served to nobody.
     coming: Option<Arc<Ring>>,
-    catalog: Arc<Catalog>,
 }
 
 impl Places {
     /// As seen from the node `own`.
     #[must_use]
-    pub fn new(own: NodeId, ring: Arc<Ring>, catalog: Arc<Catalog>) -> Self {
+    pub fn new(own: NodeId, ring: Arc<Ring>) -> Self {
         Self {
             own,
             ring,
             coming: None,
-            catalog,
         }
     }
 
@@ -44,13 +42,11 @@ impl Places {
         &self.ring
     }
 
-    /// The ring has changed. From now on this node serves to nobody what the change concerns, until it acts on it. False if the
-    /// ring is no newer, or not of this cluster.
-    pub fn hear(&mut self, ring: Arc<Ring>) -> bool {
-        let (ours, new) = (self.coming.as_ref().unwrap_or(&self.ring).epoch(), ring.epoch());
-        let is_newer = new.hash == ours.hash && new.number > ours.number;
+    /// If the cluster has changed, this node serves to nobody what the change concerns, until it acts on it. False if it has not.
+    pub fn hear(&mut self, cluster: &Cluster) -> bool {
+        let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
         if is_newer {
-            self.coming = Some(ring);
+            self.coming = Some(Arc::new(Ring::of(Arc::new(cluster.clone()))));
         }
         is_newer
     }
@@ -71,7 +67,7 @@ impl Places {
     /// left, or on a first home that is none any more; and of a change that is still to come here nobody knows what it asks.
     #[must_use]
     pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
-        self.is_of_now(planned, |ring| self.epoch_in(ring, place))
+        self.is_of_now(planned, |ring| ring.epoch_of(place))
     }
 
     /// The same of a question.
@@ -80,10 +76,10 @@ impl Places {
         self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
     }
 
-    fn is_of_now(&self, planned: Epoch, epoch: impl Fn(&Ring) -> Epoch) -> bool {
-        let now = epoch(&self.ring);
+    fn is_of_now(&self, planned: Epoch, epoch: impl Fn(&Ring) -> Option<Epoch>) -> bool {
+        let Some(now) = epoch(&self.ring) else { return false };
         let is_served =
-            self.coming.as_ref().is_none_or(|coming| epoch(coming) == now) || active(Mutant::ServesWhileChanging);
+            self.coming.as_ref().is_none_or(|coming| epoch(coming) == Some(now)) || active(Mutant::ServesWhileChanging);
         is_served && (planned == now || (planned < now && active(Mutant::StalePlanTaken)))
     }
 
@@ -123,24 +119,19 @@ impl Places {
         self.partitions().place_of(key)
     }
 
-    /// The partitions that this node is home to for buckets of `n` copies.
-    pub fn own_partitions(&self, n: u8) -> impl Iterator<Item = PartitionId> {
-        self.ring.partitions_of(self.own, n)
-    }
-
     /// The partitions of all available buckets that this node is home to.
     #[must_use]
     pub fn own_places(&self) -> Vec<Place> {
-        let available = self.catalog.iter().filter(|bucket| bucket.mode == Mode::Available);
-        let places = available.flat_map(|bucket| self.own_partitions(bucket.n).map(|partition| (partition, bucket.id)));
-        places.collect()
+        self.ring
+            .places()
+            .filter(|place| self.is_home(self.own, *place))
+            .collect()
     }
 
     /// What was decided about a place.
     #[must_use]
-    pub fn part(&self, (partition, bucket): Place) -> Option<&Part> {
-        let bucket = self.catalog.bucket(bucket)?;
-        self.ring.part(partition, bucket.n)
+    pub fn part(&self, place: Place) -> Option<&Part> {
+        self.ring.part(place)
     }
 
     /// True if nothing moves in a place, and nobody has to clear out there: only then may something be forgotten.
@@ -149,17 +140,10 @@ impl Places {
         self.part(place).is_some_and(Part::is_at_rest) && self.is_in_time(self.epoch_at(place), place)
     }
 
-    /// How many copies a bucket really has.
-    #[must_use]
-    pub fn copies(&self, bucket: &Bucket) -> u8 {
-        self.ring.effective_n(bucket.n)
-    }
-
     /// The homes of a place, in order; none of a place that there is not, which clients and peers may name.
     #[must_use]
-    pub fn homes(&self, (partition, bucket): Place) -> Homes {
-        let bucket = self.catalog.bucket(bucket);
-        bucket.map_or_else(Homes::default, |bucket| self.ring.homes(partition, bucket.n))
+    pub fn homes(&self, place: Place) -> Homes {
+        self.ring.homes(place)
     }
 
     /// The homes of a record, in order.
@@ -171,18 +155,18 @@ impl Places {
     /// The homes of a hash in a bucket, without a copy.
     #[must_use]
     pub fn homes_at(&self, hash: u64, bucket: &Bucket) -> &[Home] {
-        self.ring.home_slice(self.partitions().of_hash(hash), bucket.n)
+        self.ring.home_slice((self.partitions().of_hash(hash), bucket.id))
     }
 
     /// The only home of a hash in a bucket; none if there are several, or if that changes.
     #[must_use]
     pub fn only_home(&self, hash: u64, bucket: &Bucket) -> Option<&[Home]> {
-        let partition = self.partitions().of_hash(hash);
-        let homes = self.ring.home_slice(partition, bucket.n);
+        let place = (self.partitions().of_hash(hash), bucket.id);
+        let homes = self.ring.home_slice(place);
         let is_resting = || {
-            let part = self.ring.part(partition, bucket.n);
+            let part = self.ring.part(place);
             let is_changing = part.is_some_and(|part| part.change.is_some());
-            !is_changing && self.is_in_time(self.ring.epoch_of(partition, bucket.n), (partition, bucket.id))
+            !is_changing && self.is_in_time(self.epoch_at(place), place)
         };
         (homes.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(homes)
     }
@@ -203,32 +187,27 @@ impl Places {
     /// Which change concerned the place last.
     #[must_use]
     pub fn epoch_at(&self, place: Place) -> Epoch {
-        self.epoch_in(&self.ring, place)
-    }
-
-    fn epoch_in(&self, ring: &Ring, (partition, bucket): Place) -> Epoch {
-        let bucket = self.catalog.bucket(bucket);
-        bucket.map_or_else(Epoch::default, |bucket| ring.epoch_of(partition, bucket.n))
+        self.ring.epoch_of(place).unwrap_or_default()
     }
 
     /// The same of what a read asks about: of a range the sum, which grows with each change of any of its partitions.
     #[must_use]
     pub fn epoch_of(&self, want: &ReadWant) -> Epoch {
-        self.epoch_of_in(&self.ring, want)
+        self.epoch_of_in(&self.ring, want).unwrap_or_default()
     }
 
-    fn epoch_of_in(&self, ring: &Ring, want: &ReadWant) -> Epoch {
+    fn epoch_of_in(&self, ring: &Ring, want: &ReadWant) -> Option<Epoch> {
         match want {
             ReadWant::Records { keys, .. } => keys
                 .first()
-                .map_or(Epoch::default(), |key| self.epoch_in(ring, self.place_of(key))),
+                .map_or(Some(Epoch::default()), |key| ring.epoch_of(self.place_of(key))),
             ReadWant::Range { range, .. } => {
                 let Some((first, last)) = self.partitions().touched(range) else {
-                    return Epoch::default();
+                    return Some(Epoch::default());
                 };
                 let partitions = (first.0..=last.0).map(PartitionId);
-                let epochs = partitions.map(|partition| self.epoch_in(ring, (partition, range.bucket)).0);
-                Epoch(epochs.sum())
+                let epochs = partitions.map(|partition| Some(ring.epoch_of((partition, range.bucket))?.0));
+                epochs.sum::<Option<u64>>().map(Epoch)
             }
         }
     }
@@ -242,9 +221,8 @@ impl Places {
 
     /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
     #[must_use]
-    pub fn is_home(&self, node: NodeId, (partition, bucket): Place) -> bool {
-        let bucket = self.catalog.bucket(bucket);
-        bucket.is_some_and(|bucket| self.ring.is_home(node, partition, bucket.n))
+    pub fn is_home(&self, node: NodeId, place: Place) -> bool {
+        self.ring.is_home(node, place)
     }
 
     /// True if this node is a home of all partitions that a range touches.
@@ -264,11 +242,8 @@ impl Places {
     /// Who keeps records of a place for homes that are away, best first: of the first 2N of its preference list those that are
     /// none of its homes.
     #[must_use]
-    pub fn stand_ins(&self, (partition, bucket): Place) -> SmallVec<[NodeId; 4]> {
-        let bucket = self.catalog.bucket(bucket);
-        bucket.map_or_else(SmallVec::new, |bucket| {
-            self.ring.preference_list(partition, bucket.n).fallbacks
-        })
+    pub fn stand_ins(&self, place: Place) -> SmallVec<[NodeId; 4]> {
+        self.ring.preference_list(place).fallbacks
     }
 
     /// True if this node is one of those.

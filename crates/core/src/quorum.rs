@@ -81,6 +81,14 @@ impl QuorumSize {
         )
     }
 
+    /// The same as [`Self::need`] of homes that have changed since the request was checked: all of them if it asks for more.
+    /// Where there is no home it is never met.
+    #[must_use]
+    pub fn need_or_all(self, homes: &[Home], local: DcId) -> Need {
+        let need = self.need(homes, local).ok().filter(|_| !homes.is_empty());
+        need.unwrap_or(Need::Any(homes.len().max(1) as u8))
+    }
+
     /// What this asks of these homes, seen from data centre `local`.
     ///
     /// # Errors
@@ -235,9 +243,7 @@ impl Tally {
     /// A tally of a write: what `size` asks of the homes that reads ask, and while a home changes also of the others.
     #[must_use]
     pub fn of_write(homes: &Homes, size: QuorumSize, local: DcId) -> Self {
-        Self::of_sides(homes, |side| {
-            size.need(side, local).unwrap_or(Need::Any(side.len() as u8))
-        })
+        Self::of_sides(homes, |side| size.need_or_all(side, local))
     }
 
     /// The same for what each side needs.
@@ -257,7 +263,7 @@ impl Tally {
 
     /// Lets a node stand in for a home, on each side where that is one.
     pub fn hire(&mut self, node: Home, home: Home) {
-        if self.has_home(home.node) {
+        if self.homes().iter().any(|own| own.node == home.node) {
             self.add_stand_in(node, home.dc);
         }
         if let Some(other) = &mut self.other_side {
@@ -295,7 +301,8 @@ impl Tally {
     #[must_use]
     pub fn is_sloppy(&self) -> bool {
         let stand_ins = &self.homes[usize::from(self.n)..];
-        stand_ins.iter().any(|home| home.1 == Answer::Counted)
+        let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_sloppy());
+        is_on_other_side || stand_ins.iter().any(|home| home.1 == Answer::Counted)
     }
 
     /// Counts `node`. Counting it again, or a node that is no home, changes nothing.
@@ -324,12 +331,6 @@ impl Tally {
     #[must_use]
     pub fn needed(&self) -> u8 {
         self.need.count()
-    }
-
-    /// What it asks for.
-    #[must_use]
-    pub fn need(&self) -> &Need {
-        &self.need
     }
 
     /// Homes there are.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::background::Background;
-use crate::bucket::{Bucket, Catalog};
+use crate::bucket::{Bucket, Catalog, StorageClass};
 use crate::causality::{ContextLimits, Record};
 use crate::change::{Change, PutToSign};
 use crate::circuit::Circuits;
@@ -94,6 +94,8 @@ pub struct Site {
     pub places: Places,
     /// The buckets.
     pub catalog: Arc<Catalog>,
+    /// Where the records of buckets are that were dropped since this node started.
+    pub dropped: BTreeMap<BucketId, StorageClass>,
     /// Hybrid logical clock.
     pub clock: HlcClock,
     /// Signs dots and stamps.
@@ -152,24 +154,20 @@ pub struct Site {
 impl Site {
     /// A site with nothing to do.
     #[must_use]
-    pub fn new(id: NodeId, ring: Arc<Ring>, catalog: Arc<Catalog>, clock: HlcClock, seed: u64, now: Now) -> Self {
+    pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
         let mut random = Random::new(seed);
-        let others = ring
-            .members()
-            .iter()
-            .map(|member| member.id)
-            .filter(|&node| node != id)
-            .collect::<Vec<_>>();
         let minter = Minter::new(id, Life(random.next_u64()));
-        let circuits = Circuits::new(others.iter().copied(), now.time);
-        let peers = Peers::new(others.into_iter(), now, &mut random);
-        let trees = Trees::new(id, &ring, &catalog);
-        let places = Places::new(id, ring, Arc::clone(&catalog));
+        let circuits = Circuits::new(std::iter::empty(), now.time);
+        let peers = Peers::new(std::iter::empty(), now, &mut random);
+        let trees = Trees::new(ring.partitions());
+        let catalog = Arc::clone(ring.catalog());
+        let places = Places::new(id, ring);
         Self {
             id,
             now,
             places,
             catalog,
+            dropped: BTreeMap::new(),
             clock,
             minter,
             peers,
@@ -212,6 +210,15 @@ impl Site {
     #[must_use]
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         self.catalog.bucket(id).cloned()
+    }
+
+    /// Where the records of a bucket are, even if it was dropped.
+    #[must_use]
+    pub fn class_of(&self, bucket: BucketId) -> StorageClass {
+        let class = self.catalog.bucket(bucket).map(|bucket| &bucket.storage);
+        *class
+            .or_else(|| self.dropped.get(&bucket))
+            .unwrap_or(&StorageClass::Disk)
     }
 
     /// True if this node may sign what the command writes: its store takes it and its clock is near its peers'. On a full
@@ -263,11 +270,11 @@ impl Site {
         let Some(bucket) = self.catalog.bucket(target.bucket) else {
             return false;
         };
+        let key = self.record_key(bucket, &target.key, &target.sort);
         // The only copy is written anew, or the write is refused where it runs.
-        if self.places.copies(bucket) == 1 {
+        if self.is_only_copy(&key) {
             return false;
         }
-        let key = self.record_key(bucket, &target.key, &target.sort);
         // An update writes a head and fields together.
         let is_update = matches!(command, Command::Update(_));
         if is_update {
@@ -280,8 +287,7 @@ impl Site {
     /// True if this node's copy of a record is the only one there is.
     #[must_use]
     pub fn is_only_copy(&self, key: &RecordKey) -> bool {
-        let bucket = self.catalog.bucket(key.bucket());
-        bucket.is_some_and(|bucket| self.places.copies(bucket) == 1)
+        self.places.homes_of(key).len() == 1
     }
 
     /// A command of which nothing was done here goes to another home. False if none is known to be better.

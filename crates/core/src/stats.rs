@@ -43,6 +43,8 @@ pub struct Stats {
     pub scrubs: u64,
     /// Records merged from a rebuild.
     pub rebuilt_records: u64,
+    /// Bytes of records that came for moves.
+    pub copied_bytes: u64,
     /// Records taken to keep them for a home that was away.
     pub hints_kept: u64,
     /// Puts that this node signed as a stand-in, since no home could.

@@ -184,8 +184,10 @@ pub enum Holding {
     Complete,
     /// Less, or nobody knows: it takes writes, and counts for no read until other homes have given it what it lacks.
     Rebuilding,
-    /// A part of what another home holds. Nobody relies on it, and nothing was ever acknowledged there.
+    /// A part of what the homes hold: this node is to become one. No read asks it.
     Copying,
+    /// Leftovers that are being removed. Nothing is written there until they are gone.
+    Clearing,
 }
 
 /// How far reaping has come in a partition of a bucket at one home. All homes pin a generation before one of them forgets
@@ -196,7 +198,8 @@ pub struct Generation {
     pub pinned: u64,
     /// The last one under which it has forgotten something.
     pub reaped: u64,
-    /// Since which change of the ring the place was as it was then: who has come later has promised nothing.
+    /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a stand-in:
+    /// since which one it keeps hints of the place.
     pub epoch: Epoch,
 }
 
@@ -373,6 +376,14 @@ pub struct BootState {
 }
 
 impl BootState {
+    /// A log was changed, durably, after the disk was read.
+    pub fn change_log(&mut self, change: &LogChange) {
+        let known = self.logs.iter().position(|log| log.group == change.group);
+        let mut log = known.map(|at| self.logs.remove(at)).unwrap_or_default();
+        log.change(change);
+        self.logs.push(log);
+    }
+
     /// True if some copy was being rebuilt when the node stopped.
     #[must_use]
     pub fn is_rebuilding(&self) -> bool {

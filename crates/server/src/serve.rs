@@ -7,7 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
-use crate::config::{Config, Layers, Problem, Problems, ignored_variables};
+use crate::config::{Config, Layers, Problem, Problems, ignored_variables, list};
 use crate::{logging, shell};
 
 /// When the data directory is set aside, so that its copies are rebuilt.
@@ -42,11 +42,16 @@ pub struct ServeArgs {
     #[arg(long)]
     host: Option<String>,
 
+    /// The address under which the other nodes find this one [default: --host and --base-port]
+    #[arg(long, value_name = "HOST[:BASE_PORT]")]
+    advertise: Option<String>,
+
     /// Peers are served on P+1, HTTP on P+2, the Redis protocol on P+3
     #[arg(long, value_name = "P")]
     base_port: Option<u16>,
 
-    /// Nodes of the cluster to join (not in this version: list them under members in the configuration)
+    /// Peer ports (base port + 1) of any members. Without it, a node with an empty directory founds a cluster. Nodes that all
+    /// have the same list of one another found one together
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
 
@@ -86,6 +91,7 @@ impl ServeArgs {
             ("name", self.name.clone()),
             ("dir", self.dir.as_ref().map(|dir| dir.display().to_string())),
             ("host", self.host.clone()),
+            ("advertise", self.advertise.clone()),
             ("dc", self.dc.clone()),
             ("rack", self.rack.clone()),
         ];
@@ -93,6 +99,9 @@ impl ServeArgs {
             if let Some(text) = text {
                 layers.flag(field, text);
             }
+        }
+        if let Some(join) = &self.join {
+            layers.flag("join", list(join));
         }
         if let Some(port) = self.base_port {
             layers.flag("base_port", i64::from(port));
@@ -113,9 +122,6 @@ impl ServeArgs {
 /// # Errors
 /// What keeps it from starting.
 pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
-    if args.join.is_some() {
-        anyhow::bail!("--join is not in this version; list the nodes as [[members]] in the configuration of each");
-    }
     let config = Config::load(args.config.as_deref(), |layers| args.lay_over(layers));
     if args.check {
         let problems = match config {

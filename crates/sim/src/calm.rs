@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use torc_core::bucket::{Bucket, Catalog};
 use torc_core::causality::Record;
+use torc_core::cluster::{self, Cluster, Member};
 use torc_core::command::{Command, Request};
 use torc_core::effect::{Effect, Input, Notice, Outbox};
 use torc_core::id::{NodeId, RequestId};
 use torc_core::key::RecordKey;
 use torc_core::map::FastMap;
 use torc_core::message::Envelope;
-use torc_core::node::{Node, NodeConfig};
+use torc_core::node::Node;
 use torc_core::outcome::Outcome;
 use torc_core::places::Places;
-use torc_core::ring::{Member, Ring};
+use torc_core::ring::Ring;
 use torc_core::storage::{BootState, Holding, Page, Range, Scrubbed, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
@@ -49,31 +50,31 @@ impl Calm {
     /// Nodes that have introduced themselves to one another.
     #[must_use]
     pub fn new(partitions: u32, seed: u64) -> Self {
-        let catalog = Arc::new(Catalog::new(Bucket::initial()));
-        let members: Vec<Member> = (1..=NODES).map(member).collect();
-        let ids: Vec<NodeId> = members.iter().map(|member| member.id).collect();
-        let ring = Arc::new(Ring::new(members, partitions, &catalog));
+        let members = (1..=NODES).map(|number| Member::named(&format!("n{number}"))).collect();
+        let cluster = Cluster::found(1, partitions, members, Bucket::initial().into_iter().collect());
+        let page = cluster::Page::founding(cluster.clone(), NodeId(1), seed);
+        let ring = Arc::new(Ring::of(Arc::new(cluster)));
+        let catalog = Arc::clone(ring.catalog());
+        let ids: Vec<NodeId> = ring.members().iter().map(|member| member.id).collect();
         let now = Now {
             time: Time(1_000_000),
             wall: Wall(1_800_000_000_000),
         };
         let node = |(number, &id): (usize, &NodeId)| {
-            let config = NodeConfig {
-                id,
-                ring: Arc::clone(&ring),
-                catalog: Arc::clone(&catalog),
-                seed: seed ^ u64::from(id.0),
-                in_group: false,
-            };
-            let places = Places::new(id, Arc::clone(&ring), Arc::clone(&catalog));
+            let places = Places::new(id, Arc::clone(&ring));
             let own = places.own_places().into_iter();
-            let boot = BootState {
+            let mut boot = BootState {
                 incarnation: 2,
                 lineage: vec![100 + number as u64],
                 holdings: own.map(|place| (place, Holding::Complete)).collect(),
                 ..BootState::default()
             };
-            Node::new(config, boot, now, &mut Outbox::new())
+            boot.change_log(&if number == 0 {
+                page.log_of_founder()
+            } else {
+                page.log_of(id, seed)
+            });
+            Node::new(seed ^ u64::from(id.0), boot, now, &mut Outbox::new())
         };
         let mut calm = Self {
             nodes: ids.iter().enumerate().map(node).collect(),
@@ -170,7 +171,7 @@ impl Calm {
                 }
                 Effect::Reply { request, outcome } => self.replies.push_back((index, request, outcome)),
                 Effect::Notice(notice) => self.notices.push_back((index, notice)),
-                Effect::Reconnect { .. } | Effect::Propose { .. } => {}
+                Effect::Reconnect { .. } | Effect::Ring(_) => {}
             }
         }
     }
@@ -212,16 +213,5 @@ fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usiz
         records,
         next,
         ..Page::default()
-    }
-}
-
-fn member(number: usize) -> Member {
-    let name = format!("n{number}");
-    Member {
-        id: NodeId::of_name(&name),
-        name: name.as_str().into(),
-        dc: "dc1".into(),
-        rack: "r1".into(),
-        capacity: 1,
     }
 }

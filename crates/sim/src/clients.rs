@@ -18,7 +18,6 @@ use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, quorums, reading_first, request_ids,
 };
 use crate::history::{Fate, History, Key, KeyId, Put, PutId};
-use crate::places;
 use crate::shown::{Shown, value_of};
 use crate::world::{Alarm, Event, World};
 
@@ -378,8 +377,7 @@ impl Clients {
             };
             let target = history.keys[key].target.clone();
             let size = own.unwrap_or(history.keys[key].bucket.r);
-            let asks = places::asks(size, &history.keys[key].homes, host, dcs);
-            let r = asks.iter().map(|ask| ask.1).sum();
+            let r = history.keys[key].answers(size, Some(host), dcs);
             return (Command::Get(Get { target, options }), Part::Get { key, r, strict });
         }
         let plan = world.scenario.reaping.as_ref();
@@ -408,13 +406,8 @@ impl Clients {
         });
         let id = history.puts.len();
         let size = own.unwrap_or(history.keys[key].bucket.w);
-        let homes = &history.keys[key].homes;
-        let w = if has_id {
-            // It may be repeated at any host.
-            places::least(size, homes, dcs)
-        } else {
-            places::asks(size, homes, host, dcs).iter().map(|ask| ask.1).sum()
-        };
+        // With an id it may be repeated at any host.
+        let w = history.keys[key].answers(size, (!has_id).then_some(host), dcs);
         let (sent, saw) = token.map_or((None, Vec::new()), |token| (Some(token.context), token.saw));
         history.begin(Put {
             is_delete,

@@ -82,7 +82,7 @@ impl Crowd {
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.scenario.buckets[1].clone();
-        let n = world.ring.effective_n(bucket.n);
+        let n = world.scenario.copies(&bucket);
         let is_quorate = answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
         let is_chosen = matches!(world.scenario.seed % 10, 1 | 4 | 5);
         let is_chosen = is_chosen || world.scenario.is_about_the_ring();

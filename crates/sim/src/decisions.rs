@@ -3,29 +3,32 @@
 
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::effect::Input;
-use torc_core::node::Node;
 
 use crate::checkers::Violation;
 use crate::run::Run;
+use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some questions.
 const KNOWN_US_MAX: u64 = 60_000_000;
-/// A capacity that nobody has asked for before.
-const LAST: u32 = 1_000;
+/// An address that nobody has asked for before.
+const LAST: &str = "last";
 
 impl Run {
-    /// Somebody wants a member to have another capacity.
+    /// Somebody wants a member to have another address.
     pub(crate) fn decide(&mut self) -> Result<(), Violation> {
         let host = self.decisions_chance.index(self.world.hosts.len());
-        let capacity = self.decisions_chance.between(1, 9) as u32;
+        let address = self.decisions_chance.between(1, 9).to_string();
         let member = self.decisions_chance.index(self.world.hosts.len());
-        self.propose(host, member, capacity);
+        // Elsewhere the operator has wishes, and these would make most of them stale.
+        if self.world.scenario.ring.is_none() {
+            self.propose(host, member, &address);
+        }
         self.remember()
     }
 
     fn remember(&mut self) -> Result<(), Violation> {
         for host in 0..self.world.hosts.len() {
-            let Some(epoch) = self.cluster_of(host).map(Cluster::epoch) else {
+            let Some(epoch) = self.world.cluster_at(host).map(Cluster::epoch) else {
                 continue;
             };
             let before = std::mem::replace(&mut self.decisions_known[host], epoch);
@@ -37,13 +40,15 @@ impl Run {
         Ok(())
     }
 
-    fn propose(&mut self, host: usize, member: usize, capacity: u32) {
-        let Some(known) = self.cluster_of(host) else { return };
+    fn propose(&mut self, host: usize, member: usize, address: &str) {
+        let Some(known) = self.world.cluster_at(host) else {
+            return;
+        };
         let Some((id, member)) = known.members().nth(member) else {
             return;
         };
         let member = Member {
-            capacity,
+            address: address.into(),
             ..member.clone()
         };
         let expected = known.epoch();
@@ -51,13 +56,14 @@ impl Run {
         self.world.step(host, Input::Propose(Box::new(command)));
     }
 
-    fn cluster_of(&self, host: usize) -> Option<&Cluster> {
-        let node: &Node = self.world.hosts[host].node.as_ref()?;
-        node.group().cluster()
+    /// What each running node knows of the group, in words.
+    pub(crate) fn groups(&self) -> Vec<String> {
+        let nodes = self.world.hosts.iter().filter_map(|host| host.node.as_ref());
+        nodes.map(|node| node.group().to_string()).collect()
     }
 
-    /// Everybody comes to know the same. If a disk was lost, the majority may be lost with it: then nothing new is decided. If one
-    /// is older than its node believed, it may have decided something else once more.
+    /// Everybody comes to know the same. If the majority was lost, the operator has rescued the group. A disk that
+    /// is older than its node believed may have decided something else once more.
     pub(crate) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();
@@ -65,8 +71,13 @@ impl Run {
             let host = self.decisions_chance.index(hosts);
             self.propose(host, 0, LAST);
             self.go_on_for(2_000_000)?;
-            let known: Vec<Option<&Cluster>> = (0..hosts).map(|host| self.cluster_of(host)).collect();
-            let is_decided = |cluster: &Cluster| cluster.members().next().is_some_and(|first| first.1.capacity == LAST);
+            let known: Vec<Option<&Cluster>> = self
+                .world
+                .standing(Standing::Wanted)
+                .map(|host| self.world.cluster_at(host))
+                .collect();
+            let is_decided =
+                |cluster: &Cluster| cluster.members().next().is_some_and(|first| *first.1.address == *LAST);
             let are_equal = known.iter().all(|cluster| *cluster == known[0]);
             if are_equal && known[0].is_some_and(is_decided) {
                 return Ok(());
@@ -75,16 +86,11 @@ impl Run {
                 continue;
             }
             let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
-            if self.world.has_lost_disk && (are_equal || has_old_disk) {
+            if has_old_disk && self.world.scenario.ring.is_none() {
                 return Ok(());
             }
             let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();
-            let groups = self
-                .world
-                .hosts
-                .iter()
-                .filter_map(|host| Some(host.node.as_ref()?.group()));
-            let groups: Vec<String> = groups.map(|group| group.to_string()).collect();
+            let groups = self.groups();
             let words = format!("in the calm nodes know the cluster of entries {epochs:?}: {groups:#?}");
             return Violation::new("agreement", words);
         }

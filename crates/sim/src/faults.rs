@@ -2,7 +2,8 @@
 //! history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions:
 //! at most a minority of clocks is off at once (a median is all that a node can trust), at most one home's copy of a
 //! record is damaged at once, only one host's disk is ever replaced by an older copy (two such disks may vouch for one
-//! another's lives: that a life has ended is told by peers that remember it), and nobody but its peers speaks to a misconfigured node (the real one refuses to start).
+//! another's lives: that a life has ended is told by peers that remember it),
+//! and the last disk that knows the newest ring is not wiped.
 
 use torc_core::storage::{Room, StoreError};
 
@@ -13,6 +14,7 @@ use crate::scenario::FaultKind;
 use crate::world::disk::SyncMode;
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, Loss, World};
 
 /// How much more seldom faults strike while clients rest.
@@ -35,7 +37,7 @@ enum Ongoing {
     Slow(usize),
     Reads(usize),
     Full(usize),
-    Misconfigured(usize),
+    Stranger(usize),
 }
 
 /// See the module.
@@ -113,10 +115,7 @@ impl Faults {
                 world.hosts[host].disk.is_full = false;
                 world.tell_health(host);
             }
-            Some(Ongoing::Misconfigured(host)) => {
-                world.hosts[host].is_misconfigured = false;
-                world.kill(host, Death::Process, 50_000);
-            }
+            Some(Ongoing::Stranger(host)) => world.hosts[host].has_stranger = false,
         }
     }
 
@@ -162,7 +161,8 @@ impl Faults {
             FaultKind::Cut => self.cut(host, world),
             FaultKind::Disconnect => self.sever(host, world),
             FaultKind::ClockJump => self.jump(host, world),
-            FaultKind::Wipe => world.kill(host, Death::Wipe, down_us),
+            FaultKind::Wipe if world.is_ring_known_beside(host) => world.kill(host, Death::Wipe, down_us),
+            FaultKind::Wipe => world.kill(host, Death::Machine, down_us),
             FaultKind::Restore => self.restore(down_us, world),
             FaultKind::BitFlip if self.chance.percent(30) => self.spoil(host, world),
             FaultKind::BitFlip => self.flip(history, world),
@@ -193,15 +193,9 @@ impl Faults {
                 world.tell_health(host);
                 self.last(Ongoing::Full(host), 8_000_000, world);
             }
-            FaultKind::Misconfigured => {
-                // Two with the same mistake would take one another for sound.
-                let mut others = self.ongoing.iter().flatten();
-                let is_alone = !others.any(|fault| matches!(fault, Ongoing::Misconfigured(_)));
-                if is_alone && world.hosts[host].node.is_some() {
-                    world.hosts[host].is_misconfigured = true;
-                    world.kill(host, Death::Process, 20_000);
-                    self.last(Ongoing::Misconfigured(host), 6_000_000, world);
-                }
+            FaultKind::Stranger => {
+                world.hosts[host].has_stranger = true;
+                self.last(Ongoing::Stranger(host), 6_000_000, world);
             }
         }
     }
@@ -213,7 +207,7 @@ impl Faults {
             // A copy that was made after a clean stop has the marker in it.
             None if self.chance.percent(70) => world.stop(host),
             None => world.hosts[host].copy = Some(world.hosts[host].disk.copy()),
-            Some(_) => world.kill(host, Death::Restore, down_us),
+            Some(_) => world.restore(host, down_us),
         }
     }
 
@@ -272,7 +266,7 @@ impl Faults {
     fn jump(&mut self, host: usize, world: &mut World) {
         let is_off = |ongoing: &Option<Ongoing>| matches!(ongoing, Some(Ongoing::Clock(..)));
         let off = self.ongoing.iter().filter(|ongoing| is_off(ongoing)).count();
-        if off + 1 > (world.hosts.len() - 1) / 2 {
+        if off + 1 > (world.standing(Standing::Wanted).count() - 1) / 2 {
             return;
         }
         let far_ms = self.chance.log_between(500, 3_600_000) as i64;
@@ -309,7 +303,7 @@ impl Faults {
 
     /// A file of the store is damaged: many records at once, and what is absent can't be told either.
     fn spoil(&mut self, host: usize, world: &mut World) {
-        let has_copies = world.scenario.buckets.iter().all(|bucket| bucket.n > 1) && world.hosts.len() > 1;
+        let has_copies = world.ring.available().all(|bucket| world.ring.copies(bucket) > 1);
         let is_damaged = world.hosts.iter().any(|host| host.disk.has_damage());
         let names: Vec<_> = world.hosts[host].disk.copy().records.into_keys().collect();
         if !has_copies || is_damaged || names.is_empty() {

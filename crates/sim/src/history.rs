@@ -51,7 +51,7 @@ pub enum Fate {
 pub struct Key {
     /// Its bucket.
     pub bucket: Arc<Bucket>,
-    /// Copies.
+    /// Copies, for telling whether quorums meet: see `Scenario::copies`.
     pub n: u8,
     /// The bucket's w, as a number.
     pub w: u8,
@@ -61,8 +61,10 @@ pub struct Key {
     pub target: Target,
     /// Hosts of its homes.
     pub homes: Vec<usize>,
-    /// Who may stand in for them: the nodes that follow, as many as there are homes at most.
+    /// Who may stand in for them, or ever could.
     pub stand_ins: Vec<usize>,
+    /// Since when one of its homes is changing.
+    pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
     /// When a home last lost something of it.
@@ -258,17 +260,8 @@ impl History {
     /// One more key.
     pub fn add_key(&mut self, bucket: &Arc<Bucket>, key: &str, sort: &str, world: &World) -> KeyId {
         let hash = placement_hash(&bucket.name, key.as_bytes());
-        let partition = world.ring.partitions().of_hash(hash);
         let name = RecordKey::new(bucket.id, hash, key.as_bytes(), sort.as_bytes());
-        let homes: Vec<usize> = world
-            .ring
-            .homes(partition, bucket.n)
-            .iter()
-            .map(|home| world.index_of(home.node))
-            .collect();
-        let n = homes.len() as u8;
-        let fallbacks = world.ring.preference_list(partition, bucket.n).fallbacks;
-        let stand_ins = fallbacks.iter().map(|&node| world.index_of(node)).collect();
+        let n = world.scenario.copies(bucket);
         self.by_name.insert(name.clone(), self.keys.len());
         self.keys.push(Key {
             bucket: Arc::clone(bucket),
@@ -280,13 +273,15 @@ impl History {
                 key: Bytes::copy_from_slice(key.as_bytes()),
                 sort: Bytes::copy_from_slice(sort.as_bytes()),
             },
-            homes,
-            stand_ins,
+            homes: Vec::new(),
+            stand_ins: Vec::new(),
+            changing_since_us: None,
             puts: Vec::new(),
             lost_at_us: None,
             request_ids: 0,
             pruned: BTreeSet::new(),
         });
+        self.follow(self.keys.len() - 1, world);
         self.keys.len() - 1
     }
 
@@ -354,7 +349,7 @@ impl History {
     pub fn on_lost(&mut self, host: usize, before: &Records, loss: Loss, world: &World) {
         for (name, record) in before {
             let after = world.believed(host, name);
-            if after == Some(record) {
+            if after == Some(record) || !world.takes_writes(host, name) {
                 continue;
             }
             if name.is_partition_head() {
@@ -439,23 +434,25 @@ impl History {
     /// A host lost what it kept of these records for others. That may have been all there was.
     pub fn on_hints_lost(&mut self, names: &[RecordKey], world: &World) {
         for key in names.iter().filter_map(|name| self.key_of(name)).collect::<Vec<_>>() {
-            self.keys[key].lost_at_us = Some(world.now_us);
-            self.look_for_covers(key, world);
-            for id in self.keys[key].puts.clone() {
-                if self.puts[id].fate == Fate::Acknowledged {
-                    self.void_if_gone(id, world);
-                }
-            }
+            self.on_copy_gone(key, world);
         }
+    }
+
+    pub(crate) fn on_copy_gone(&mut self, key: KeyId, world: &World) {
+        self.keys[key].lost_at_us = Some(world.now_us);
+        self.void_what_is_gone(key, world);
     }
 
     /// A host keeps a hint no longer. Where the homes have lost the record since, that was all there was: a host on an older
     /// disk delivers nothing that it finds there.
     pub fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
-        if self.keys[key].lost_at_us.is_none() {
-            return;
+        if self.keys[key].lost_at_us.is_some() {
+            self.void_what_is_gone(key, world);
         }
+    }
+
+    fn void_what_is_gone(&mut self, key: KeyId, world: &World) {
         self.look_for_covers(key, world);
         for id in self.keys[key].puts.clone() {
             if self.puts[id].fate == Fate::Acknowledged {

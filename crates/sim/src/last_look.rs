@@ -13,6 +13,7 @@ use crate::checkers::listing::{self, Listed};
 use crate::history::KeyId;
 use crate::run::Run;
 use crate::shown::Shown;
+use crate::world::membership::Standing;
 
 /// How often a question is asked.
 const ASKED_MAX: usize = 12;
@@ -116,7 +117,8 @@ impl Run {
     fn ask(&mut self, first: usize, command: &Command) -> Result<Outcome, Violation> {
         let mut last = None;
         for round in 0..ASKED_MAX {
-            let host = (first + round) % self.world.hosts.len();
+            let members: Vec<usize> = self.world.standing(Standing::Wanted).collect();
+            let host = members[(first + round) % members.len()];
             let Some(request) = self.world.request(host, command.clone()) else {
                 continue;
             };

@@ -12,7 +12,6 @@ use torc_core::outcome::{Certainty, Outcome};
 use crate::chance::Chance;
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
 use crate::history::{Fate, History, Put, PutId};
-use crate::places;
 use crate::shown::value_of;
 use crate::world::{Alarm, Event, World};
 
@@ -237,7 +236,7 @@ impl Leavers {
             attempts: 0,
             fate: Fate::NotApplied,
             request: Some(format!("left-{}", history.puts.len())),
-            w: places::least(size, &history.keys[key].homes, world.scenario.dcs),
+            w: history.keys[key].answers(size, None, world.scenario.dcs),
             size,
             strict: self.chance.percent(world.scenario.load.strict),
             ..Put::new(key, world.now_us)

@@ -3,6 +3,7 @@
 
 pub mod calm;
 pub mod chance;
+pub mod changes;
 pub mod checkers;
 pub mod claims;
 pub mod clients;
@@ -12,17 +13,20 @@ pub mod faults;
 mod forgery;
 pub mod gossip;
 pub mod history;
+mod homes;
 mod last_look;
 pub mod leavers;
 pub mod measurements;
 #[cfg(feature = "mutants")]
 pub mod mutants;
+pub mod operator;
 pub mod placements;
 pub mod places;
 pub mod rate;
 pub mod redis;
 pub mod run;
 pub mod scenario;
+mod scratch;
 pub mod shown;
 pub mod signatures;
 pub mod sweep;

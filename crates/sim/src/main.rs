@@ -6,7 +6,7 @@ use std::time::Instant;
 use torc_sim::run::run;
 use torc_sim::sweep::sweep;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED | hash SEED | mutants --seeds N [NAME…] | rate | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | rate | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 
@@ -22,11 +22,11 @@ fn main() -> ExitCode {
     let seed = words.get(1).and_then(|word| word.parse().ok());
     match (words.first().copied(), seed, number("--seeds")) {
         (Some("sweep"), _, Some(seeds)) => sweep_command(number("--from").unwrap_or(0), seeds),
-        (Some("repro"), Some(seed), _) => repro_command(seed),
+        (Some("repro"), Some(seed), _) => repro_command(seed, number("--steps").unwrap_or(60) as usize),
         #[cfg(feature = "mutants")]
         (Some("mutants"), _, Some(seeds)) => mutants_command(number("--from").unwrap_or(0), seeds, &words[1..]),
         (Some("hash"), Some(seed), _) => {
-            println!("{:016x}", run(seed, false).hash);
+            println!("{:016x}", run(seed, 0).hash);
             ExitCode::SUCCESS
         }
         (Some("rate"), ..) => rate_command(),
@@ -216,8 +216,8 @@ fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
     }
 }
 
-fn repro_command(seed: u64) -> ExitCode {
-    let report = run(seed, true);
+fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
+    let report = run(seed, steps_kept);
     println!("{:#?}", torc_sim::scenario::Scenario::draw(seed));
     println!("\nwhat befell them:");
     for event in &report.befell {

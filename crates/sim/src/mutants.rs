@@ -6,9 +6,10 @@ use std::thread;
 
 use torc_core::mutants::{Mutant, plant};
 
+use crate::changes::CALM_SEEDS_FROM;
 use crate::checkers::Violation;
 use crate::claims;
-use crate::run::{run, run_about_the_ring};
+use crate::run::run;
 use crate::village_rules;
 
 /// What became of one planted bug.
@@ -76,7 +77,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::UnionCounts
         | Mutant::WriteBackOneSide
         | Mutant::ComparedEarly
-        | Mutant::LeaverNotTold => run_about_the_ring(seed).violation,
-        _ => run(seed, false).violation,
+        | Mutant::LeaverNotTold => run(CALM_SEEDS_FROM + seed, 0).violation,
+        _ => run(seed, 0).violation,
     }
 }

@@ -1,7 +1,7 @@
 //! Clusters of which it is measured what a plan costs.
 
 use torc_core::bucket::{Bucket, Conflict};
-use torc_core::cluster::{Cluster, Command, Conditions, DiskId, Member, Plan};
+use torc_core::cluster::{Cluster, Command, Conditions, Member, Plan};
 use torc_core::id::{BucketId, NodeId};
 use torc_core::ring::Wanted;
 
@@ -46,14 +46,8 @@ impl World {
             nodes: 0,
         };
         world.join(nodes);
-        let homes = world.cluster.place_new(&Wanted::Copies(3));
         let bucket = Bucket::available(BucketId(0), "carts", Conflict::Siblings);
-        let expected = world.cluster.epoch();
-        world.say(Command::Create {
-            expected,
-            bucket,
-            homes,
-        });
+        world.say(world.cluster.to_create(bucket, Wanted::Copies(3)));
         world
     }
 
@@ -65,7 +59,6 @@ impl World {
     fn join(&mut self, count: u32) {
         for node in self.nodes..self.nodes + count {
             let member = Member {
-                disk: DiskId(u128::from(node)),
                 name: format!("n{node}").into(),
                 address: "127.0.0.1:7011".into(),
                 dc: format!("dc{}", node % 2).into(),
@@ -74,7 +67,7 @@ impl World {
                 features: 0,
                 is_gone: false,
             };
-            self.say(Command::Join(member));
+            self.say(Command::Join(NodeId(node + 1), member));
         }
         self.nodes += count;
     }

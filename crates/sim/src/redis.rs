@@ -92,7 +92,7 @@ impl RedisClients {
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.scenario.buckets[1].clone();
-        let n = world.ring.effective_n(bucket.n);
+        let n = world.scenario.copies(&bucket);
         let mut chance = Chance::new(world.scenario.seed, 6);
         for client in 0..CLIENTS {
             let at = 400_000 + chance.below(1_000_000);

@@ -24,16 +24,17 @@ use crate::crowd::Crowd;
 use crate::faults::Faults;
 use crate::history::{Fate, History};
 use crate::leavers::Leavers;
+use crate::operator::Operator;
 use crate::redis::RedisClients;
 use crate::scenario::{ReapingPlan, Scenario};
 use crate::shown::Shown;
 use crate::world::disk::{Changed, SyncMode};
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, Happening, Loss, World};
 
 /// Of its own, so that it moves nothing else.
-const RING_STREAM: u64 = 32;
 const DECISIONS_STREAM: u64 = 33;
 /// A node trusts its clock again this long after its peers' clocks have come right, in microseconds.
 const CLOCKS_SETTLE_US: u64 = 45_000_000;
@@ -41,8 +42,7 @@ const CLOCKS_SETTLE_US: u64 = 45_000_000;
 const HEAL_US_MAX: u64 = 60_000_000;
 /// How often it is looked whether they are.
 const ROUND_US: u64 = 1_000_000;
-/// Everything must be rebuilt, and have moved, this long after that, in microseconds. Who has left says that it is clear once what it
-/// may have sent can't be taken any more.
+/// Everything must be rebuilt, and have moved, this long after that, in microseconds.
 const REBUILD_US_MAX: u64 = 400_000_000;
 /// How long it takes at most to forget what is dead in a calm cluster, in microseconds.
 const REAP_US: u64 = 260_000_000;
@@ -70,21 +70,10 @@ pub struct Report {
     pub stories: Vec<String>,
 }
 
-/// Runs a seed.
+/// Runs a seed, and keeps so many steps of each node in words.
 #[must_use]
-pub fn run(seed: u64, keeps_words: bool) -> Report {
-    run_scenario(Scenario::draw(seed), keeps_words)
-}
-
-/// Runs a seed in which the ring changes and nothing else goes wrong.
-#[must_use]
-pub fn run_about_the_ring(seed: u64) -> Report {
-    run_scenario(Scenario::draw_about_the_ring(seed), false)
-}
-
-fn run_scenario(scenario: Scenario, keeps_words: bool) -> Report {
-    let seed = scenario.seed;
-    let world = World::new(scenario, keeps_words);
+pub fn run(seed: u64, steps_kept: usize) -> Report {
+    let world = World::new(Scenario::draw(seed), steps_kept);
     let mut run = Run::new(world);
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
     let violation = match ended {
@@ -97,7 +86,7 @@ fn run_scenario(scenario: Scenario, keeps_words: bool) -> Report {
         hash: trace.hash(),
         steps: trace.steps(),
         violation,
-        stories: if keeps_words {
+        stories: if steps_kept > 0 {
             (0..run.history.keys.len())
                 .map(|key| run.history.story_of(key))
                 .collect()
@@ -120,7 +109,7 @@ pub(crate) struct Run {
     faults: Faults,
     dots: Dots,
     signatures: Signatures,
-    ring_chance: Chance,
+    operator: Operator,
     pub(crate) decisions_chance: Chance,
     /// The last entry of the cluster group that each host has shown to know.
     pub(crate) decisions_known: Vec<u64>,
@@ -138,12 +127,8 @@ impl Run {
             let at = plan.every_us;
             world.schedule(at, Event::Outside(Alarm::Reap));
         }
-        if let Some(plan) = &world.scenario.ring {
-            let at = plan.gap_us.1;
-            world.schedule(at, Event::Outside(Alarm::Ring));
-        }
         Self {
-            ring_chance: Chance::new(world.scenario.seed, RING_STREAM),
+            operator: Operator::new(&mut world, hostile_until_us + faulty_us),
             decisions_chance: Chance::new(world.scenario.seed, DECISIONS_STREAM),
             decisions_known: vec![0; world.hosts.len()],
             clients: Clients::new(&mut world, &history, hostile_until_us),
@@ -191,7 +176,7 @@ impl Run {
         self.go_on_for(REAP_US)?;
         let host = self.world.scenario.restored;
         if self.world.hosts[host].copy.is_some() {
-            self.world.kill(host, Death::Restore, 1_000_000);
+            self.world.restore(host, 1_000_000);
             self.look()?;
             self.go_on_for(5_000_000)?;
         }
@@ -216,20 +201,6 @@ impl Run {
         }
         let at = self.world.now_us + plan.every_us;
         self.world.schedule(at, Event::Outside(Alarm::Reap));
-    }
-
-    fn change_ring(&mut self) {
-        if let Some(plan) = self.world.scenario.ring.clone()
-            && self.world.now_us < self.hostile_until_us
-        {
-            if plan.moves && self.ring_chance.percent(70) {
-                self.world.move_a_home();
-            } else {
-                self.world.reorder();
-            }
-            let at = self.world.now_us + self.ring_chance.between(plan.gap_us.0, plan.gap_us.1);
-            self.world.schedule(at, Event::Outside(Alarm::Ring));
-        }
     }
 
     /// A copy of a disk is put away for long, and a host goes away for long.
@@ -279,7 +250,8 @@ impl Run {
                     self.faults.strike(&self.history, &mut self.world);
                 }
                 Some(Alarm::Reap) => self.look_for_dead(),
-                Some(Alarm::Ring) => self.change_ring(),
+                Some(Alarm::Ring) => self.operator.change_ring(&mut self.world),
+                Some(Alarm::Tend) => self.operator.tend(&mut self.world),
                 Some(Alarm::Mend(index)) => self.faults.mend(index, &mut self.world),
             }
             self.look()?;
@@ -341,7 +313,10 @@ impl Run {
             }
             Happening::Removed(host, name, record) => {
                 let is_settling = self.world.hosts[host].node.as_ref().is_some_and(Node::is_settling);
-                if is_settling {
+                let this = &self.world.hosts[host];
+                if is_settling
+                    || (this.has_old_disk && this.disk.is_clearing(self.world.ring.partitions().place_of(&name)))
+                {
                     // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
                     self.redis.on_lost(&name);
                     self.crowd.on_lost(&name, &mut self.world);
@@ -378,8 +353,12 @@ impl Run {
                 Ok(())
             }
             Happening::Moved => {
-                moving::follow(&mut self.history, &self.world);
-                moving::check(&self.history, &self.world)
+                for key in 0..self.history.keys.len() {
+                    if self.history.follow(key, &self.world) {
+                        moving::check(&self.history, key, &self.world)?;
+                    }
+                }
+                Ok(())
             }
             Happening::Noticed(host, notice) => {
                 damage::check(host, &notice, &self.world)?;
@@ -411,6 +390,7 @@ impl Run {
         self.faults.stop(world);
         for host in 0..world.hosts.len() {
             world.resume(host);
+            world.hosts[host].hears_late_us = 0;
             world.hosts[host].clock.offset_ms = 0;
             world.hosts[host].disk.mode = SyncMode::Honest;
             world.hosts[host].disk.room = Room::Enough;
@@ -430,7 +410,7 @@ impl Run {
         let rest_us = if tail_is_used { late_us } else { CLOCKS_SETTLE_US };
         // Whoever was being stopped or was down has come back by now.
         self.go_on_for(15_000_000)?;
-        self.mend_connections();
+        self.world.dial();
         self.go_on_for(rest_us)?;
         self.become_whole()
     }
@@ -458,7 +438,7 @@ impl Run {
         loop {
             self.go_on_for(ROUND_US)?;
             self.become_whole()?;
-            match hints::check_rest(&self.world).and_then(|()| convergence::check(&self.history, &self.world)) {
+            match hints::check_rest(&self.world).and_then(|()| convergence::check(&self.world)) {
                 Err(found) if self.world.now_us >= give_up_us => {
                     return Violation::new("healing", format!("without any read {}", found.what));
                 }
@@ -481,17 +461,6 @@ impl Run {
         scrubbing::check(&self.world)
     }
 
-    fn mend_connections(&mut self) {
-        for a in 0..self.world.hosts.len() {
-            for b in a + 1..self.world.hosts.len() {
-                let both_up = self.world.network.end(a, b).is_up && self.world.network.end(b, a).is_up;
-                if !both_up {
-                    self.world.connect(a, b);
-                }
-            }
-        }
-    }
-
     /// A store that failed while the faults were ending: its operator restarts the node.
     fn restart_failed(&mut self) {
         for host in 0..self.world.hosts.len() {
@@ -506,18 +475,19 @@ impl Run {
             && self.redis.are_done()
             && self.crowd.is_done()
             && self.leavers.are_done()
-            && self.world.is_settled()
-            && self
-                .world
-                .hosts
-                .iter()
-                .all(|host| host.node.as_ref().is_some_and(|node| node.readiness().is_ok()))
+            && moving::unrest(&self.world).is_none()
+            && self.world.standing(Standing::Wanted).all(|host| {
+                self.world.hosts[host]
+                    .node
+                    .as_ref()
+                    .is_some_and(|node| node.readiness().is_ok())
+            })
     }
 
     fn why_not_whole(&self) -> String {
         let mut words = String::from("the cluster does not come to rest:");
-        for (index, host) in self.world.hosts.iter().enumerate() {
-            let why = host
+        for index in self.world.standing(Standing::Wanted) {
+            let why = self.world.hosts[index]
                 .node
                 .as_ref()
                 .map_or_else(|| Err("is down".to_owned()), |node| node.readiness());
@@ -525,7 +495,8 @@ impl Run {
                 words.push_str(&format!(" host {index}: {why};"));
             }
         }
-        words.push_str(&self.world.why_not_settled());
+        words.extend(moving::unrest(&self.world));
+        words.push_str(&format!("; the group: {:?}", self.groups()));
         words
     }
 
@@ -534,7 +505,7 @@ impl Run {
         liveness::check_rest(&self.world)?;
         hints::check_rest(&self.world)?;
         convergence::check_mended(&self.history, &self.world)?;
-        let n = self.world.ring.effective_n(self.world.scenario.buckets[1].n);
+        let n = self.world.scenario.copies(&self.world.scenario.buckets[1]);
         for (key, shown) in shown.iter().enumerate() {
             let read = StrictRead {
                 started_us: self.world.now_us,

@@ -8,6 +8,7 @@ use torc_core::limits::{RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
 use torc_core::quorum::QuorumSize;
 
 use crate::chance::Chance;
+use crate::changes::{MOVING_SEEDS_FROM, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -25,8 +26,6 @@ const DATA_CENTRES_STREAM: u64 = 18;
 const LEAVERS_STREAM: u64 = 49;
 /// As above.
 const REST_STREAM: u64 = 22;
-/// As above.
-const RING_STREAM: u64 = 31;
 /// In some runs most records are too long to be sent unasked.
 const ROOM_STREAM: u64 = 1_616;
 
@@ -65,8 +64,8 @@ pub enum FaultKind {
     FailingReads,
     /// Free space is under the watermark.
     DiskFull,
-    /// A node is started with another configuration than its peers; nobody but its peers speaks to it.
-    Misconfigured,
+    /// A node of another cluster answers at a host's address, and acknowledges every write.
+    Stranger,
 }
 
 /// How messages travel.
@@ -135,19 +134,6 @@ pub struct ReapingPlan {
     pub hints_are_paused: bool,
     /// Every other key is not deleted in the end: there is something to fold.
     pub keys_live_on: bool,
-}
-
-/// How the order of homes changes while clients run: the first of them runs updates.
-#[derive(Clone, Debug)]
-pub struct RingPlan {
-    /// Shortest and longest time between two changes, in microseconds.
-    pub gap_us: (u64, u64),
-    /// Every host has heard of a change after this long, in microseconds, if it is up.
-    pub late_us_max: u64,
-    /// Nothing else goes wrong: updates must be answered as by one server, whoever is first.
-    pub is_all: bool,
-    /// Partitions get other homes, not only another order of them.
-    pub moves: bool,
 }
 
 /// See the module.
@@ -222,13 +208,15 @@ impl Scenario {
         }
         let mut contexts = Chance::new(seed, 11);
         let mut reaping = Chance::new(seed, 7);
-        let reaping = reaping.percent(15).then(|| ReapingPlan {
-            every_us: reaping.pick(&[2_000_000, 10_000_000]),
-            faulty_us: reaping.between(200, 600) * 1_000_000,
-            away: reaping.percent(40).then(|| reaping.index(nodes)),
-            hints_are_paused: reaping.percent(60),
-            keys_live_on: contexts.percent(60),
-        });
+        let reaping = reaping
+            .percent(if seed >= MOVING_SEEDS_FROM { 25 } else { 15 })
+            .then(|| ReapingPlan {
+                every_us: reaping.pick(&[2_000_000, 10_000_000]),
+                faulty_us: reaping.between(200, 600) * 1_000_000,
+                away: reaping.percent(40).then(|| reaping.index(nodes)),
+                hints_are_paused: reaping.percent(60),
+                keys_live_on: contexts.percent(60),
+            });
         let contexts = draw_contexts(&mut contexts, reaping.is_some());
         let mut clears = Chance::new(seed, CLEARS_STREAM);
         let is_calm = faults.is_empty();
@@ -297,73 +285,8 @@ impl Scenario {
         if scenario.load.clears > 0 && !is_calm && clears.percent(50) {
             scenario.forget_clocks();
         }
-        if nodes > 1 {
-            scenario.change_ring(&mut Chance::new(seed, RING_STREAM));
-        }
+        scenario.change_ring();
         scenario
-    }
-
-    /// The same, but nothing goes wrong: the ring changes, while a crowd of clients updates one key.
-    #[must_use]
-    pub fn draw_about_the_ring(seed: u64) -> Self {
-        let mut scenario = Self::draw(seed);
-        scenario.calm_all_but_the_ring(&mut Chance::new(seed, RING_STREAM));
-        scenario
-    }
-
-    /// In some runs the ring changes beside all else that happens, in some nothing else happens.
-    fn change_ring(&mut self, chance: &mut Chance) {
-        match chance.below(10) {
-            0 => {
-                self.ring = Some(RingPlan {
-                    gap_us: chance.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
-                    late_us_max: chance.pick(&[5_000, 100_000, 1_000_000]),
-                    is_all: false,
-                    moves: false,
-                });
-            }
-            1 => self.calm_all_but_the_ring(chance),
-            _ => {}
-        }
-    }
-
-    fn calm_all_but_the_ring(&mut self, chance: &mut Chance) {
-        let moves = chance.percent(60);
-        // A step of a move takes half a second: some hosts are to miss several.
-        let late_us_max = chance.pick(&[20_000, 200_000, if moves { 2_000_000 } else { 400_000 }]);
-        self.ring = Some(RingPlan {
-            gap_us: (500_000, 2_000_000),
-            late_us_max,
-            is_all: true,
-            moves,
-        });
-        self.nodes = chance.pick(&[3, 4, 4, 5, 5]);
-        self.dcs = 1;
-        self.restored = 0;
-        self.faults.clear();
-        self.victim = None;
-        self.has_leavers = false;
-        self.reaping = None;
-        self.contexts = ContextLimits::default();
-        self.skew_ms_max = 0;
-        self.drift_ppm_max = 0;
-        self.network = draw_network(chance, true);
-        // What is read from a disk may take longer than the others to hear of a change.
-        self.disk.read_us_max = chance.pick(&[1_000, 100_000, 100_000]);
-        self.load.clears = 0;
-        self.running_max = RUNNING_MAX_DEFAULT;
-        self.hostile_us = 20_000_000;
-        self.rest_us = 1_000_000;
-        self.buckets[1] = Bucket {
-            n: 3,
-            ..Bucket::available(BucketId(2), "redis", Conflict::Lww)
-        };
-    }
-
-    /// The ring changes, and nothing else goes wrong.
-    #[must_use]
-    pub fn is_about_the_ring(&self) -> bool {
-        self.ring.as_ref().is_some_and(|plan| plan.is_all)
     }
 
     /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had said: a
@@ -436,7 +359,7 @@ fn draw_faults(chance: &mut Chance) -> Vec<FaultKind> {
     let process = [F::Crash, F::CleanStop, F::PowerLoss];
     let damage = [F::Wipe, F::Restore, F::BitFlip];
     let disk = [F::LyingSync, F::FailingSync, F::SlowSync, F::DiskFull];
-    let odd = [F::ClockJump, F::Misconfigured];
+    let odd = [F::ClockJump, F::Stranger];
     let mut faults = Vec::new();
     if chance.percent(12) {
         return faults;
@@ -455,7 +378,7 @@ fn draw_faults(chance: &mut Chance) -> Vec<FaultKind> {
     faults
 }
 
-fn draw_network(chance: &mut Chance, is_calm: bool) -> NetworkPlan {
+pub(crate) fn draw_network(chance: &mut Chance, is_calm: bool) -> NetworkPlan {
     let is_clean = is_calm || chance.percent(25);
     NetworkPlan {
         loss: if is_clean { 0 } else { chance.pick(&[0, 5, 30, 100]) },

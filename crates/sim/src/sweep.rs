@@ -19,10 +19,7 @@ pub fn sweep(first: u64, count: u64, mut look: impl FnMut(Report) -> bool) {
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + count
-                        || is_over.load(Ordering::Relaxed)
-                        || sender.send(run(seed, false)).is_err()
-                    {
+                    if seed >= first + count || is_over.load(Ordering::Relaxed) || sender.send(run(seed, 0)).is_err() {
                         return;
                     }
                 }

@@ -1,8 +1,8 @@
-//! Whose data directory this is: a lock, and a file that names format, cluster, node and ring, which all must agree.
+//! Whose data directory this is: a lock, and a file that names format, cluster and node, which all must agree.
 //!
 //! ```text
 //! DIR/lock      held while the store is open; names the process
-//! DIR/identity  lines: torc-store / format / cluster / node / epoch: number and hash / the ring / CRC32C of all before, in hex
+//! DIR/identity  lines: torc-store / format / cluster / node / CRC32C of all before, in hex
 //! DIR/store/    log/ and tables/
 //! ```
 
@@ -15,8 +15,8 @@ use rustix::fs::Access;
 use crate::error::OpenError;
 use crate::options::StoreOptions;
 
-/// The format that is written. In 2 names of records began with their partition.
-const FORMAT: u32 = 4;
+/// The format that is written. Up to 4 the configuration listed the members, and their ids came from their names.
+const FORMAT: u32 = 5;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
@@ -168,14 +168,7 @@ fn is_ours(options: &StoreOptions) -> Result<bool, OpenError> {
 /// What the file says of a node.
 fn identity(options: &StoreOptions) -> String {
     let StoreOptions { cluster, node, .. } = options;
-    let (epoch, ring) = (epoch(options), &options.ring_description);
-    with_sum(&format!(
-        "torc-store\nformat {FORMAT}\n{cluster}\n{node}\n{epoch}\n{ring}"
-    ))
-}
-
-fn epoch(options: &StoreOptions) -> String {
-    format!("{} {:016x}", options.epoch.number, options.epoch.hash)
+    with_sum(&format!("torc-store\nformat {FORMAT}\n{cluster}\n{node}"))
 }
 
 fn with_sum(text: &str) -> String {
@@ -186,7 +179,7 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<(), OpenError> {
     let dir = options.dir.clone();
     let damaged = |what: &str| OpenError::damaged(options.dir.join(IDENTITY), what);
     let text = std::str::from_utf8(found).map_err(|_| damaged("not text"))?;
-    let mut lines = text.splitn(6, '\n');
+    let mut lines = text.split('\n');
     let mut next = || lines.next().unwrap_or_default();
     // The format comes first: a newer one may have other lines and another checksum.
     let (first, format) = (next(), next().strip_prefix("format "));
@@ -212,12 +205,6 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<(), OpenError> {
             let why = format!("{what}: choose another directory, or correct the configuration");
             return Err(OpenError::NotOurs { dir, why });
         }
-    }
-    if next() != epoch(options) {
-        // The rest is the ring, on several lines, and the sum.
-        let found = next().trim_end().rsplit_once('\n').unwrap_or_default().0.to_owned();
-        let expected = options.ring_description.clone();
-        return Err(OpenError::OtherRing { dir, found, expected });
     }
     Ok(())
 }

@@ -14,18 +14,6 @@ pub enum OpenError {
         /// What is the matter, and what to do.
         why: String,
     },
-    /// The directory was written under another ring or other buckets.
-    #[error(
-        "the data in {dir} were written under another ring: restore the members and buckets that they were written under"
-    )]
-    OtherRing {
-        /// The data directory.
-        dir: PathBuf,
-        /// The ring in words, as the directory has it.
-        found: String,
-        /// The same of the configuration.
-        expected: String,
-    },
     /// An earlier version of Torc has written the directory, in a format that is not read any more.
     #[error(
         "{dir} has format {found}, which this version of Torc does not read: take the data along with `torc export --all` of the old version and `torc import --all` of this one; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"

@@ -101,6 +101,7 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
                 Some(Holding::Complete) => 1,
                 Some(Holding::Rebuilding) => 2,
                 Some(Holding::Copying) => 3,
+                Some(Holding::Clearing) => 4,
                 None => return Stored::new(b'c', &of_what, &[], &[]).removed(),
             };
             Stored::new(b'c', &of_what, &[number], &[])
@@ -206,6 +207,7 @@ impl Facts {
                     1 => Holding::Complete,
                     2 => Holding::Rebuilding,
                     3 => Holding::Copying,
+                    4 => Holding::Clearing,
                     _ => return None,
                 };
                 state.holdings.push((place(of_what)?, holding));

@@ -3,8 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use torc_core::message::RingEpoch;
-
 /// Below this no sensible split exists; the budget is then taken to be this.
 const MEMORY_BYTES_LEAST: u64 = 8 << 20;
 /// What a node needs beside its caches, however small they are.
@@ -19,10 +17,6 @@ pub struct StoreOptions {
     pub cluster: String,
     /// This node's name; a directory of another node is refused.
     pub node: String,
-    /// What places data: a directory written under another ring is refused.
-    pub epoch: RingEpoch,
-    /// The same for people: both descriptions are shown when they differ.
-    pub ring_description: String,
     /// One budget for record cache, block cache, names in the log and `memory` buckets, in bytes.
     pub memory_bytes_max: u64,
     /// How often `buffered` commits are synced.

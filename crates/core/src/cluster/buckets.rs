@@ -1,10 +1,89 @@
-//! Buckets come, go and change their number of copies.
+//! Buckets come, go, and change their settings and their number of copies.
 
-use crate::bucket::Bucket;
-use crate::cluster::{Answer, Cluster, Copies, Part, Placement, PlacementId, Refusal};
+use crate::bucket::{Bucket, Durability, StorageClass};
+use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
 use crate::id::BucketId;
-use crate::limits::REPLICAS_MAX;
+use crate::limits::{
+    BUCKETS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
+};
+use crate::quorum::QuorumSize;
 use crate::ring::Wanted;
+
+/// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Flaw {
+    /// The name stands in paths.
+    #[error("a bucket's name has 1 to 64 of a-z, 0-9, '_' and '-'")]
+    Name,
+    /// A setting, and the most that it can be.
+    #[error("'{0}' can be 1 to {1}")]
+    Range(&'static str, u64),
+    /// A quorum, and the copies that there are.
+    #[error("'{0}' asks for more answers than there are copies ({1}); use a lower number, or a name such as quorum")]
+    Quorum(&'static str, u8),
+    /// A memory bucket has no disk to sync.
+    #[error("a bucket in memory can't be synced; leave 'durability' out, or keep the bucket on disk")]
+    SyncedMemory,
+    /// A setting under which the bucket's records were written.
+    #[error(
+        "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
+    )]
+    Fixed(&'static str),
+    /// See [`BUCKETS_MAX`].
+    #[error("a cluster can have {BUCKETS_MAX} buckets; drop one, or share one by prefixes of keys")]
+    TooMany,
+    /// See [`PLACEMENTS_MAX`].
+    #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
+    TooManyPlacements,
+}
+
+/// What holds of every bucket.
+fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
+    if !Bucket::is_name(&bucket.name) {
+        return Err(Flaw::Name);
+    }
+    if !wanted.is_sound() || wanted.copies() != bucket.n {
+        return Err(Flaw::Range("n", REPLICAS_MAX.into()));
+    }
+    for (name, value, max) in [
+        ("ttl", bucket.ttl_seconds.unwrap_or(1), TTL_SECONDS_MAX),
+        (
+            "value_bytes_max",
+            bucket.value_bytes_max.into(),
+            VALUE_BYTES_MAX_MAX.into(),
+        ),
+        ("siblings_max", bucket.siblings_max.into(), SIBLINGS_MAX_MAX.into()),
+    ] {
+        if !(1..=max).contains(&value) {
+            return Err(Flaw::Range(name, max));
+        }
+    }
+    if bucket.storage == StorageClass::Memory && bucket.durability == Durability::Synced {
+        return Err(Flaw::SyncedMemory);
+    }
+    check_quorums(bucket, bucket.n)
+}
+
+fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
+    for (name, size) in [("r", bucket.r), ("w", bucket.w)] {
+        if matches!(size, QuorumSize::Count(count) if count > copies) {
+            return Err(Flaw::Quorum(name, copies));
+        }
+    }
+    Ok(())
+}
+
+fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
+    let settings = [
+        ("name", old.name == new.name),
+        ("mode", old.mode == new.mode),
+        ("conflict", old.conflict == new.conflict),
+        ("storage", old.storage == new.storage),
+        ("durability", old.durability == new.durability),
+    ];
+    let changed = settings.into_iter().find(|(_, is_same)| !is_same);
+    changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))
+}
 
 impl Cluster {
     /// All buckets, each with its placement.
@@ -12,17 +91,87 @@ impl Cluster {
         self.buckets.values()
     }
 
-    pub(super) fn create(&mut self, index: u64, mut bucket: Bucket, homes: Vec<Copies>) -> Result<Answer, Refusal> {
-        if !Bucket::is_name(&bucket.name) || !(1..=REPLICAS_MAX).contains(&bucket.n) {
-            return Err(Refusal::Unsound);
+    /// The copies that a bucket wants.
+    #[must_use]
+    pub fn wanted_by(&self, id: BucketId) -> Option<&Wanted> {
+        let (_, placement) = self.buckets.get(&id)?;
+        self.placements.get(placement).map(|placement| &placement.wanted)
+    }
+
+    /// How many of them the members that stay can hold.
+    #[must_use]
+    pub fn copies_possible(&self, id: BucketId) -> u8 {
+        self.wanted_by(id).map_or(0, |wanted| wanted.placed(&self.holders()))
+    }
+
+    /// The command that creates a bucket. It may have to place all partitions: keep this off the node's thread.
+    #[must_use]
+    pub fn to_create(&self, mut bucket: Bucket, wanted: Wanted) -> Command {
+        bucket.n = wanted.copies();
+        let is_new = wanted.is_sound() && self.has_nodes_for(&wanted) && self.placement_for(&wanted).is_none();
+        let homes = if is_new { self.place_new(&wanted) } else { Vec::new() };
+        Command::Create {
+            expected: self.epoch,
+            bucket,
+            wanted,
+            homes,
         }
+    }
+
+    /// The command that gives the bucket of this id these settings and copies.
+    #[must_use]
+    pub fn to_adjust(&self, mut bucket: Bucket, wanted: Wanted) -> Command {
+        bucket.n = wanted.copies();
+        Command::Adjust {
+            expected: self.epoch,
+            bucket,
+            wanted,
+        }
+    }
+
+    /// The command that changes only its copies; `None` if there is no such bucket.
+    #[must_use]
+    pub fn to_resize(&self, id: BucketId, wanted: Wanted) -> Option<Command> {
+        let (bucket, _) = self.buckets.get(&id)?;
+        Some(self.to_adjust(bucket.clone(), wanted))
+    }
+
+    fn placement_for(&self, wanted: &Wanted) -> Option<PlacementId> {
+        let shared = self.placements().find(|(_, placement)| placement.wanted == *wanted);
+        shared.map(|(id, _)| id)
+    }
+
+    /// A plain number of copies may wait for nodes to join. Data centres must have them: a misspelt name would cost copies.
+    fn has_nodes_for(&self, wanted: &Wanted) -> bool {
+        matches!(wanted, Wanted::Copies(_)) || wanted.placed(&self.holders()) == wanted.copies()
+    }
+
+    fn check_counts(&self) -> Result<(), Flaw> {
+        if self.buckets.len() > BUCKETS_MAX {
+            Err(Flaw::TooMany)
+        } else if self.placements.len() > PLACEMENTS_MAX {
+            Err(Flaw::TooManyPlacements)
+        } else {
+            Ok(())
+        }
+    }
+
+    pub(super) fn create(
+        &mut self,
+        index: u64,
+        mut bucket: Bucket,
+        wanted: Wanted,
+        homes: Vec<Copies>,
+    ) -> Result<Answer, Refusal> {
+        check(&bucket, &wanted)?;
         if self.buckets().any(|(other, _)| other.name == bucket.name) {
             return Err(Refusal::NameTaken);
         }
-        let wanted = Wanted::Copies(bucket.n);
-        let shared = self.placements.iter().find(|(_, placement)| placement.wanted == wanted);
-        let placement = match shared {
-            Some((id, _)) => *id,
+        if !self.has_nodes_for(&wanted) {
+            return Err(Refusal::TooFewNodes);
+        }
+        let placement = match self.placement_for(&wanted) {
+            Some(id) => id,
             None => self.place(index, wanted, homes)?,
         };
         self.last_bucket += 1;
@@ -30,6 +179,7 @@ impl Cluster {
         bucket.id = BucketId(self.last_bucket);
         let id = bucket.id;
         self.buckets.insert(id, (bucket, placement));
+        self.check_counts()?;
         Ok(Answer::Bucket(id))
     }
 
@@ -39,31 +189,38 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
+    pub(super) fn adjust(&mut self, bucket: Bucket, wanted: Wanted) -> Result<Answer, Refusal> {
+        let (old, id) = self.buckets.get(&bucket.id).ok_or(Refusal::Unknown)?;
+        let placement = self.placements.get(id).ok_or(Refusal::Unknown)?;
+        check_fixed(old, &bucket)?;
+        check(&bucket, &wanted)?;
+        if (old.r, old.w) != (bucket.r, bucket.w) {
+            // Copies that are yet to be made answer no request.
+            let copies = placement.parts.iter().map(|part| part.homes.len()).min();
+            check_quorums(&bucket, copies.unwrap_or(0) as u8)?;
+        }
+        let id = if placement.wanted == wanted {
+            *id
+        } else {
+            self.resize(placement.clone(), wanted)?
+        };
+        self.buckets.insert(bucket.id, (bucket, id));
+        self.drop_placements();
+        self.check_counts()?;
+        Ok(Answer::Done)
+    }
+
     /// Others may share the bucket's placement, so it gets one of its own, with the same homes.
-    pub(super) fn resize(&mut self, id: BucketId, wanted: Wanted) -> Result<Answer, Refusal> {
-        let (bucket, placement) = self.buckets.get(&id).ok_or(Refusal::Unknown)?;
-        let placement = self.placements.get(placement).ok_or(Refusal::Unknown)?;
-        let copies = wanted.copies();
-        if !wanted.is_sound() {
-            return Err(Refusal::Unsound);
-        }
-        if placement.wanted == wanted {
-            return Ok(Answer::Done);
-        }
-        if copies > bucket.n && wanted.placed(&self.holders()) < copies {
+    fn resize(&mut self, old: Placement, wanted: Wanted) -> Result<PlacementId, Refusal> {
+        let is_short = wanted.copies() > old.wanted.copies() && wanted.placed(&self.holders()) < wanted.copies();
+        if is_short || !self.has_nodes_for(&wanted) {
             return Err(Refusal::TooFewNodes);
         }
-        let parts = placement.parts.clone();
-        if !parts.iter().all(Part::is_at_rest) {
+        if !old.parts.iter().all(Part::is_at_rest) {
             return Err(Refusal::Moving);
         }
-        let own = self.add_placement(Placement { wanted, parts });
-        self.buckets.entry(id).and_modify(|(bucket, placement)| {
-            bucket.n = copies;
-            *placement = own;
-        });
-        self.drop_placements();
-        Ok(Answer::Done)
+        self.want_plan();
+        Ok(self.add_placement(Placement { wanted, ..old }))
     }
 
     /// What no bucket uses any more is gone.

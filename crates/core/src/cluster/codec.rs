@@ -1,14 +1,15 @@
 //! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its page. Numbers are LEB128, lists
 //! have their length before them, and the first byte is the version. What is read is bounded by what is there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use crate::cluster::{
-    Change, Cluster, Command, Copies, DiskId, Homes, Member, Part, Place, Placement, PlacementId, Stage, Step,
+    Change, Cluster, Command, Copies, Course, Homes, Member, Obstacle, Part, Phase, Place, Placement, PlacementId,
+    Stage, Step,
 };
 use crate::cursor::{Cursor, Malformed, push_bytes, push_varint};
 use crate::id::{BucketId, NodeId, PartitionId};
@@ -107,36 +108,46 @@ structs! {
     BucketId { 0 }
     PartitionId { 0 }
     PlacementId { 0 }
-    DiskId { 0 }
-    Member { disk name address dc rack capacity features is_gone }
+    Member { name address dc rack capacity features is_gone }
     Copies { homes stand_ins }
     Place { placement partition }
     Change { gives takes stage }
-    Part { homes stand_ins epoch goal change former }
+    Part { homes stand_ins epoch goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
+    Course { phase last_settled_node capacities_before }
     Cluster {
-        epoch decided partitions members last_node banned features buckets last_bucket placements last_placement
+        id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
     }
 }
 
 enums! {
     Command {
-        1 Join { 0 member }
+        1 Join { 0 id 1 member }
         2 Describe { expected expected id id member member }
         3 Remove { 0 id }
-        4 Create { expected expected bucket bucket homes homes }
+        4 Create { expected expected bucket bucket wanted wanted homes homes }
         5 Drop { 0 id }
-        6 Resize { expected expected id id wanted wanted }
+        6 Adjust { expected expected bucket bucket wanted wanted }
         7 Plan { expected expected goals goals }
         8 CallOff { expected expected }
-        9 Step { place place expected expected step step }
+        9 Steps { 0 steps }
+        10 Wish { expected expected capacities capacities removed removed awaited awaited }
+        11 Spare { expected expected node node }
+        12 Conclude { expected expected obstacle obstacle }
     }
     Step {
         1 Join { gives gives takes takes }
         2 Switch { }
         3 Finish { }
         4 Clear { 0 node }
+        5 Ready { 0 node }
+    }
+    Phase { 1 Settled { } 2 Wished { awaited awaited } 3 Planned { } 4 Blocked { 0 obstacle } 5 Aborted { } }
+    Obstacle {
+        1 TooFewNodes { wanted wanted left left }
+        2 Full { node node bytes bytes room room }
+        3 Away { node node }
     }
     Stage { 1 Joining { } 2 Leaving { } }
     Wanted { 1 Copies { 0 copies } 2 ByDc { 0 by_dc } }
@@ -173,17 +184,6 @@ impl Packed for bool {
             1 => Ok(true),
             _ => Err(Malformed),
         }
-    }
-}
-
-impl Packed for u128 {
-    fn pack(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.to_le_bytes());
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        let (low, high) = (from.u64()?, from.u64()?);
-        Ok(Self::from(high) << 64 | Self::from(low))
     }
 }
 
@@ -231,6 +231,18 @@ impl<A: Packed, B: Packed> Packed for (A, B) {
     }
 }
 
+impl<A: Packed, B: Packed, C: Packed> Packed for (A, B, C) {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.0.pack(out);
+        self.1.pack(out);
+        self.2.pack(out);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        Ok((A::unpack(from)?, B::unpack(from)?, C::unpack(from)?))
+    }
+}
+
 fn pack_all<'a, T: Packed + 'a>(values: impl ExactSizeIterator<Item = &'a T>, out: &mut Vec<u8>) {
     push_varint(out, values.len() as u64);
     values.for_each(|value| value.pack(out));
@@ -253,16 +265,6 @@ impl<T: Packed> Packed for Vec<T> {
 }
 
 impl Packed for Homes {
-    fn pack(&self, out: &mut Vec<u8>) {
-        pack_all(self.iter(), out);
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        unpack_all(from)
-    }
-}
-
-impl<T: Packed + Ord> Packed for BTreeSet<T> {
     fn pack(&self, out: &mut Vec<u8>) {
         pack_all(self.iter(), out);
     }
@@ -301,9 +303,9 @@ mod tests {
             takes: Some(NodeId(5)),
         };
         let expected = 7;
-        let command = Command::Step { place, expected, step };
+        let command = Command::Steps(vec![(place, expected, step)]);
         let bytes = command.to_bytes();
-        assert_eq!(bytes[..], [1, 9, 1, 0xac, 2, 7, 1, 0, 1, 5]);
+        assert_eq!(bytes[..], [1, 9, 1, 1, 0xac, 2, 7, 1, 0, 1, 5]);
         assert_eq!(Command::from_bytes(&bytes), Some(command));
     }
 
@@ -314,6 +316,7 @@ mod tests {
         let expected = 4;
         let command = Command::Create {
             expected,
+            wanted: Wanted::Copies(bucket.n),
             bucket,
             homes,
         };

@@ -1,7 +1,7 @@
 //! What may be asked of the cluster group, and what it answers.
 
 use crate::bucket::Bucket;
-use crate::cluster::{Homes, Member, Place};
+use crate::cluster::{Flaw, Homes, Member, Obstacle, Place};
 use crate::id::{BucketId, NodeId};
 use crate::ring::Wanted;
 
@@ -9,9 +9,9 @@ use crate::ring::Wanted;
 /// never given twice, and where that is not enough, the command names the epoch on which it was decided (`expected`).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// A node wants to be a member. Asked twice for one disk, it gets the same id.
-    Join(Member),
-    /// A member has another address, capacity or release than before. Its disk, name and place stay.
+    /// A node becomes a member under this id, which must be the next one.
+    Join(NodeId, Member),
+    /// A member has another address, capacity or release than before. Its name and place stay.
     Describe {
         /// The epoch on which this was decided.
         expected: u64,
@@ -28,41 +28,62 @@ pub enum Command {
         expected: u64,
         /// What it is to be.
         bucket: Bucket,
+        /// Its copies.
+        wanted: Wanted,
         /// Where it is to be.
         homes: Vec<Copies>,
     },
     /// A bucket is deleted with all that is in it.
     Drop(BucketId),
-    /// A bucket gets a placement of its own, for so many copies. Its homes stay until a plan names others.
-    Resize {
+    /// A bucket gets other settings. For other copies it gets a placement of its own, whose homes stay until a plan names others.
+    Adjust {
         /// The epoch on which this was decided.
         expected: u64,
-        /// Which.
-        id: BucketId,
+        /// What it is to be.
+        bucket: Bucket,
         /// Its copies from now on.
         wanted: Wanted,
     },
-    /// These partitions are to have these homes.
+    /// These partitions are to have these homes. One that has taken a step since is left out if its goal no longer fits.
     Plan {
         /// The epoch on which this was decided.
         expected: u64,
         /// What is to change.
         goals: Vec<(Place, Copies)>,
     },
-    /// No home is to change any more. What nobody can take back ends by itself.
+    /// Members get other capacities or are removed, all under one plan.
+    Wish {
+        /// The epoch on which this was decided.
+        expected: u64,
+        /// A member with the capacity 0 leaves.
+        capacities: Vec<(NodeId, u32)>,
+        /// Members that are gone for good.
+        removed: Vec<NodeId>,
+        /// The plan waits some minutes at most until so many nodes can hold data.
+        awaited: u32,
+    },
+    /// The moves to one node are called off.
+    Spare {
+        /// The epoch on which this was decided.
+        expected: u64,
+        /// The taker.
+        node: NodeId,
+    },
+    /// There is no further plan.
+    Conclude {
+        /// The epoch on which this was decided.
+        expected: u64,
+        /// Why not; `None` if every partition is where it should be.
+        obstacle: Option<Obstacle>,
+    },
+    /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next wish. A move that
+    /// can't be taken back ends by itself.
     CallOff {
         /// The epoch on which this was decided.
         expected: u64,
     },
-    /// The next step of one partition.
-    Step {
-        /// Which.
-        place: Place,
-        /// The epoch of the partition on which the step was decided.
-        expected: u64,
-        /// What.
-        step: Step,
-    },
+    /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by itself.
+    Steps(Vec<(Place, u64, Step)>),
 }
 
 /// Who is to have a partition.
@@ -85,6 +106,8 @@ pub enum Step {
         /// The home that comes.
         takes: Option<NodeId>,
     },
+    /// A home that stays has done its share of the stage, where the stage waits for all of them. Requests don't notice it.
+    Ready(NodeId),
     /// Whoever stays or comes lacks nothing: reads ask them alone.
     Switch,
     /// The home that goes knows it: nothing asks it any more.
@@ -119,9 +142,6 @@ pub enum Refusal {
     /// Another member or bucket has the name.
     #[error("the name is taken")]
     NameTaken,
-    /// The disk belongs to a member that was removed. What it holds is old.
-    #[error("the member that had this disk was removed: start with an empty directory")]
-    Banned,
     /// The node's release lacks what the cluster already uses.
     #[error("the node's release is older than what the cluster uses")]
     TooOld,
@@ -131,6 +151,9 @@ pub enum Refusal {
     /// Each copy is on another node.
     #[error("that would be more copies than there are nodes for them")]
     TooFewNodes,
+    /// A bucket can't be so.
+    #[error(transparent)]
+    Bucket(#[from] Flaw),
     /// It names too many or too few of something, or one twice.
     #[error("the command is not a sound one")]
     Unsound,

@@ -1,298 +1,323 @@
-//! This node in the cluster group. A few members vote (`raft`); everybody else asks: now and then anyone, and at once who is heard
-//! to know more. So news reach a thousand nodes in a few seconds, and cost the leader nothing. No data wait for any of this.
-//!
-//! The first of the configured members founds the cluster, once all others have said that they know of none: a disk that was
-//! lost is told of it instead, and joins as a new seat.
+//! This node in the cluster group. A few members vote (`raft`). Every node asks for news: at once when a message names a newer
+//! ring, and once a second at random. So news reach a thousand nodes quickly, and cost the leader little. No data wait for any
+//! of this.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use bytes::Bytes;
 
 pub use crate::cluster::ledger::CLUSTER_GROUP;
-use crate::cluster::ledger::{Ledger, beginning};
+use crate::cluster::ledger::Ledger;
+use crate::cluster::rescue::era_of;
 use crate::cluster::talk::ClusterTalk;
-use crate::cluster::{Cluster, Command};
+use crate::cluster::{Cluster, Command, NoRescue, Page};
 use crate::id::{NodeId, Token};
 use crate::liveness::Liveness;
 use crate::message::Message;
 use crate::mutants::{Mutant, active};
-use crate::raft::{self, Position, Seat, Start};
+use crate::raft::{self, Raft};
 use crate::random::Random;
 use crate::site::Site;
-use crate::storage::{GroupLog, LogChange, StoreOp};
+use crate::storage::{BootState, GroupLog, LogChange, StoreOp};
 use crate::time::Time;
 
 /// How often a node asks another one what was decided, in milliseconds.
 const ASK_MS: u64 = 1_000;
+/// A node that hears of news repeats its question after so long, in milliseconds: requests wait for the answer.
+const ASK_AGAIN_MS: u64 = 20;
+/// A node tells so many peers at once that it has a new ring. Each of them does the same.
+const TOLD_MAX: usize = 16;
 /// A voter that is dead for this long is replaced, in milliseconds: most nodes are back before.
 const AWAY_MS: u64 = 600_000;
+/// A group may be rescued when no leader was heard of for so long, in milliseconds: several elections.
+const LEADERLESS_MS: u64 = 10_000;
 
 /// See the module.
 #[derive(Debug)]
 pub struct Group {
-    /// If not, it founds, sends, keeps and answers nothing.
-    takes_part: bool,
     random: Random,
-    /// `None` as long as no cluster is known here.
-    ledger: Option<Ledger>,
-    /// It begins once this is on the disk.
-    beginning: Option<(Token, GroupLog)>,
-    /// What answers to questions must name.
-    nonce: u64,
+    ledger: Ledger,
+    /// A log that replaces the ledger once it is on the disk. Until then the ledger does nothing.
+    next: Option<(Token, GroupLog)>,
     ask_at: Time,
-    /// Nodes that know of no cluster either.
-    without: BTreeSet<NodeId>,
+    /// After which entry this node asked for news last, and when.
+    asked: (u64, Time),
+    /// When this node last heard of a leader.
+    led_at: Time,
 }
 
 /// What it knows of the group, in a line.
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(ledger) = &self.ledger else {
-            return write!(f, "no cluster is known");
-        };
-        let (applied, leader) = (ledger.applied(), ledger.raft().leader());
-        let voters = ledger.raft().voters();
-        write!(f, "entry {applied}, led by {leader:?}, voters {voters:?}")
+        let (applied, raft) = (self.ledger.applied(), self.ledger.raft());
+        write!(
+            f,
+            "entry {applied}, led by {:?}, voters {:?}",
+            raft.leader(),
+            raft.voters()
+        )
     }
 }
 
+/// Which member a disk belongs to, and of which cluster; `None` if it has neither founded nor joined one.
+#[must_use]
+pub fn known(boot: &BootState) -> Option<(NodeId, Cluster)> {
+    let group = Group::open(boot, 0, Time(0))?;
+    Some((group.node(), group.cluster().clone()))
+}
+
 impl Group {
-    /// As the disk says, if this node takes part.
+    /// As the disk says; `None` if it knows no cluster.
     #[must_use]
-    pub fn new(takes_part: bool, logs: &[GroupLog], seed: u64, now: Time) -> Self {
+    pub fn open(boot: &BootState, seed: u64, now: Time) -> Option<Self> {
         let mut random = Random::new(seed);
-        let (seed, nonce) = (random.next_u64(), random.next_u64());
-        Self {
-            takes_part,
-            ledger: logs
-                .iter()
-                .find(|log| takes_part && log.group == CLUSTER_GROUP)
-                .and_then(|log| Ledger::open(log, seed, now)),
+        let log = boot.logs.iter().find(|log| log.group == CLUSTER_GROUP)?;
+        Some(Self {
+            ledger: Ledger::open(log, random.next_u64(), now)?,
             random,
-            beginning: None,
-            nonce,
-            ask_at: if takes_part { now } else { Time::NEVER },
-            without: BTreeSet::new(),
-        }
+            next: None,
+            ask_at: now,
+            asked: (0, now),
+            led_at: now,
+        })
+    }
+
+    /// This node.
+    #[must_use]
+    pub fn node(&self) -> NodeId {
+        self.ledger.seat().node
     }
 
     /// The cluster, as far as this node knows it durably.
     #[must_use]
-    pub fn cluster(&self) -> Option<&Cluster> {
-        self.ledger.as_ref().map(Ledger::cluster)
+    pub fn cluster(&self) -> &Cluster {
+        self.ledger.cluster()
+    }
+
+    /// The same for a node that is to begin its log with it.
+    #[must_use]
+    pub fn page(&self) -> Page {
+        self.ledger.page()
     }
 
     /// True if this node leads the group.
     #[must_use]
     pub fn is_leading(&self) -> bool {
-        self.ledger.as_ref().is_some_and(Ledger::is_leading)
+        self.ledger.is_leading() && self.next.is_none()
+    }
+
+    /// Who leads. Only voters know that.
+    #[must_use]
+    pub fn leader(&self) -> Option<NodeId> {
+        self.ledger.raft().leader().map(|seat| seat.node)
     }
 
     /// Who votes, as far as this node knows.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
-        let voters = self.ledger.iter().flat_map(|ledger| ledger.raft().voters());
-        voters.map(|voter| voter.node)
+        self.ledger.raft().voters().iter().map(|voter| voter.node)
     }
 
     /// When `go_on` is due.
     #[must_use]
     pub fn due(&self) -> Time {
-        let raft = self.ledger.as_ref().map(|ledger| ledger.raft().deadline());
-        self.ask_at.min(raft.unwrap_or(Time::NEVER))
+        match self.next {
+            Some(_) => Time::NEVER,
+            None => self.ask_at.min(self.ledger.raft().deadline()),
+        }
     }
 
     /// Does what waits for time.
     pub fn go_on(&mut self, site: &mut Site) {
         let now = site.now.time;
-        if let Some(ledger) = &mut self.ledger
-            && ledger.raft().deadline() <= now
-        {
-            ledger.act(site, |raft, now, out| raft.on_time(now, out));
-        }
-        if now < self.ask_at {
+        if now < self.due() {
             return;
         }
-        self.ask_at = now.plus_ms(ASK_MS);
-        self.found(site);
-        if let Some(ledger) = self.ledger.as_mut().filter(|ledger| ledger.is_leading()) {
+        self.act(site, |raft, now, out| raft.on_time(now, out));
+        if self.leader().is_some() {
+            self.led_at = now;
+        }
+        if self.is_leading() {
             let is_dead = |node| node != site.id && site.peers.liveness(node) == Liveness::Dead;
             let is_away = |node: &NodeId| is_dead(*node) && site.peers.since(*node).plus_ms(AWAY_MS) <= now;
-            let members = ledger.cluster().members().map(|(id, _)| id);
-            let away: Vec<NodeId> = members.filter(is_away).collect();
-            ledger.choose_voters(|node| away.contains(&node), site);
+            let away: Vec<NodeId> = self.cluster().members().map(|(id, _)| id).filter(is_away).collect();
+            self.ledger.choose_voters(|node| away.contains(&node), site);
         }
-        let mut peers: Vec<NodeId> = site.peers.up().collect();
-        if self.ledger.is_some() && !peers.is_empty() {
-            let at = self.random.below(peers.len() as u64) as usize;
-            peers = vec![peers[at]];
-            if active(Mutant::NewsUnasked) {
-                return;
+        if now >= self.ask_at {
+            self.ask_at = now.plus_ms(ASK_MS);
+            let mut peers = self.draw_peers(1, site);
+            if self.led_at.plus_ms(LEADERLESS_MS / 2) <= now {
+                peers.extend(self.voters().filter(|node| site.peers.is_up(*node)));
             }
+            self.ask(&peers, site);
         }
-        self.ask(&peers, site);
     }
 
-    fn ask(&mut self, peers: &[NodeId], site: &mut Site) {
-        if peers.is_empty() {
+    fn act(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<raft::Effect>)) {
+        if self.next.is_none() {
+            self.ledger.act(site, action);
+        }
+    }
+
+    fn draw_peers(&mut self, count: usize, site: &Site) -> Vec<NodeId> {
+        let mut peers: Vec<NodeId> = site.peers.up().collect();
+        let count = count.min(peers.len());
+        let draw = |_| peers.swap_remove(self.random.below(peers.len() as u64) as usize);
+        (0..count).map(draw).collect()
+    }
+
+    /// This node acts on a new ring. Any message tells the others its number.
+    pub fn spread_news(&mut self, site: &mut Site) {
+        let peers = self.draw_peers(TOLD_MAX, site);
+        if !peers.is_empty() {
+            site.send(&peers, Message::Pulse);
+        }
+    }
+
+    /// A message names the ring of its sender: if that is a newer one, the sender is asked for it.
+    pub fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
+        let (applied, now) = (self.ledger.applied(), site.now.time);
+        if number <= applied || number <= self.ledger.raft().settled() {
             return;
         }
-        let nonce = self.nonce;
-        let after = self.ledger.as_ref().map_or(0, Ledger::applied);
-        site.send(peers, Message::Cluster(ClusterTalk::Ask { nonce, after }));
-    }
-
-    /// The first configured member founds the cluster if nobody has one.
-    fn found(&mut self, site: &mut Site) {
-        let is_free = self.ledger.is_none() && self.beginning.is_none();
-        let members = site.places.members();
-        let is_without = |node: NodeId| node == site.id || self.without.contains(&node);
-        if is_free && is_founder(site.id, site) && members.iter().all(|member| is_without(member.id)) {
-            let cluster = Cluster::of_configuration(site.places.ring(), &site.catalog);
-            let seat = self.new_seat(site);
-            let (at, voters) = (Position::default(), vec![seat]);
-            self.begin(seat, Start { at, voters }, &cluster, site);
+        if self.asked.0 != applied || self.asked.1.plus_ms(ASK_AGAIN_MS) <= now {
+            self.asked = (applied, now);
+            self.ask(&[from], site);
         }
     }
 
-    fn new_seat(&mut self, site: &Site) -> Seat {
-        // 0 is what others say who don't know it.
-        let number = self.random.next_u64().max(1);
-        Seat { node: site.id, number }
-    }
-
-    fn begin(&mut self, seat: Seat, start: Start, cluster: &Cluster, site: &mut Site) {
-        let change = beginning(seat, start, cluster);
-        let mut log = GroupLog::default();
-        log.change(&change);
-        let token = site.ask_store(StoreOp::ChangeLog(Box::new(change)));
-        self.beginning = Some((token, log));
-        self.without.clear();
-    }
-
-    /// Something is durable, or the store has failed; true if it was asked for here.
-    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
-        if let Some((_, log)) = self.beginning.take_if(|(begun, _)| *begun == token) {
-            if is_done {
-                let seed = self.random.next_u64();
-                self.ledger = Ledger::open(&log, seed, site.now.time);
-            }
-            return true;
-        }
-        let ledger = self.ledger.as_mut();
-        ledger.is_some_and(|ledger| ledger.on_stored(token, is_done, site))
-    }
-
-    /// A member of the Raft group says something.
-    pub fn on_raft(&mut self, from: NodeId, message: raft::Message, site: &mut Site) {
-        if let Some(ledger) = &mut self.ledger
-            && message.from.node == from
-            && message.to.node == site.id
-        {
-            ledger.act(site, |raft, now, out| raft.on(now, message, out));
-        }
-    }
-
-    /// The connection to a peer broke.
-    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
-        if let Some(ledger) = &mut self.ledger {
-            ledger.act(site, |raft, now, _| raft.on_broken(now, node));
+    fn ask(&self, peers: &[NodeId], site: &mut Site) {
+        if !peers.is_empty() && !active(Mutant::NewsUnasked) {
+            let after = self.ledger.applied();
+            site.send(peers, Message::Cluster(ClusterTalk::Ask { after }));
         }
     }
 
     /// Another node asks, answers or proposes.
     pub fn on_talk(&mut self, from: NodeId, talk: ClusterTalk, site: &mut Site) {
-        if !self.takes_part {
-            return;
-        }
         match talk {
-            ClusterTalk::Ask { nonce, after } => self.on_ask(from, nonce, after, site),
-            ClusterTalk::Nothing { nonce } if self.nonce == nonce => {
-                self.without.insert(from);
-                self.found(site);
-            }
-            ClusterTalk::Entries { nonce, after, entries } if self.nonce == nonce => {
-                if let Some(ledger) = &mut self.ledger {
-                    ledger.act(site, |raft, _, out| raft.learn(after, entries, out));
+            ClusterTalk::Ask { after } => {
+                let led = self.leader().map(|_| ClusterTalk::Led);
+                for answer in self.ledger.since(after).into_iter().chain(led) {
+                    site.send(&[from], Message::Cluster(answer));
                 }
             }
-            ClusterTalk::Page { nonce, start, cluster } if self.nonce == nonce => {
-                let Some(cluster) = Cluster::from_bytes(&cluster) else {
-                    return;
-                };
-                if let Some(ledger) = &mut self.ledger {
-                    ledger.take(start, cluster, site);
-                } else if self.beginning.is_none() {
-                    let seat = self.new_seat(site);
-                    self.begin(seat, start, &cluster, site);
+            ClusterTalk::Entries { after, entries } if self.is_of_this_era(after) => {
+                self.act(site, |raft, _, out| raft.learn(after, entries, out));
+            }
+            ClusterTalk::Page(bytes) => {
+                if let Some(page) = Page::from_bytes(&bytes) {
+                    self.on_page(page, site);
                 }
             }
-            ClusterTalk::Nothing { .. } | ClusterTalk::Entries { .. } | ClusterTalk::Page { .. } => {}
-            ClusterTalk::Propose(command) => self.write(command, site),
+            // A disk that has not been recognised may be an old one, and hold less than its node believes.
+            ClusterTalk::Propose(command) if site.peers.is_introduced(from) => self.write(command, site),
+            ClusterTalk::Led => self.led_at = site.now.time,
+            ClusterTalk::Entries { .. } | ClusterTalk::Propose(_) => {}
         }
     }
 
-    fn on_ask(&mut self, from: NodeId, nonce: u64, after: u64, site: &mut Site) {
-        let Some(ledger) = &self.ledger else {
-            if after > 0 {
-                self.ask(&[from], site);
-            } else if self.beginning.is_none() {
-                if is_founder(from, site) {
-                    // An answer that is still on its way may speak of a cluster whose only disk is lost: this one founds the next.
-                    self.nonce = self.random.next_u64();
-                }
-                site.send(&[from], Message::Cluster(ClusterTalk::Nothing { nonce }));
-            }
+    /// Takes the page of another node, if it is a newer one of this cluster.
+    pub fn on_page(&mut self, page: Page, site: &mut Site) {
+        let (ours, theirs) = (self.cluster(), &page.cluster);
+        let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
+        if !is_ours || page.start.at.index <= self.ledger.applied() || self.next.is_some() {
             return;
-        };
-        let is_ahead = after > ledger.applied();
-        if let Some(answer) = ledger.since(nonce, after) {
-            site.send(&[from], Message::Cluster(answer));
-        } else if is_ahead {
-            self.ask(&[from], site);
+        }
+        if self.is_of_this_era(page.start.at.index) {
+            self.ledger.take(page, site);
+        } else {
+            let log = page.log_of(site.id, self.random.next_u64());
+            self.replace(log, site);
         }
     }
 
-    /// Wants a command to be written, here or by whoever leads. It may get lost: who proposes sees in the cluster what has
-    /// become of it, and may say it again.
+    fn is_of_this_era(&self, index: u64) -> bool {
+        era_of(index) == era_of(self.ledger.applied())
+    }
+
+    /// A member of the Raft group, which acts on the ring of this number, says something.
+    pub fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
+        if message.from.node == from && message.to.node == site.id && self.is_of_this_era(number) {
+            self.act(site, |raft, now, out| raft.on(now, message, out));
+        }
+    }
+
+    /// The connection to a peer broke.
+    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.act(site, |raft, now, _| raft.on_broken(now, node));
+    }
+
+    /// Wants a command to be written, here or by whoever leads. It may get lost, and may be proposed again.
     pub fn propose(&mut self, command: &Command, site: &mut Site) {
         let command = command.to_bytes();
-        let Some(ledger) = &self.ledger else { return };
-        if ledger.is_leading() {
+        if self.is_leading() {
             return self.write(command, site);
         }
-        let voters = ledger.raft().voters().iter().map(|voter| voter.node);
-        let voters: Vec<NodeId> = voters.filter(|node| *node != site.id).collect();
+        let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();
         if !voters.is_empty() {
             site.send(&voters, Message::Cluster(ClusterTalk::Propose(command)));
         }
     }
 
-    /// Writes a command if this node leads, and can read it.
+    /// Writes a command if this node leads, can read it, and is not busy.
     fn write(&mut self, command: Bytes, site: &mut Site) {
-        if let Some(ledger) = &mut self.ledger
-            && Command::from_bytes(&command).is_some()
-        {
-            // Who does not lead, or is busy, leaves it.
-            let _ = ledger.act(site, |raft, _, out| raft.propose(command, out));
+        if self.is_leading() && Command::from_bytes(&command).is_some() {
+            let _ = self.ledger.act(site, |raft, _, out| raft.propose(command, out));
         }
     }
 
-    /// This node's disk is older than what its peers remember: it may have forgotten what it has promised. So it is another seat
-    /// from now on, and asks for everything.
+    /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new seat.
     pub fn forget(&mut self, site: &mut Site) {
-        self.nonce = self.random.next_u64();
-        if let Some(ledger) = self.ledger.take() {
-            site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
-                start: ledger.applied(),
-                after: ledger.applied(),
-                ..LogChange::default()
-            })));
+        if self.next.is_none() {
+            let log = self.page().log_of(site.id, self.random.next_u64());
+            self.replace(log, site);
         }
     }
-}
 
-/// Of the configured members the first.
-fn is_founder(node: NodeId, site: &Site) -> bool {
-    site.places.members().first().is_some_and(|first| first.id == node)
+    /// The members that a rescue would remove: all that are out of reach.
+    ///
+    /// # Errors
+    /// Why there is no rescue.
+    pub fn rescue_plan(&self, site: &Site) -> Result<Vec<NodeId>, NoRescue> {
+        if self.leader().is_some() || site.now.time < self.led_at.plus_ms(LEADERLESS_MS) {
+            return Err(NoRescue::HasLeader);
+        }
+        let is_ahead = |peer| site.peers.ring_number_of(peer) > self.cluster().epoch();
+        if self.next.is_some() || site.places.is_changing() || site.peers.connected().any(is_ahead) {
+            return Err(NoRescue::Behind);
+        }
+        let members = site.places.members().iter().map(|member| member.id);
+        Ok(members
+            .filter(|node| !site.peers.is_heard(*node) && *node != site.id)
+            .collect())
+    }
+
+    /// Founds the group anew, if these are still the members that are lost.
+    pub fn rescue(&mut self, lost: &[NodeId], site: &mut Site) {
+        if self.rescue_plan(site).is_ok_and(|plan| plan == lost) {
+            let cluster = self.cluster().rescued(site.id, lost);
+            let page = Page::founding(cluster, site.id, self.random.next_u64());
+            self.replace(page.log_of_founder(), site);
+        }
+    }
+
+    fn replace(&mut self, change: LogChange, site: &mut Site) {
+        let mut log = GroupLog::default();
+        log.change(&change);
+        self.next = Some((site.ask_store(StoreOp::ChangeLog(Box::new(change))), log));
+    }
+
+    /// Something is durable, or the store has failed; true if it was asked for here.
+    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let Some((asked, log)) = &self.next else {
+            return self.ledger.on_stored(token, is_done, site);
+        };
+        if *asked != token {
+            return false;
+        }
+        if is_done && let Some(ledger) = Ledger::open(log, self.random.next_u64(), site.now.time) {
+            (self.ledger, self.next) = (ledger, None);
+        }
+        true
+    }
 }

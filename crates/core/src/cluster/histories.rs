@@ -20,7 +20,7 @@ pub(super) fn places(cluster: &Cluster) -> Vec<Place> {
 }
 
 /// All steps that may be next.
-fn next_steps(cluster: &Cluster) -> Vec<Command> {
+pub(crate) fn next_steps(cluster: &Cluster) -> Vec<Command> {
     let mut commands = Vec::new();
     for place in places(cluster) {
         let part = cluster.part(place).expect("it is one of the cluster's");
@@ -39,7 +39,11 @@ fn next_steps(cluster: &Cluster) -> Vec<Command> {
         };
         steps.extend(part.former.iter().map(|node| Step::Clear(*node)));
         let expected = part.epoch;
-        commands.extend(steps.into_iter().map(|step| Command::Step { place, expected, step }));
+        commands.extend(
+            steps
+                .into_iter()
+                .map(|step| Command::Steps(vec![(place, expected, step)])),
+        );
     }
     commands
 }
@@ -83,11 +87,11 @@ fn any_wanted(random: &mut Random) -> Wanted {
 }
 
 fn any_member(random: &mut Random) -> Member {
-    let disk = 1 + random.below(14) as u32;
+    let number = 1 + random.below(14) as u32;
     Member {
-        dc: format!("dc{}", 1 + disk % 2).into(),
+        dc: format!("dc{}", 1 + number % 2).into(),
         capacity: random.below(4) as u32,
-        ..member(disk)
+        ..member(number)
     }
 }
 
@@ -105,7 +109,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
         .copied()
         .unwrap_or(any_place);
     match random.below(40) {
-        0..3 => Command::Join(any_member(random)),
+        0..3 => Command::Join(NodeId(cluster.last_node + 1), any_member(random)),
         3 if random.chance(1, 3) => Command::Remove(any_node(random)),
         4 => {
             let id = any_node(random);
@@ -120,16 +124,18 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
             let homes = cluster.place_new(&Wanted::Copies(bucket.n));
             Command::Create {
                 expected,
+                wanted: Wanted::Copies(bucket.n),
                 bucket,
                 homes,
             }
         }
         6 if random.chance(1, 3) => Command::Drop(any_bucket(random)),
-        7 => Command::Resize {
-            expected,
-            id: any_bucket(random),
-            wanted: any_wanted(random),
-        },
+        7 => cluster
+            .to_resize(any_bucket(random), any_wanted(random))
+            .unwrap_or(Command::Spare {
+                expected,
+                node: any_node(random),
+            }),
         8 => Command::CallOff { expected },
         9..12 => {
             let away = (0..random.below(3)).map(|_| any_node(random)).collect();
@@ -160,7 +166,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
             ];
             let expected = cluster.part(place).map_or(0, |part| part.epoch);
             let step = steps[random.below(6) as usize];
-            Command::Step { place, expected, step }
+            Command::Steps(vec![(place, expected, step)])
         }
         _ => {
             let steps = next_steps(cluster);
@@ -288,7 +294,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
             );
             check(&before, &group, &command);
             let once = group.cluster.clone();
-            moved += u32::from(is_done && matches!(command, Command::Step { step: Step::Finish, .. }));
+            moved += u32::from(is_done && matches!(&command, Command::Steps(steps) if steps[0].2 == Step::Finish));
             if is_done {
                 done.push(command);
             }

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::cluster::talk::ClusterTalk;
-use crate::cluster::{Cluster, Command};
+use crate::cluster::{Cluster, Command, Page};
+use crate::effect::Notice;
 use crate::id::{GroupId, NodeId, Token};
 use crate::limits::RAFT_APPEND_BYTES_MAX;
 use crate::message::Message;
@@ -28,6 +29,8 @@ pub struct Ledger {
     raft: Raft,
     cluster: Cluster,
     applied: u64,
+    /// How a log begins that has this cluster as its page.
+    shown: Start,
     /// The disk says that entries up to here are committed.
     committed: u64,
     /// What the disk was asked to hold last: the vote, the last entry, and where the log begins.
@@ -55,7 +58,7 @@ struct Write {
 }
 
 /// What the disk is to hold of a log that begins with a page.
-pub fn beginning(seat: Seat, start: Start, cluster: &Cluster) -> LogChange {
+pub fn beginning(seat: Seat, Page { start, cluster }: &Page) -> LogChange {
     let index = start.at.index;
     // Terms never fall in a log.
     let (term, vote) = (start.at.term, None);
@@ -66,7 +69,7 @@ pub fn beginning(seat: Seat, start: Start, cluster: &Cluster) -> LogChange {
             seat,
             ballot,
             committed: index,
-            start,
+            start: start.clone(),
         }
         .to_bytes(),
         page: Some(page(index, cluster)),
@@ -104,6 +107,7 @@ impl Ledger {
             raft: Raft::new(seat, stored, seed, now)?,
             cluster,
             applied,
+            shown: start.clone(),
             committed,
             ballot,
             last: log.start + log.entries.len() as u64,
@@ -113,7 +117,7 @@ impl Ledger {
             writes: VecDeque::new(),
             seats: BTreeMap::new(),
         };
-        ledger.apply();
+        ledger.apply(drop);
         Some(ledger)
     }
 
@@ -125,6 +129,15 @@ impl Ledger {
     /// The last entry that the cluster shows.
     pub fn applied(&self) -> u64 {
         self.applied
+    }
+
+    pub fn page(&self) -> Page {
+        let (start, cluster) = (self.shown.clone(), self.cluster.clone());
+        Page { start, cluster }
+    }
+
+    pub fn seat(&self) -> Seat {
+        self.seat
     }
 
     pub fn raft(&self) -> &Raft {
@@ -154,7 +167,7 @@ impl Ledger {
         }
         if active(Mutant::DecisionForgotten) {
             self.committed = self.raft.settled().max(self.committed);
-            self.apply();
+            self.apply(|notice| site.notice(notice));
         }
         let is_known = |write: &Write| write.committed >= self.raft.settled();
         if self.raft.settled() > self.committed && !self.writes.back().is_some_and(is_known) {
@@ -216,11 +229,11 @@ impl Ledger {
                 self.act(site, |raft, now, out| raft.on_saved(now, number, out));
             }
         }
-        self.apply();
+        self.apply(|notice| site.notice(notice));
         true
     }
 
-    fn apply(&mut self) {
+    fn apply(&mut self, mut tell: impl FnMut(Notice)) {
         if let Some((index, cluster)) = self.newer.take_if(|newer| newer.0 <= self.committed) {
             (self.applied, self.cluster) = (index, cluster);
         }
@@ -231,9 +244,15 @@ impl Ledger {
             if let Content::Data(data) = &entry.content
                 && let Some(command) = Command::from_bytes(data)
             {
-                // Who proposed it sees in the cluster what came of it.
-                let _ = self.cluster.apply(self.applied, command);
+                let told = (!matches!(command, Command::Steps(_))).then(|| Box::new(command.clone()));
+                let (index, result) = (self.applied, self.cluster.apply(self.applied, command));
+                if let Some(command) = told {
+                    tell(Notice::Decided { index, command, result });
+                }
             }
+        }
+        if let Some(start) = self.raft.start_at(self.applied) {
+            self.shown = start;
         }
         if self.applied > self.start.at.index + 2 * KEPT {
             let start = self.raft.trim(self.applied - KEPT).clone();
@@ -243,8 +262,8 @@ impl Ledger {
     }
 
     /// What follows an entry, for a node that asks; `None` if that is nothing.
-    pub fn since(&self, nonce: u64, after: u64) -> Option<ClusterTalk> {
-        if after >= self.applied && after > 0 {
+    pub fn since(&self, after: u64) -> Option<ClusterTalk> {
+        if after >= self.applied {
             return None;
         }
         let mut bytes = 0;
@@ -257,20 +276,19 @@ impl Ledger {
             bytes <= RAFT_APPEND_BYTES_MAX
         };
         let entries: Vec<Entry> = entries.take_while(is_small).cloned().collect();
-        if after > 0 && !entries.is_empty() {
-            return Some(ClusterTalk::Entries { nonce, after, entries });
+        if !entries.is_empty() {
+            return Some(ClusterTalk::Entries { after, entries });
         }
-        let start = self.raft.start_at(self.applied)?;
-        let cluster = self.cluster.to_bytes();
-        Some(ClusterTalk::Page { nonce, start, cluster })
+        Some(ClusterTalk::Page(self.page().to_bytes()))
     }
 
     /// Takes the page of another node, if this log ends before it.
-    pub fn take(&mut self, start: Start, cluster: Cluster, site: &mut Site) {
-        let index = start.at.index;
-        let mut effects = Vec::new();
+    pub fn take(&mut self, Page { start, cluster }: Page, site: &mut Site) {
+        let (mut effects, at) = (Vec::new(), start.at);
         if self.raft.copy(start, &mut effects) {
-            self.newer = Some((index, cluster));
+            self.newer = Some((at.index, cluster));
+        } else {
+            self.raft.learn_committed(at, &mut effects);
         }
         // Nothing else is to be copied.
         self.raft.on_copied();

@@ -1,25 +1,30 @@
-//! Members come and go. A member is a disk with a name: who has lost the disk is another member, and who was removed never
-//! returns.
+//! Members come and go. An id is never given twice, so a member that was removed never returns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::cluster::{Answer, Cluster, Refusal};
+use crate::cluster::{Answer, Cluster, Command, Refusal};
 use crate::id::NodeId;
 use crate::limits::{CLUSTER_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX};
+use crate::quorum::DcId;
 
-/// A data directory, drawn at random when it is made.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct DiskId(pub u128);
+/// What becomes of a node that comes with an empty directory.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Admission {
+    /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its copies.
+    Known(NodeId),
+    /// This command makes it a member.
+    New(Command),
+    /// It can't be one.
+    Refused(Refusal),
+}
 
 /// One node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
-    /// Its disk.
-    pub disk: DiskId,
     /// Its name, which no other member has.
     pub name: Arc<str>,
-    /// Where others reach it.
+    /// Where others reach it: its host and base port.
     pub address: Arc<str>,
     /// Its data centre's name.
     pub dc: Arc<str>,
@@ -34,6 +39,20 @@ pub struct Member {
 }
 
 impl Member {
+    /// A member of this name that has the defaults of the configuration, and its name for an address.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self {
+            name: name.into(),
+            address: name.into(),
+            dc: "dc1".into(),
+            rack: "rack1".into(),
+            capacity: 1,
+            features: 0,
+            is_gone: false,
+        }
+    }
+
     /// Whether it may be a home or a stand-in.
     #[must_use]
     pub fn may_hold(&self) -> bool {
@@ -53,6 +72,33 @@ impl Cluster {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
+    /// The member with this id. One that was removed is there as long as a partition names it.
+    #[must_use]
+    pub fn member(&self, id: NodeId) -> Option<&Member> {
+        self.members.get(&id)
+    }
+
+    /// The member of this name, unless it was removed.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<NodeId> {
+        let found = self
+            .members()
+            .find(|(_, member)| *member.name == *name && !member.is_gone);
+        found.map(|(id, _)| id)
+    }
+
+    /// True if this was a member, and is none any more.
+    #[must_use]
+    pub fn was_removed(&self, id: NodeId) -> bool {
+        id.0 <= self.last_node && self.member(id).is_none_or(|member| member.is_gone)
+    }
+
+    /// The number of a member's data centre, which never changes.
+    #[must_use]
+    pub fn dc_of(&self, member: &Member) -> DcId {
+        DcId(self.dcs.iter().take_while(|dc| **dc != member.dc).count() as u16)
+    }
+
     /// How many members each data centre has for partitions.
     pub(super) fn holders(&self) -> BTreeMap<&str, usize> {
         let mut sizes = BTreeMap::new();
@@ -62,29 +108,48 @@ impl Cluster {
         sizes
     }
 
-    pub(super) fn join(&mut self, member: Member) -> Result<Answer, Refusal> {
-        self.check(&member)?;
-        if let Some((id, _)) = self.members().find(|(_, other)| other.disk == member.disk) {
-            return Ok(Answer::Member(id));
+    /// See [`Admission`].
+    #[must_use]
+    pub fn admit(&self, member: &Member) -> Admission {
+        if let Err(refusal) = self.check(member) {
+            return Admission::Refused(refusal);
         }
-        if self.members.len() >= CLUSTER_MEMBERS_MAX {
-            return Err(Refusal::Unsound);
+        match self.named(&member.name) {
+            Some(id) if self.members[&id].address == member.address => Admission::Known(id),
+            Some(_) => Admission::Refused(Refusal::NameTaken),
+            None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => {
+                Admission::Refused(Refusal::Unsound)
+            }
+            None => Admission::New(Command::Join(NodeId(self.last_node + 1), member.clone())),
         }
+    }
+
+    pub(super) fn join(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {
+        match self.admit(&member) {
+            Admission::Known(known) if known == id => Ok(Answer::Member(id)),
+            Admission::Known(_) => Err(Refusal::Stale),
+            Admission::Refused(refusal) => Err(refusal),
+            Admission::New(_) if id.0 != self.last_node + 1 => Err(Refusal::Stale),
+            Admission::New(_) => {
+                self.add_member(member);
+                self.raise_features();
+                Ok(Answer::Member(id))
+            }
+        }
+    }
+
+    pub(super) fn add_member(&mut self, member: Member) {
+        if !self.dcs.contains(&member.dc) {
+            self.dcs.push(member.dc.clone());
+        }
+        self.want_plan();
         self.last_node += 1;
-        let id = NodeId(self.last_node);
-        self.members.insert(id, member);
-        self.raise_features();
-        Ok(Answer::Member(id))
+        self.members.insert(NodeId(self.last_node), member);
     }
 
     fn check(&self, member: &Member) -> Result<(), Refusal> {
-        let has_name = |other: &Member| other.name == member.name && other.disk != member.disk;
-        if self.banned.contains(&member.disk) {
-            Err(Refusal::Banned)
-        } else if !member.is_sound() {
+        if !member.is_sound() {
             Err(Refusal::Unsound)
-        } else if self.members.values().any(has_name) {
-            Err(Refusal::NameTaken)
         } else if self.features & !member.features != 0 {
             Err(Refusal::TooOld)
         } else {
@@ -94,31 +159,35 @@ impl Cluster {
 
     pub(super) fn describe(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {
         self.check(&member)?;
-        let known = self.members.get_mut(&id).ok_or(Refusal::Unknown)?;
-        let is_same = known.disk == member.disk
-            && known.name == member.name
-            && known.dc == member.dc
-            && known.rack == member.rack;
+        let known = self.members.get(&id).ok_or(Refusal::Unknown)?;
+        let is_same = !known.is_gone && known.name == member.name && known.dc == member.dc && known.rack == member.rack;
         if !is_same {
             return Err(Refusal::Unsound);
         }
-        *known = member;
+        self.set_capacity(id, member.capacity)?;
+        self.members.insert(id, member);
         self.raise_features();
         Ok(Answer::Done)
     }
 
     /// What all can do is on from now on.
-    fn raise_features(&mut self) {
+    pub(super) fn raise_features(&mut self) {
         let present = self.members.values().filter(|member| !member.is_gone);
         self.features |= present.fold(u64::MAX, |all, member| all & member.features);
     }
 
     pub(super) fn remove(&mut self, index: u64, id: NodeId) -> Result<Answer, Refusal> {
-        let member = self.members.get_mut(&id).ok_or(Refusal::Unknown)?;
-        member.is_gone = true;
-        self.banned.insert(member.disk);
-        self.change_parts(index, |part| part.forget(id));
+        self.member(id).ok_or(Refusal::Unknown)?;
+        self.mark_gone(index, id);
         Ok(Answer::Done)
+    }
+
+    pub(super) fn mark_gone(&mut self, index: u64, id: NodeId) {
+        if !self.was_removed(id) {
+            self.want_plan();
+        }
+        self.members.entry(id).and_modify(|member| member.is_gone = true);
+        self.change_parts(index, |part| part.forget(id));
     }
 
     /// Forgets who is gone once no partition names it. Until then others must know whom they can't ask.

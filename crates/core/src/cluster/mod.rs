@@ -6,38 +6,60 @@
 mod buckets;
 mod codec;
 mod command;
+mod course;
 mod founding;
 pub mod group;
 #[cfg(test)]
-mod histories;
+pub(crate) mod histories;
 mod ledger;
 mod members;
+mod page;
 mod pairs;
 mod part;
 mod placements;
 mod plan;
-mod report;
+mod progress;
+mod rescue;
+mod steward;
+#[cfg(test)]
+mod stewardship;
+mod survey;
 pub mod talk;
 #[cfg(test)]
 mod tests;
 mod voters;
+mod wish;
 #[cfg(test)]
 mod wishes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::bucket::Bucket;
+pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
-pub use crate::cluster::members::{DiskId, Member};
+use crate::cluster::course::Course;
+pub use crate::cluster::course::Phase;
+pub use crate::cluster::group::known;
+pub use crate::cluster::members::{Admission, Member};
+pub use crate::cluster::page::Page;
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Homes, Part, Stage};
 pub use crate::cluster::placements::{Place, Placement, PlacementId};
 pub use crate::cluster::plan::{Conditions, Obstacle, Plan};
+pub use crate::cluster::progress::{Duty, Share};
+pub use crate::cluster::rescue::NoRescue;
+pub use crate::cluster::steward::{Chore, Steward};
+pub use crate::cluster::survey::{Needed, Survey};
+pub use crate::cluster::voters::voters_wanted;
+pub use crate::cluster::wish::{Loss, Objection, Preview, Wish};
 use crate::id::{BucketId, NodeId};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cluster {
+    /// Drawn at random when it was founded.
+    id: u64,
     /// The entry that changed anything last.
     epoch: u64,
     /// The entry that last changed what is wanted: all but the steps that lead there.
@@ -47,14 +69,15 @@ pub struct Cluster {
     members: BTreeMap<NodeId, Member>,
     /// Ids are given in order, and never twice.
     last_node: u32,
-    /// Disks of members that were removed. What they hold is old, and must not return.
-    banned: BTreeSet<DiskId>,
+    /// All data centres that ever had a member. Messages name one by its position here.
+    dcs: Vec<Arc<str>>,
     /// What all members have been able to do at some time: bits, of which none is ever turned off.
     features: u64,
     buckets: BTreeMap<BucketId, (Bucket, PlacementId)>,
     last_bucket: u32,
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
+    course: Course,
 }
 
 impl Cluster {
@@ -67,6 +90,24 @@ impl Cluster {
         }
     }
 
+    /// What tells it from every other cluster.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// How many partitions there are.
+    #[must_use]
+    pub fn partitions(&self) -> u16 {
+        self.partitions
+    }
+
+    /// What all members can do, as bits.
+    #[must_use]
+    pub fn features(&self) -> u64 {
+        self.features
+    }
+
     /// The entry that changed anything last.
     #[must_use]
     pub fn epoch(&self) -> u64 {
@@ -77,7 +118,7 @@ impl Cluster {
     pub fn apply(&mut self, index: u64, command: Command) -> Result<Answer, Refusal> {
         // A copy takes less than a millisecond, and no refusal can leave half a command behind.
         let mut next = self.clone();
-        let is_step = matches!(command, Command::Step { .. });
+        let is_step = matches!(command, Command::Steps(_));
         let answer = next.judge(index, command)?;
         next.forget_gone(index);
         if next != *self {
@@ -89,14 +130,14 @@ impl Cluster {
     }
 
     /// Whether what is wanted is still what it was at this epoch. So a decision counts once, however often it is said.
-    fn expect(&self, expected: u64) -> Result<(), Refusal> {
+    pub fn expect(&self, expected: u64) -> Result<(), Refusal> {
         let is_current = (self.decided..=self.epoch).contains(&expected);
         if is_current { Ok(()) } else { Err(Refusal::Stale) }
     }
 
     fn judge(&mut self, index: u64, command: Command) -> Result<Answer, Refusal> {
         match command {
-            Command::Join(member) => self.join(member),
+            Command::Join(id, member) => self.join(id, member),
             Command::Describe { expected, id, member } => {
                 self.expect(expected)?;
                 self.describe(id, member)
@@ -105,23 +146,46 @@ impl Cluster {
             Command::Create {
                 expected,
                 bucket,
+                wanted,
                 homes,
             } => {
                 self.expect(expected)?;
-                self.create(index, bucket, homes)
+                self.create(index, bucket, wanted, homes)
             }
             Command::Drop(id) => self.drop_bucket(id),
-            Command::Resize { expected, id, wanted } => {
+            Command::Adjust {
+                expected,
+                bucket,
+                wanted,
+            } => {
                 self.expect(expected)?;
-                self.resize(id, wanted)
+                self.adjust(bucket, wanted)
             }
             Command::Plan { expected, goals } => self.plan(index, expected, goals),
             Command::CallOff { expected } => {
                 self.expect(expected)?;
-                self.change_parts(index, Part::call_off);
+                self.call_off(index);
                 Ok(Answer::Done)
             }
-            Command::Step { place, expected, step } => self.step(index, place, expected, step),
+            Command::Wish {
+                expected,
+                capacities,
+                removed,
+                awaited,
+            } => {
+                self.expect(expected)?;
+                self.wish(index, &capacities, &removed, awaited)
+            }
+            Command::Spare { expected, node } => {
+                self.expect(expected)?;
+                self.spare(index, node);
+                Ok(Answer::Done)
+            }
+            Command::Conclude { expected, obstacle } => {
+                self.expect(expected)?;
+                self.conclude(obstacle)
+            }
+            Command::Steps(steps) => self.steps(index, steps),
         }
     }
 }

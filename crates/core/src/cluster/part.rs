@@ -28,6 +28,8 @@ pub struct Part {
     pub goal: Option<Homes>,
     /// The home that changes now.
     pub change: Option<Change>,
+    /// Homes that stay, and have done their share of the change's stage.
+    pub ready: Homes,
     /// Nodes that may hold something old. They are neither homes nor stand-ins until they have cleared out.
     pub former: Homes,
 }
@@ -152,7 +154,9 @@ impl Part {
         let before = self.newcomers();
         self.goal = None;
         // Once reads ask the new homes, the old ones may lack what was written since.
-        self.change = self.change.filter(|change| change.stage == Stage::Leaving);
+        if self.change.take_if(|change| change.stage == Stage::Joining).is_some() {
+            self.ready.clear();
+        }
         self.dismiss(before);
     }
 
@@ -163,19 +167,21 @@ impl Part {
                 let stage = Stage::Joining;
                 self.change = Some(Change { gives, takes, stage });
             }
+            (Step::Ready(node), Some(_)) if self.next_homes().contains(&node) && !self.ready.contains(&node) => {
+                self.ready.push(node);
+            }
             (Step::Switch, Some(Stage::Joining)) => {
+                self.ready.clear();
                 self.change = self.change.map(|change| Change {
                     stage: Stage::Leaving,
                     ..change
                 });
-                if self.change.is_some_and(|change| change.gives.is_none()) {
-                    // There is nobody who must learn that it is no home any more.
-                    self.finish();
-                }
             }
             (Step::Finish, Some(Stage::Leaving)) => self.finish(),
             (Step::Clear(node), _) if self.former.contains(&node) => self.former.retain(|former| *former != node),
-            (Step::Join { .. } | Step::Switch | Step::Finish | Step::Clear(_), _) => return Err(Refusal::NotNext),
+            (Step::Join { .. } | Step::Ready(_) | Step::Switch | Step::Finish | Step::Clear(_), _) => {
+                return Err(Refusal::NotNext);
+            }
         }
         Ok(())
     }
@@ -196,6 +202,7 @@ impl Part {
 
     fn finish(&mut self) {
         self.homes = self.next_homes();
+        self.ready.clear();
         let gives = self.change.take().and_then(|change| change.gives);
         self.former.extend(gives);
         self.stand_ins.retain(|node| Some(*node) != gives);
@@ -217,7 +224,9 @@ impl Part {
         self.former.retain(|former| *former != node);
         self.stand_ins.retain(|stand_in| *stand_in != node);
         let is_new = !self.homes.contains(&node);
-        if is_new && self.goal.as_ref().is_some_and(|goal| goal.contains(&node)) {
+        // Nor may living homes be given up for it.
+        let is_void = |goal: &Homes| goal.contains(&node) && (is_new || goal.len() < self.homes.len());
+        if self.goal.as_ref().is_some_and(is_void) {
             self.call_off();
             self.former.retain(|former| *former != node);
         }

@@ -1,6 +1,6 @@
 //! Placements: for one number of copies, who has each partition. Buckets with as many copies share one.
 
-use crate::cluster::{Answer, Cluster, Copies, Part, Refusal, Step};
+use crate::cluster::{Answer, Cluster, Copies, Part, Phase, Refusal, Step};
 use crate::id::{NodeId, PartitionId};
 use crate::limits::REPLICAS_MAX;
 use crate::ring::Wanted;
@@ -28,6 +28,17 @@ pub struct Placement {
 }
 
 impl Cluster {
+    /// All placements, by id.
+    pub fn placements(&self) -> impl Iterator<Item = (PlacementId, &Placement)> {
+        self.placements.iter().map(|(id, placement)| (*id, placement))
+    }
+
+    /// True if nothing moves, and nobody has to clear out.
+    #[must_use]
+    pub fn is_at_rest(&self) -> bool {
+        self.parts().all(Part::is_at_rest)
+    }
+
     /// A partition's homes, and what changes there.
     #[must_use]
     pub fn part(&self, place: Place) -> Option<&Part> {
@@ -100,22 +111,42 @@ impl Cluster {
 
     pub(super) fn plan(&mut self, index: u64, expected: u64, goals: Vec<(Place, Copies)>) -> Result<Answer, Refusal> {
         self.expect(expected)?;
+        let (mut is_overtaken, mut has_changed) = (false, false);
         for (place, copies) in goals {
-            if self.part_mut(place)?.epoch > expected {
-                return Err(Refusal::Stale);
-            }
             self.check_copies(&copies)?;
+            let part = self.part_mut(place)?;
+            // Steps go on while a plan is made. If each could spoil the whole plan, a busy cluster would never get one.
+            if part.epoch > expected && part.check(&copies).is_err() {
+                is_overtaken = true;
+                continue;
+            }
             self.change_part(index, place, |part| part.plan(copies))?;
+            has_changed |= self.part_mut(place)?.epoch == index;
         }
+        if is_overtaken && !has_changed {
+            return Err(Refusal::Stale);
+        }
+        self.course.phase = Phase::Planned;
         Ok(Answer::Done)
     }
 
-    pub(super) fn step(&mut self, index: u64, place: Place, expected: u64, step: Step) -> Result<Answer, Refusal> {
-        if self.part_mut(place)?.epoch != expected {
-            return Err(Refusal::Stale);
+    /// Refused only if none of them is taken.
+    pub(super) fn steps(&mut self, index: u64, steps: Vec<(Place, u64, Step)>) -> Result<Answer, Refusal> {
+        let results = steps
+            .into_iter()
+            .map(|(place, expected, step)| self.step(index, place, expected, step));
+        results.fold(Err(Refusal::Unsound), Result::or).map(|()| Answer::Done)
+    }
+
+    fn step(&mut self, index: u64, place: Place, expected: u64, step: Step) -> Result<(), Refusal> {
+        let part = self.part_mut(place)?;
+        if part.epoch != expected {
+            Err(Refusal::Stale)
+        } else if matches!(step, Step::Ready(_)) {
+            part.step(step)
+        } else {
+            self.change_part(index, place, |part| part.step(step))
         }
-        self.change_part(index, place, |part| part.step(step))?;
-        Ok(Answer::Done)
     }
 
     /// Changes all partitions that this changes.

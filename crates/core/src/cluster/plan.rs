@@ -1,6 +1,4 @@
 //! What is to be where: from the members, the buckets and where their copies are, a goal for each partition that is to move.
-//! A person's wish needs no form of its own: whoever wants to see what it would move applies its commands to a copy of the
-//! cluster, and makes the plan for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,6 +54,12 @@ pub enum Obstacle {
         bytes: u64,
         /// What it has room for.
         room: u64,
+    },
+    /// All that is left to do needs a node that does not answer.
+    #[error("a node that is to get copies is away")]
+    Away {
+        /// Which.
+        node: NodeId,
     },
 }
 
@@ -142,14 +146,7 @@ impl Cluster {
 
     fn place_anew(&self, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
         let holders = self.members().filter(|(_, member)| member.may_hold());
-        let member = |(id, member): (NodeId, &crate::cluster::Member)| ring::Member {
-            id,
-            name: member.name.clone(),
-            dc: member.dc.clone(),
-            rack: member.rack.clone(),
-            capacity: member.capacity,
-        };
-        let members: Vec<ring::Member> = holders.map(member).collect();
+        let members: Vec<ring::Member> = holders.map(ring::Member::from).collect();
         if members.is_empty() {
             return Vec::new();
         }

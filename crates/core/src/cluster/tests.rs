@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, Conflict};
-use crate::cluster::{
-    Answer, Cluster, Command, Copies, DiskId, Homes, Member, Part, Place, PlacementId, Refusal, Stage, Step,
-};
+use crate::cluster::{Answer, Cluster, Command, Copies, Homes, Member, Part, Place, PlacementId, Refusal, Stage, Step};
 use crate::id::{BucketId, NodeId, PartitionId};
 use crate::random::Random;
 use crate::ring::Wanted;
@@ -15,16 +13,10 @@ pub(super) const PLACE: Place = Place {
     partition: PartitionId(0),
 };
 
-pub(super) fn member(disk: u32) -> Member {
+pub(super) fn member(number: u32) -> Member {
     Member {
-        disk: DiskId(u128::from(disk)),
-        name: format!("n{disk}").into(),
-        address: "127.0.0.1:7011".into(),
-        dc: "dc1".into(),
-        rack: "rack1".into(),
-        capacity: 1,
         features: 1,
-        is_gone: false,
+        ..Member::named(&format!("n{number}"))
     }
 }
 
@@ -48,10 +40,10 @@ impl Group {
             cluster: Cluster::new(partitions),
             index: 0,
         };
-        for disk in 1..=5 {
+        for number in 1..=5 {
             assert_eq!(
-                group.apply(Command::Join(member(disk))),
-                Ok(Answer::Member(NodeId(disk)))
+                group.apply(Command::Join(NodeId(number), member(number))),
+                Ok(Answer::Member(NodeId(number)))
             );
         }
         let bucket = Bucket::available(BucketId(0), "carts", Conflict::Siblings);
@@ -60,6 +52,7 @@ impl Group {
         assert_eq!(
             group.apply(Command::Create {
                 expected,
+                wanted: Wanted::Copies(bucket.n),
                 bucket,
                 homes
             }),
@@ -85,8 +78,8 @@ impl Group {
     }
 
     pub(super) fn resize(&mut self, bucket: u32, copies: u8) -> Result<Answer, Refusal> {
-        let (expected, id, wanted) = (self.cluster.epoch(), BucketId(bucket), Wanted::Copies(copies));
-        self.apply(Command::Resize { expected, id, wanted })
+        let command = self.cluster.to_resize(BucketId(bucket), Wanted::Copies(copies));
+        self.apply(command.ok_or(Refusal::Unknown)?)
     }
 
     pub(super) fn call_off(&mut self) -> Result<Answer, Refusal> {
@@ -101,7 +94,7 @@ impl Group {
     pub(super) fn step(&mut self, step: Step) -> Result<Answer, Refusal> {
         let expected = self.part().epoch;
         let place = PLACE;
-        self.apply(Command::Step { place, expected, step })
+        self.apply(Command::Steps(vec![(place, expected, step)]))
     }
 }
 
@@ -145,18 +138,17 @@ fn a_step_that_is_proposed_again_is_refused() {
     let mut group = Group::new(1);
     group.plan(&[4, 5, 3]).expect("they are members");
     let expected = group.part().epoch;
-    let command = Command::Step {
-        place: PLACE,
-        expected,
-        step: SWAP,
-    };
+    let command = Command::Steps(vec![(PLACE, expected, SWAP)]);
     group.apply(command.clone()).expect("it is the next step");
     assert_eq!(group.apply(command), Err(Refusal::Stale));
     let (gives, takes) = (Some(NodeId(2)), Some(NodeId(5)));
     let second = Step::Join { gives, takes };
     assert_eq!(group.step(second), Err(Refusal::NotNext), "one home changes at a time");
-    let goals = vec![(PLACE, copies(&[4, 2, 5]))];
-    assert_eq!(group.apply(Command::Plan { expected, goals }), Err(Refusal::Stale));
+    // A plan that the step has overtaken holds only if it fits the step.
+    for (homes, verdict) in [([1, 2, 5], Err(Refusal::Stale)), ([4, 2, 5], Ok(Answer::Done))] {
+        let goals = vec![(PLACE, copies(&homes))];
+        assert_eq!(group.apply(Command::Plan { expected, goals }), verdict);
+    }
 }
 
 #[test]
@@ -181,17 +173,23 @@ fn a_change_is_called_off_until_reads_ask_the_new_homes() {
 }
 
 #[test]
-fn a_disk_joins_once_and_never_returns_when_it_was_removed() {
+fn a_node_joins_once_and_never_returns_when_it_was_removed() {
     let mut group = Group::new(1);
-    assert_eq!(group.apply(Command::Join(member(2))), Ok(Answer::Member(NodeId(2))));
-    let other_disk = DiskId(99);
+    assert_eq!(
+        group.apply(Command::Join(NodeId(2), member(2))),
+        Ok(Answer::Member(NodeId(2)))
+    );
     let twin = Member {
-        disk: other_disk,
+        address: "elsewhere".into(),
         ..member(2)
     };
-    assert_eq!(group.apply(Command::Join(twin.clone())), Err(Refusal::NameTaken));
+    assert_eq!(
+        group.apply(Command::Join(NodeId(6), twin.clone())),
+        Err(Refusal::NameTaken)
+    );
     group.apply(Command::Remove(NodeId(2))).expect("it is a member");
-    assert_eq!(group.apply(Command::Join(member(2))), Err(Refusal::Banned));
+    assert_eq!(group.apply(Command::Join(NodeId(2), member(2))), Err(Refusal::Stale));
+    assert!(group.cluster.was_removed(NodeId(2)));
     assert!(
         group.cluster.members().any(|(id, _)| id == NodeId(2)),
         "it is still a home"
@@ -204,7 +202,10 @@ fn a_disk_joins_once_and_never_returns_when_it_was_removed() {
     }
     assert!(group.part().is_at_rest(), "nobody waits for it");
     assert!(group.cluster.members().all(|(id, _)| id != NodeId(2)));
-    assert_eq!(group.apply(Command::Join(twin)), Ok(Answer::Member(NodeId(6))));
+    assert_eq!(
+        group.apply(Command::Join(NodeId(6), twin)),
+        Ok(Answer::Member(NodeId(6)))
+    );
 }
 
 #[test]
@@ -218,7 +219,7 @@ fn nobody_waits_for_a_newcomer_that_is_gone() {
 }
 
 #[test]
-fn a_member_keeps_its_disk_name_and_place() {
+fn a_member_keeps_its_name_and_place() {
     let mut group = Group::new(1);
     let moved = Member {
         rack: "rack2".into(),
@@ -246,10 +247,11 @@ fn what_was_decided_and_is_said_again_late_changes_nothing() {
         member: stronger,
     };
     let (id, wanted) = (BucketId(1), Wanted::Copies(2));
-    let resize = Command::Resize { expected, id, wanted };
+    let resize = group.cluster.to_resize(id, wanted).expect("it is a bucket");
     let bucket = Bucket::available(BucketId(0), "flags", Conflict::Lww);
     let create = Command::Create {
         expected,
+        wanted: Wanted::Copies(bucket.n),
         bucket,
         homes: Vec::new(),
     };
@@ -258,7 +260,7 @@ fn what_was_decided_and_is_said_again_late_changes_nothing() {
     for command in &commands {
         group.cluster = fresh.clone();
         group.apply(command.clone()).expect("nothing has changed since");
-        group.apply(Command::Join(member(6))).expect("it is new");
+        group.apply(Command::Join(NodeId(6), member(6))).expect("it is new");
         assert_eq!(group.apply(command.clone()), Err(Refusal::Stale), "{command:?}");
     }
 }
@@ -294,9 +296,9 @@ fn a_bucket_gets_no_more_copies_than_there_are_nodes_for_them() {
     };
     group.describe(5, idle).expect("it may leave");
     assert_eq!(group.resize(1, 5), Err(Refusal::TooFewNodes));
-    let (expected, id) = (group.cluster.epoch(), BucketId(1));
+    let id = BucketId(1);
     let wanted = Wanted::ByDc(BTreeMap::from([("dc1".into(), 3), ("dc2".into(), 1)]));
-    let resize = Command::Resize { expected, id, wanted };
+    let resize = group.cluster.to_resize(id, wanted).expect("it is a bucket");
     assert_eq!(group.apply(resize), Err(Refusal::TooFewNodes));
     group.resize(1, 4).expect("there are four");
 }
@@ -304,20 +306,20 @@ fn a_bucket_gets_no_more_copies_than_there_are_nodes_for_them() {
 #[test]
 fn a_feature_is_on_once_all_members_have_it_and_then_for_ever() {
     let mut group = Group::new(1);
-    let newer = |disk| Member {
+    let newer = |number| Member {
         features: 3,
-        ..member(disk)
+        ..member(number)
     };
-    for disk in 1..=4 {
-        group.describe(disk, newer(disk)).expect("it is a member");
+    for number in 1..=4 {
+        group.describe(number, newer(number)).expect("it is a member");
     }
     group
-        .apply(Command::Join(member(6)))
+        .apply(Command::Join(NodeId(6), member(6)))
         .expect("one member still lacks the feature");
-    for disk in [5, 6] {
-        group.describe(disk, newer(disk)).expect("it is a member");
+    for number in [5, 6] {
+        group.describe(number, newer(number)).expect("it is a member");
     }
-    assert_eq!(group.apply(Command::Join(member(7))), Err(Refusal::TooOld));
+    assert_eq!(group.apply(Command::Join(NodeId(7), member(7))), Err(Refusal::TooOld));
 }
 
 #[test]
@@ -327,6 +329,7 @@ fn buckets_share_a_placement_until_one_changes_its_copies() {
     let create = |group: &mut Group, bucket: &Bucket| {
         let expected = group.cluster.epoch();
         group.apply(Command::Create {
+            wanted: Wanted::Copies(bucket.n),
             expected,
             bucket: bucket.clone(),
             homes: Vec::new(),
@@ -364,16 +367,16 @@ fn voters_are_few_and_far_apart_and_stay() {
         let mut random = Random::new(seed);
         let mut cluster = Cluster::new(1);
         let count = 1 + random.below(12) as u32;
-        for disk in 1..=count {
+        for number in 1..=count {
             let dc = format!("dc{}", random.below(3)).into();
             let rack = format!("rack{}", random.below(3)).into();
             let member = Member {
                 dc,
                 rack,
-                ..member(disk)
+                ..member(number)
             };
             cluster
-                .apply(u64::from(disk), Command::Join(member))
+                .apply(u64::from(number), Command::Join(NodeId(number), member))
                 .expect("it is new");
         }
         let voters = cluster.voters(&[], |_| false);

@@ -4,7 +4,8 @@ use crate::cluster::{Cluster, Member};
 use crate::id::NodeId;
 
 /// With so many members there are so many voters. An even number would bear no more losses than the odd one below it.
-fn wanted(members: usize) -> usize {
+#[must_use]
+pub fn voters_wanted(members: usize) -> usize {
     match members {
         0..=2 => members.min(1),
         3..=4 => 3,
@@ -17,8 +18,12 @@ impl Cluster {
     #[must_use]
     pub fn voters(&self, now: &[NodeId], is_away: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let mut left: Vec<(NodeId, &Member)> = self.members().filter(|(_, member)| !member.is_gone).collect();
+        // A leaver is removed only once it does not vote.
+        if self.holder_count() > 0 {
+            left.retain(|(_, member)| member.may_hold());
+        }
         let mut chosen: Vec<(NodeId, &Member)> = Vec::new();
-        let wanted = wanted(left.len());
+        let wanted = voters_wanted(left.len());
         while chosen.len() < wanted {
             let beside = |member: &Member, is_rack: bool| {
                 let is_near = |other: &Member| other.dc == member.dc && (!is_rack || other.rack == member.rack);
@@ -26,8 +31,7 @@ impl Cluster {
             };
             let rank = |(id, member): &(NodeId, &Member)| {
                 let distance = (beside(member, false), beside(member, true));
-                // Who is to hold nothing is about to leave.
-                (is_away(*id) || member.capacity == 0, distance, !now.contains(id), *id)
+                (is_away(*id), distance, !now.contains(id), *id)
             };
             let best = (0..left.len()).min_by_key(|at| rank(&left[*at]));
             chosen.extend(best.map(|at| left.remove(at)));

@@ -24,6 +24,7 @@ fn cluster(nodes: u32, dcs: u32) -> Group {
     let expected = group.cluster.epoch();
     let create = Command::Create {
         expected,
+        wanted: Wanted::Copies(bucket.n),
         bucket,
         homes,
     };
@@ -32,10 +33,10 @@ fn cluster(nodes: u32, dcs: u32) -> Group {
 }
 
 fn join(group: &mut Group, nodes: std::ops::RangeInclusive<u32>, dcs: u32) {
-    for disk in nodes {
-        let dc = format!("dc{}", 1 + disk % dcs).into();
-        let answer = group.apply(Command::Join(Member { dc, ..member(disk) }));
-        assert_eq!(answer, Ok(Answer::Member(NodeId(disk))));
+    for node in nodes {
+        let dc = format!("dc{}", 1 + node % dcs).into();
+        let answer = group.apply(Command::Join(NodeId(node), Member { dc, ..member(node) }));
+        assert_eq!(answer, Ok(Answer::Member(NodeId(node))));
     }
 }
 
@@ -124,19 +125,15 @@ fn a_lost_node_is_replaced_and_nothing_else_moves() {
         "{:?}",
         plan.moves
     );
-    assert_eq!(
-        plan.report(&group.cluster),
-        "48 copies of 48 partitions are to be made:\n  n4  dc1/rack1  gives 48\n  n5  dc1/rack1  takes 48\n"
-    );
 }
 
 #[test]
 fn a_bucket_gets_so_many_copies_in_each_data_centre() {
     let mut group = cluster(8, 2);
-    let (expected, id) = (group.cluster.epoch(), BucketId(1));
+    let id = BucketId(1);
     let wanted = Wanted::ByDc(BTreeMap::from([("dc1".into(), 3), ("dc2".into(), 1)]));
     group
-        .apply(Command::Resize { expected, id, wanted })
+        .apply(group.cluster.to_resize(id, wanted).expect("it is a bucket"))
         .expect("nothing moves");
     let plan = plan(&group).expect("there are four nodes in each");
     carry_out(&mut group, plan);
@@ -193,10 +190,6 @@ fn who_is_away_keeps_its_copies_and_gets_none() {
     drain(&mut group, 2);
     let plan = Plan::new(&group.cluster, &away(&[4])).expect("there is room");
     assert_eq!((plan.goals.len(), plan.waiting.len()), (0, 64));
-    assert_eq!(
-        plan.report(&group.cluster),
-        "Nothing moves.\n64 partitions wait for nodes that are away or have yet to clear out.\n"
-    );
 }
 
 #[test]

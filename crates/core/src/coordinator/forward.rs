@@ -265,6 +265,9 @@ impl Forward {
     }
 
     fn run_here(&mut self, place: RunsAt, site: &mut Site) -> Progress {
+        // Since the ring changed, this node may be neither a home nor a stand-in.
+        let is_as_planned = plan_of(&self.command, site).is_ok_and(|plan| plan.homes.epoch == self.epoch);
+        let place = if is_as_planned { place } else { RunsAt::Anywhere };
         site.begin_at(place, self.meta.origin, self.command.clone(), self.meta.deadline);
         Progress::Done
     }

@@ -26,12 +26,12 @@ impl Get {
             Ok(plan) => plan,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let need = match plan.read_need(&command.options, site) {
-            Ok(need) => need,
+        let r = match plan.read_size(&command.options, site) {
+            Ok(r) => r,
             Err(failure) => return validate::fail(meta, failure, site),
         };
         let want = ReadWant::records(vec![plan.key.clone()]);
-        let round = ReadRound::start(meta, &plan.homes, need, want, command.options.strict, site);
+        let round = ReadRound::start(meta, &plan.homes, r, want, command.options.strict, site);
         let mut get = Self {
             meta,
             key: plan.key,

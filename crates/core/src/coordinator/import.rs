@@ -53,10 +53,10 @@ impl Import {
             plan.write_need(&options, site)?;
             let size = plan.write_size(&options);
             validate::writable(&plan, size, true, site)?;
-            let read_need = plan.read_need(&options, site)?;
-            Ok((plan, size, read_need))
+            let read_size = plan.read_size(&options, site)?;
+            Ok((plan, size, read_size))
         });
-        let (plan, size, read_need) = match checked {
+        let (plan, size, read_size) = match checked {
             Ok(checked) => checked,
             Err(failure) => return validate::fail(meta, failure, site),
         };
@@ -64,7 +64,7 @@ impl Import {
         if plan.key.is_field() {
             names.push(plan.key.with_sort_key(&[]));
         }
-        let mut round = ReadRound::start(meta, &plan.homes, read_need, ReadWant::records(names), false, site);
+        let mut round = ReadRound::start(meta, &plan.homes, read_size, ReadWant::records(names), false, site);
         let state = round.state(site);
         let mut import = Self {
             meta,

@@ -20,9 +20,10 @@ use crate::id::PartitionId;
 use crate::key::{RecordKey, after_prefix};
 use crate::keyspace::KeyKind;
 use crate::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
-use crate::message::ReadWant;
+use crate::message::{ReadWant, Refusal};
 use crate::outcome::{Answered, Cause, Failure, KeyItem, KeysPage, Outcome};
-use crate::quorum::{Home, Need};
+use crate::quorum::Home;
+use crate::ring::Homes;
 use crate::site::Site;
 use crate::storage::Range;
 use crate::time::{Hlc, Wall};
@@ -50,7 +51,6 @@ pub struct Keys {
     meta: Meta,
     bucket: Arc<Bucket>,
     command: command::Keys,
-    need: Need,
     round: ReadRound,
     rounds: u32,
     /// The first partition after the range being read; `None` at the end of the ring.
@@ -67,6 +67,13 @@ pub struct Keys {
     answered: Option<Answered>,
 }
 
+/// How many partitions one round reads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Width {
+    SameHomes,
+    OnePartition,
+}
+
 impl Keys {
     /// Asks for the first range.
     pub fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Option<Self> {
@@ -81,8 +88,39 @@ impl Keys {
 
     /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        if let Err(failure) = self.narrow(&event, site) {
+            return self.fail(failure.cause, site);
+        }
         let state = self.round.on(event, site);
         self.advance(state, site)
+    }
+
+    /// A round of several partitions can't follow the ring: they may have different homes by now. Nor can it write back where their
+    /// epochs differ. So its first partition is read alone.
+    fn narrow(&mut self, event: &Event, site: &mut Site) -> Result<(), Failure> {
+        let (
+            want @ ReadWant::Range {
+                range,
+                records_max,
+                bytes_max,
+                ..
+            },
+            epoch,
+        ) = self.round.question()
+        else {
+            return Ok(());
+        };
+        let is_wide = site
+            .places
+            .partitions()
+            .touched(range)
+            .is_some_and(|(first, last)| first != last);
+        let is_refused = matches!(event, Event::Refused(_, _, Refusal::WrongEpoch));
+        if is_wide && (is_refused || site.places.epoch_of(want) != epoch) {
+            let (from, most) = ((range.start.clone(), Width::OnePartition), (*records_max, *bytes_max));
+            (self.round, self.window_end) = window(self.meta, &self.bucket, &self.command, from, most, site)?;
+        }
+        Ok(())
     }
 
     fn prepare(meta: Meta, command: command::Keys, site: &mut Site) -> Result<Self, Failure> {
@@ -106,12 +144,18 @@ impl Keys {
         // A page ends beyond where it began, whatever it found there: a walk would stand still.
         let last_hash = RecordKey::hash_from(bucket.id, &start).unwrap_or(u64::MAX);
         let expected = records_max * RECORD_BYTES_EXPECTED as u32;
-        let (round, need, window_end) = window(meta, &bucket, &command, start, (records_max, expected), site)?;
+        let (round, window_end) = window(
+            meta,
+            &bucket,
+            &command,
+            (start, Width::SameHomes),
+            (records_max, expected),
+            site,
+        )?;
         Ok(Self {
             meta,
             bucket,
             command,
-            need,
             round,
             rounds: 1,
             window_end,
@@ -151,10 +195,16 @@ impl Keys {
             }
             self.rounds += 1;
             let most = (STEP_RECORDS_MAX, PAGE_BYTES_MAX as u32);
-            match window(self.meta, &self.bucket, &self.command, next, most, site) {
-                Ok((round, need, window_end)) => {
+            match window(
+                self.meta,
+                &self.bucket,
+                &self.command,
+                (next, Width::SameHomes),
+                most,
+                site,
+            ) {
+                Ok((round, window_end)) => {
                     self.round = round;
-                    self.need = need;
                     self.window_end = window_end;
                 }
                 Err(failure) => {
@@ -283,18 +333,19 @@ fn window(
     meta: Meta,
     bucket: &Bucket,
     command: &command::Keys,
-    start: Bytes,
+    (start, width): (Bytes, Width),
     (records_max, bytes_max): (u32, u32),
     site: &mut Site,
-) -> Result<(ReadRound, Need, Option<PartitionId>), Failure> {
+) -> Result<(ReadRound, Option<PartitionId>), Failure> {
+    validate::bucket(bucket.id, site)?;
     // Where a page begins, a peer may say that answered the one before.
     let hash = RecordKey::hash_from(bucket.id, &start);
     let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
     let first = site.places.partitions().of_hash(hash);
     let mut homes = site.places.homes((first, bucket.id));
-    let end = end_of_same_homes(first, &homes, bucket, site);
+    let end = end_of_window(first, &homes, width, bucket, site);
     let size = command.options.read.unwrap_or(bucket.r);
-    let need = validate::need("r", size, &homes, site)?;
+    validate::need("r", size, &homes, site)?;
     let range_end = end.map(|partition| site.places.partitions().range((partition, bucket.id)).start);
     let range = Range {
         bucket: bucket.id,
@@ -308,18 +359,21 @@ fn window(
         above: Hlc::ZERO,
     };
     homes.epoch = site.places.epoch_of(&want);
-    let round = ReadRound::start(meta, &homes, need.clone(), want, command.options.strict, site);
-    Ok((round, need, end))
+    let round = ReadRound::start(meta, &homes, size, want, command.options.strict, site);
+    Ok((round, end))
 }
 
-fn end_of_same_homes(first: PartitionId, homes: &[Home], bucket: &Bucket, site: &Site) -> Option<PartitionId> {
+fn end_of_window(first: PartitionId, homes: &Homes, width: Width, bucket: &Bucket, site: &Site) -> Option<PartitionId> {
     let set = |homes: &[Home]| -> SmallVec<[u32; 8]> {
         let mut nodes: SmallVec<[u32; 8]> = homes.iter().map(|home| home.node.0).collect();
         nodes.sort_unstable();
         nodes
     };
-    let wanted = set(homes);
-    let is_other = |partition: &PartitionId| set(&site.places.homes((*partition, bucket.id))) != wanted;
+    let sides = |homes: &Homes| (set(homes), set(homes.others()));
+    let wanted = sides(homes);
+    let is_other = |partition: &PartitionId| {
+        width == Width::OnePartition || sides(&site.places.homes((*partition, bucket.id))) != wanted
+    };
     site.places
         .partitions()
         .all()

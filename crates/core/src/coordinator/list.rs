@@ -17,7 +17,7 @@ use crate::key::{RecordKey, after_prefix};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::message::ReadWant;
 use crate::outcome::{Answered, Cause, Failure, Item, Listed, Outcome};
-use crate::quorum::Need;
+use crate::quorum::QuorumSize;
 use crate::site::Site;
 use crate::storage::Range;
 use crate::time::Hlc;
@@ -27,7 +27,7 @@ use crate::time::Hlc;
 pub struct List {
     meta: Meta,
     plan: Plan,
-    need: Need,
+    r: QuorumSize,
     command: command::List,
     /// The key's head, which says whether fields of a Redis hash are visible.
     head: Option<Arc<Record>>,
@@ -74,19 +74,19 @@ impl List {
             sort: Bytes::new(),
         };
         let plan = validate::plan(&target, site)?;
-        let need = plan.read_need(&command.options, site)?;
+        let r = plan.read_size(&command.options, site)?;
         let from = command.start.clone().max(command.prefix.clone());
         let start = plan.key.with_sort_key(&from).to_bytes();
         let end = after_prefix(plan.key.with_sort_key(&command.prefix).as_bytes());
         let stage = if plan.bucket.conflict == Conflict::Lww {
             let want = ReadWant::records(vec![plan.key.clone()]);
-            Stage::Head(ReadRound::start(meta, &plan.homes, need.clone(), want, false, site))
+            Stage::Head(ReadRound::start(meta, &plan.homes, r, want, false, site))
         } else {
             let want = page(&plan, &start, &end, command.limit, true);
             Stage::Page(ReadRound::start(
                 meta,
                 &plan.homes,
-                need.clone(),
+                r,
                 want,
                 command.options.strict,
                 site,
@@ -96,7 +96,7 @@ impl List {
         Ok(Self {
             meta,
             plan,
-            need,
+            r,
             command,
             head,
             stage,
@@ -138,7 +138,7 @@ impl List {
             let is_first = matches!(self.stage, Stage::Head(_));
             let want = page(&self.plan, &self.start, &self.end, self.command.limit, is_first);
             let strict = self.command.options.strict;
-            let mut round = ReadRound::start(self.meta, &self.plan.homes, self.need.clone(), want, strict, site);
+            let mut round = ReadRound::start(self.meta, &self.plan.homes, self.r, want, strict, site);
             state = round.state(site);
             self.stage = Stage::Page(round);
         }

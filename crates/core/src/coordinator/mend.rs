@@ -7,7 +7,7 @@ use crate::coordinator::{Event, Meta, Progress};
 use crate::damage::Mended;
 use crate::key::RecordKey;
 use crate::message::ReadWant;
-use crate::quorum::Need;
+use crate::quorum::QuorumSize;
 use crate::site::Site;
 
 /// A mend in flight.
@@ -25,9 +25,8 @@ impl Mend {
             site.damage.on_mended(&key, Mended::Never, site.now.time);
             return None;
         }
-        let need = Need::Any(homes.len() as u8);
         let want = ReadWant::records(vec![key.clone()]);
-        let round = ReadRound::start(meta, &homes, need, want, false, site);
+        let round = ReadRound::start(meta, &homes, QuorumSize::All, want, false, site);
         Some(Self { key, round })
     }
 

@@ -24,7 +24,7 @@ use crate::limits::{CONTENT_TYPE_BYTES_MAX, REMINTS_MAX};
 use crate::message::{Attempt, ReadWant, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Certainty, Failure, Outcome, Written};
-use crate::quorum::{Home, Need};
+use crate::quorum::{Home, Need, QuorumSize};
 use crate::ring::placement_hash;
 use crate::site::Site;
 use crate::time::{Hlc, Wall};
@@ -176,18 +176,18 @@ impl Put {
             _ => self.need.count(),
         };
         let overlap = (n + 1).saturating_sub(w).max(1);
-        let need = match self.plan.read_need(&self.command.options, site) {
-            Ok(need) if self.command.request.is_none() => need,
+        let r = match self.plan.read_size(&self.command.options, site) {
+            Ok(r) if self.command.request.is_none() => r,
             // As many as meet any w homes, or all that can be reached: a first put must not fail for want of a lookup.
-            Ok(need) => {
+            Ok(r) => {
                 let homes = self.plan.homes.iter();
                 let reachable = homes.filter(|home| site.is_reachable(home.node)).count() as u8;
                 let lookup = overlap.min(reachable);
                 // What it replaces it must find all the same.
-                if self.is_read_first() && need.count() >= lookup {
-                    need
+                if self.is_read_first() && r.need_or_all(&self.plan.homes, site.places.own_dc()).count() >= lookup {
+                    r
                 } else {
-                    Need::Any(lookup)
+                    QuorumSize::Count(lookup)
                 }
             }
             Err(failure) => return self.finish(Outcome::Failed(failure), site),
@@ -195,7 +195,7 @@ impl Put {
         let want = ReadWant::records(vec![self.plan.key.clone()]);
         // A lookup alone needs no homes: what it finds of a request it answers once that is spread again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
-        let round = ReadRound::start(self.meta, &self.plan.homes, need, want, strict, site);
+        let round = ReadRound::start(self.meta, &self.plan.homes, r, want, strict, site);
         self.stage = Stage::Reading(Box::new(round));
         let Stage::Reading(round) = &mut self.stage else {
             return Progress::Continue;
@@ -215,6 +215,9 @@ impl Put {
         if site.places.is_changing() {
             self.stage = Stage::Waiting;
             return Progress::Continue;
+        }
+        if self.stands_in_for.is_some() || !site.places.is_own(&self.plan.key) {
+            return self.fail(ring_changed(), site);
         }
         self.plan.homes = site.places.homes_of(&self.plan.key);
         if self.reads_first() {

@@ -22,7 +22,7 @@ use crate::limits::HOLD_BACK_MS_MAX;
 use crate::message::{Attempt, ReadAnswer, ReadWant, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Answered, Cause};
-use crate::quorum::{Home, Need, Tally, Verdict};
+use crate::quorum::{DcId, Home, Need, QuorumSize, Tally, Verdict};
 use crate::ring::{Homes, Partitions};
 use crate::site::Site;
 use crate::time::Time;
@@ -58,6 +58,8 @@ pub struct ReadRound {
     places: Option<Places>,
     /// Who is asked.
     homes: Homes,
+    /// By name: it may ask for more or fewer when the homes change.
+    r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
     sources: Sources,
@@ -99,8 +101,8 @@ impl Sources {
 impl ReadRound {
     /// Asks every reachable home but the slow ones, if the others are enough; the unreachable have failed already.
     #[must_use]
-    pub fn start(meta: Meta, homes: &Homes, need: Need, want: ReadWant, strict: bool, site: &mut Site) -> Self {
-        Self::start_at(Sources::of(strict), meta, homes, need, want, site)
+    pub fn start(meta: Meta, homes: &Homes, r: QuorumSize, want: ReadWant, strict: bool, site: &mut Site) -> Self {
+        Self::start_at(Sources::of(strict), meta, homes, r, want, site)
     }
 
     /// The same, from these sources.
@@ -109,7 +111,7 @@ impl ReadRound {
         sources: Sources,
         meta: Meta,
         homes: &Homes,
-        need: Need,
+        r: QuorumSize,
         mut want: ReadWant,
         site: &mut Site,
     ) -> Self {
@@ -122,7 +124,8 @@ impl ReadRound {
             partitions,
             places: Places::of(&want, partitions),
             homes: homes.clone(),
-            tally: Tally::new(homes, need),
+            r,
+            tally: Tally::new(homes, r.need_or_all(homes, site.places.own_dc())),
             answers: Vec::with_capacity(homes.len()),
             sources,
             may_ask_stand_ins: false,
@@ -175,11 +178,17 @@ impl ReadRound {
         }
     }
 
+    /// What is asked, and under which epoch.
+    #[must_use]
+    pub fn question(&self) -> (&ReadWant, Epoch) {
+        (&self.want, self.attempt.epoch)
+    }
+
     /// Nobody has answered.
     fn begin_anew(&mut self, site: &mut Site) {
         let homes = site.places.homes_of_want(&self.want);
         self.other_ring = OtherRing::default();
-        self.tally = Tally::new(&homes, self.tally.need().clone());
+        self.tally = Tally::new(&homes, self.r.need_or_all(&homes, site.places.own_dc()));
         self.homes = homes;
         self.answers.clear();
         self.write_back = None;
@@ -267,6 +276,7 @@ impl ReadRound {
         }
         match self.verdict() {
             Verdict::Pending => return RoundState::Pending,
+            Verdict::Unreachable if self.homes.is_empty() => return RoundState::Failed(Cause::NoSuchBucket),
             Verdict::Unreachable => return RoundState::Failed(self.not_enough()),
             Verdict::Reached => {}
         }
@@ -467,9 +477,9 @@ impl ReadRound {
     }
 
     /// A tally of homes that hold something: N−R+1 of them meet every later read, on both sides of a change.
-    fn holders(&self) -> Tally {
-        let r = self.tally.needed();
-        let need = |side: &[Home]| Need::Any((side.len() as u8 + 1).saturating_sub(r).max(1));
+    fn holders(&self, local: DcId) -> Tally {
+        let r = |side: &[Home]| self.r.need_or_all(side, local).count();
+        let need = |side: &[Home]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
         if active(Mutant::WriteBackOneSide) {
             return Tally::new(&self.homes, need(&self.homes));
         }
@@ -480,7 +490,7 @@ impl ReadRound {
     fn start_write_back(&mut self, site: &mut Site) {
         let merged = self.merged();
         let clears = self.clears();
-        let nobody = self.holders();
+        let nobody = self.holders(site.places.own_dc());
         let is_short = |record: &(RecordKey, Arc<Record>)| {
             let mut holders = nobody.clone();
             let held = self.answers.iter().filter(|(_, answer)| self.holds(answer, record));

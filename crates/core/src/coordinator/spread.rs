@@ -121,6 +121,8 @@ impl Spread {
                 tally.fail(home);
             }
         }
+        // It signed as a home, and may have become a stand-in since.
+        stand_ins.retain(|stand_in| stand_in.node != site.id);
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
         }

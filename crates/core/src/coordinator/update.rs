@@ -26,7 +26,7 @@ use crate::limits::REMINTS_MAX;
 use crate::message::{Attempt, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use crate::quorum::{Need, Tally};
+use crate::quorum::{Need, QuorumSize, Tally};
 use crate::site::Site;
 use crate::time::Hlc;
 
@@ -36,7 +36,7 @@ pub struct Update {
     meta: Meta,
     command: UpdateKey,
     plan: Plan,
-    read_need: Need,
+    read_size: QuorumSize,
     write_need: Need,
     group: Bytes,
     want: Want,
@@ -126,10 +126,10 @@ impl Update {
     fn prepare(meta: Meta, command: UpdateKey, site: &mut Site) -> Result<Self, Failure> {
         let plan = validate::plan(&command.target, site)?;
         validate::lww_only(&plan.bucket, "this command")?;
-        let read_need = plan.read_need(&command.options, site)?;
+        let read_size = plan.read_size(&command.options, site)?;
         let write_need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let reading = Tally::new(&plan.homes, read_need.clone());
+        let reading = Tally::new(&plan.homes, read_size.need_or_all(&plan.homes, site.places.own_dc()));
         validate::reachable(&plan, reading, command.options.strict, site)?;
         let want = keyspace::want_of(&command.update);
         validate::one_step(&want)?;
@@ -138,7 +138,7 @@ impl Update {
             meta,
             command,
             plan,
-            read_need,
+            read_size,
             write_need,
             group,
             want,
@@ -195,8 +195,8 @@ impl Update {
             // Who keeps something that one of a company asks for need not know what another does.
             homes_alone: self.riders.is_company(),
         };
-        let (plan, need) = (self.plan.clone(), self.read_need.clone());
-        let mut gathering = Gathering::start(self.meta, plan, need, &self.want, sources, site);
+
+        let mut gathering = Gathering::start(self.meta, self.plan.clone(), self.read_size, &self.want, sources, site);
         let state = gathering.state(&self.want, site);
         self.gathered = Some(Box::new(gathering));
         self.on_read(state, site)

@@ -28,12 +28,13 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// What the request's or the bucket's r asks of the homes.
+    /// The request's or the bucket's r.
     ///
     /// # Errors
     /// `BadRequest` if r can never be met.
-    pub fn read_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
-        need("r", options.read.unwrap_or(self.bucket.r), &self.homes, site)
+    pub fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
+        let size = options.read.unwrap_or(self.bucket.r);
+        need("r", size, &self.homes, site).map(|_| size)
     }
 
     /// What the request's or the bucket's w asks of the homes.

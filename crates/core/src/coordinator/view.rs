@@ -15,7 +15,7 @@ use crate::keyspace::{Gathered, Want, decides, records_wanted, view};
 use crate::limits::{GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::message::ReadWant;
 use crate::outcome::{Cause, Failure, Outcome};
-use crate::quorum::Need;
+use crate::quorum::QuorumSize;
 use crate::site::Site;
 
 /// A view in flight.
@@ -33,15 +33,15 @@ impl View {
         let begun = validate::plan(&command.target, site).and_then(|plan| {
             validate::lww_only(&plan.bucket, "this command")?;
             validate::one_step(&command.want)?;
-            let need = plan.read_need(&command.options, site)?;
-            Ok((plan, need))
+            let r = plan.read_size(&command.options, site)?;
+            Ok((plan, r))
         });
-        let (plan, need) = match begun {
+        let (plan, r) = match begun {
             Ok(begun) => begun,
             Err(failure) => return validate::fail(meta, failure, site),
         };
         let sources = Sources::of(command.options.strict);
-        let mut gathering = Gathering::start(meta, plan, need, &command.want, sources, site);
+        let mut gathering = Gathering::start(meta, plan, r, &command.want, sources, site);
         let state = gathering.state(&command.want, site);
         let mut op = Self {
             meta,
@@ -98,7 +98,7 @@ impl View {
 pub struct Gathering {
     meta: Meta,
     plan: Plan,
-    need: Need,
+    r: QuorumSize,
     sources: Sources,
     /// What is known so far.
     pub gathered: Gathered,
@@ -112,15 +112,15 @@ pub struct Gathering {
 
 impl Gathering {
     /// Asks the homes for the first round.
-    pub fn start(meta: Meta, plan: Plan, need: Need, want: &Want, sources: Sources, site: &mut Site) -> Self {
+    pub fn start(meta: Meta, plan: Plan, r: QuorumSize, want: &Want, sources: Sources, site: &mut Site) -> Self {
         let ask = records_wanted(&plan.key, want);
         let range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
-        let round = ReadRound::start_at(sources, meta, &plan.homes, need.clone(), ask, site);
+        let round = ReadRound::start_at(sources, meta, &plan.homes, r, ask, site);
         let gathered = Gathered::begin(want);
         Self {
             meta,
             plan,
-            need,
+            r,
             sources,
             gathered,
             records: Vec::new(),
@@ -134,7 +134,7 @@ impl Gathering {
     pub fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
         let ask = records_wanted(&self.plan.key, want);
         self.range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.need.clone(), ask, site);
+        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.r, ask, site);
         self.state(want, site)
     }
 
@@ -196,7 +196,7 @@ impl Gathering {
         *above = self.gathered.pass_over();
         self.round.repair(site);
         let ask = self.range.clone().expect("checked above");
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.need.clone(), ask, site);
+        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.r, ask, site);
         self.state(want, site)
     }
 

@@ -1,17 +1,17 @@
 //! Trees as they are kept over a clean stop, so that the next boot need not read everything to know them. They belong to the
 //! clean marker: whoever boots without it counts again.
 //! ```text
-//! | version u8 | trees, each: partition u16, n u8, class u8, leaves u16, each: number u16, XOR u128 | CRC32C u32 |, all LE
+//! | version u8 | trees, each: partition u16, placement u32, leaves u16, each: number u16, XOR u128 | CRC32C u32 |, all LE
 //! ```
 
 use crate::bucket::StorageClass;
+use crate::cluster::PlacementId;
 use crate::entropy::talk::Group;
 use crate::entropy::tree::{LEAVES, Tree};
 use crate::entropy::trees::TreeId;
 use crate::id::PartitionId;
 
-const VERSION: u8 = 1;
-const DISK: u8 = 1;
+const VERSION: u8 = 2;
 
 /// The kept form of trees whose records survive a restart.
 #[must_use]
@@ -23,7 +23,7 @@ pub fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8
             .filter(|leaf| leaf.1 != 0)
             .collect();
         out.extend_from_slice(&id.partition.0.to_le_bytes());
-        out.extend_from_slice(&[id.group.n, DISK]);
+        out.extend_from_slice(&id.group.placement.0.to_le_bytes());
         out.extend_from_slice(&(leaves.len() as u16).to_le_bytes());
         for (number, sum) in leaves {
             out.extend_from_slice(&number.to_le_bytes());
@@ -45,7 +45,7 @@ pub fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
     let mut rest = &body[1..];
     let mut trees = Vec::new();
     while !rest.is_empty() {
-        let (&[p0, p1, n, class, c0, c1], after) = rest.split_first_chunk::<6>()?;
+        let (&[p0, p1, g0, g1, g2, g3, c0, c1], after) = rest.split_first_chunk::<8>()?;
         rest = after;
         let mut tree = Tree::default();
         for _ in 0..u16::from_le_bytes([c0, c1]) {
@@ -53,13 +53,13 @@ pub fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
             let (sum, after) = after.split_first_chunk::<16>()?;
             rest = after;
             let number = u16::from_le_bytes(*number);
-            if number >= LEAVES || class != DISK {
+            if number >= LEAVES {
                 return None;
             }
             tree.toggle(number, u128::from_le_bytes(*sum));
         }
         let group = Group {
-            n,
+            placement: PlacementId(u32::from_le_bytes([g0, g1, g2, g3])),
             class: StorageClass::Disk,
         };
         let partition = PartitionId(u16::from_le_bytes([p0, p1]));
@@ -76,7 +76,10 @@ mod tests {
         let class = StorageClass::Disk;
         TreeId {
             partition: PartitionId(partition),
-            group: Group { n: 3, class },
+            group: Group {
+                placement: PlacementId(3),
+                class,
+            },
         }
     }
 

@@ -93,7 +93,7 @@ impl Entropy {
     /// or keeps something for is compared by its homes.
     pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
-            && site.places.ring().is_home(site.id, partition, group.n)
+            && site.places.is_home(site.id, (partition, bucket))
         {
             self.dirty.insert((TreeId { partition, group }, peer));
         }
@@ -268,14 +268,13 @@ impl Entropy {
         for is_dirty in [true, false] {
             for &peer in &peers {
                 for &group in &groups {
-                    let partitions: Vec<PartitionId> = site.places.own_partitions(group.n).collect();
-                    let wanted: Vec<PartitionId> = partitions
-                        .into_iter()
+                    let wanted: Vec<PartitionId> = site
+                        .trees
+                        .counted_of(group)
                         .filter(|&partition| {
                             self.dirty.contains(&(TreeId { partition, group }, peer)) == is_dirty
                                 && (is_dirty || self.runs.is_going() || is_turn(partition, self.rounds, site.id < peer))
-                                && site.places.ring().is_home(peer, partition, group.n)
-                                && site.trees.find(TreeId { partition, group }).is_some()
+                                && TreeId { partition, group }.is_at(peer, site.places.ring())
                         })
                         .collect();
                     self.open += wanted.len();
@@ -387,7 +386,7 @@ impl Entropy {
     /// The ring has changed: what two nodes don't share any more is not compared.
     pub fn on_ring(&mut self, site: &Site) {
         let ring = site.places.ring();
-        let is_home = |node, id: TreeId| ring.is_home(node, id.partition, id.group.n);
+        let is_home = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
         self.dirty
             .retain(|(id, peer)| is_home(site.id, *id) && is_home(*peer, *id));
     }

@@ -7,15 +7,16 @@ use bytes::Bytes;
 
 use crate::bucket::StorageClass;
 use crate::causality::Record;
+use crate::cluster::PlacementId;
 use crate::id::{OpId, PartitionId};
 use crate::key::RecordKey;
 use crate::storage::Range;
 
-/// Buckets that share trees: as many copies, in the same kind of store.
+/// Buckets that share trees: of one placement, in the same kind of store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Group {
-    /// Copies.
-    pub n: u8,
+    /// Where their copies are.
+    pub placement: PlacementId,
     /// Disk or memory.
     pub class: StorageClass,
 }

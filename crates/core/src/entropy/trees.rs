@@ -12,9 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::bucket::{Bucket, Catalog, Mode};
+use crate::bucket::{Bucket, Mode};
 use crate::causality::Record;
 use crate::causality::codec::record_hash;
+use crate::cluster;
 use crate::entropy::checkpoint;
 use crate::entropy::talk::Group;
 use crate::entropy::tree::{Tree, leaf_of, range_of_leaves};
@@ -31,6 +32,16 @@ pub struct TreeId {
     pub partition: PartitionId,
     /// The buckets.
     pub group: Group,
+}
+
+impl TreeId {
+    /// True if `node` takes writes of these records.
+    #[must_use]
+    pub fn is_at(self, node: NodeId, ring: &Ring) -> bool {
+        let (placement, partition) = (self.group.placement, self.partition);
+        let part = ring.cluster().part(cluster::Place { placement, partition });
+        part.is_some_and(|part| part.homes.contains(&node) || part.next_homes().contains(&node))
+    }
 }
 
 /// What a commit changes of a tree.
@@ -73,24 +84,38 @@ pub struct Trees {
 }
 
 impl Trees {
-    /// The trees of a node that has just started: nothing is counted. A partition without other homes has none.
+    /// No trees yet.
     #[must_use]
-    pub fn new(node: NodeId, ring: &Ring, catalog: &Catalog) -> Self {
-        let mut trees = Self {
-            partitions: ring.partitions(),
+    pub fn new(partitions: Partitions) -> Self {
+        Self {
+            partitions,
             ..Self::default()
-        };
-        for bucket in catalog.iter() {
-            if bucket.mode != Mode::Available || ring.effective_n(bucket.n) < 2 {
-                continue;
-            }
-            let group = group_of(bucket);
-            trees.groups.insert(bucket.id, group);
-            for partition in ring.partitions_of(node, bucket.n) {
-                trees.uncounted.insert(TreeId { partition, group });
-            }
         }
-        trees
+    }
+
+    /// Has a tree for each partition that `node` is home to on this ring, and no others. A bucket of one copy has none.
+    pub fn follow(&mut self, node: NodeId, ring: &Ring) {
+        let groups = ring
+            .catalog()
+            .iter()
+            .filter_map(|bucket| Some((bucket.id, group_of(bucket, ring)?)));
+        let before = std::mem::replace(&mut self.groups, groups.collect());
+        // A bucket that leaves a group takes its records out of the trees. One that enters a group with trees is new, and empty.
+        let left = before
+            .into_iter()
+            .filter(|(bucket, group)| self.group(*bucket) != Some(*group));
+        let spoiled: BTreeSet<Group> = left.map(|entry| entry.1).collect();
+        let mut wanted = BTreeSet::new();
+        for group in self.groups() {
+            let all = self.partitions.all().map(|partition| TreeId { partition, group });
+            wanted.extend(all.filter(|id| id.is_at(node, ring)));
+        }
+        let stays = |id: &TreeId| wanted.contains(id) && !spoiled.contains(&id.group);
+        self.counted.retain(|id, _| stays(id));
+        self.stale.retain(|entry| stays(&entry.0));
+        self.count.take_if(|count| !stays(&count.id));
+        wanted.retain(|id| !self.counted.contains_key(id));
+        self.uncounted = wanted;
     }
 
     /// What is known, to be kept over a clean stop: nothing is in flight.
@@ -127,6 +152,12 @@ impl Trees {
     pub fn buckets(&self, group: Group) -> Vec<BucketId> {
         let of_group = self.groups.iter().filter(|entry| *entry.1 == group);
         of_group.map(|entry| *entry.0).collect()
+    }
+
+    /// The partitions whose trees of a group are counted.
+    pub fn counted_of(&self, group: Group) -> impl Iterator<Item = PartitionId> {
+        let of_group = self.counted.keys().filter(move |id| id.group == group);
+        of_group.map(|id| id.partition)
     }
 
     /// A tree; `None` if it is not counted.
@@ -207,20 +238,6 @@ impl Trees {
     pub fn recount(&mut self, id: TreeId, leaf: u16) {
         if self.counted.contains_key(&id) {
             self.stale.insert((id, leaf));
-        }
-    }
-
-    /// This node is a home of a place from now on, or is none any more: then nothing is compared.
-    pub fn keep(&mut self, place: Place, is_home: bool) {
-        let Some(group) = self.group(place.1) else { return };
-        let partition = place.0;
-        let id = TreeId { partition, group };
-        if !is_home {
-            self.forget(place);
-            self.uncounted.remove(&id);
-            self.count.take_if(|count| count.id == id);
-        } else if !self.counted.contains_key(&id) {
-            self.uncounted.insert(id);
         }
     }
 
@@ -377,11 +394,9 @@ impl Count {
     }
 }
 
-/// The group of a bucket.
-#[must_use]
-pub fn group_of(bucket: &Bucket) -> Group {
-    Group {
-        n: bucket.n,
-        class: bucket.storage,
-    }
+/// The group of a bucket, if there is anything to compare.
+fn group_of(bucket: &Bucket, ring: &Ring) -> Option<Group> {
+    let is_shared = |partition| ring.homes((partition, bucket.id)).writers().count() > 1;
+    let (placement, class) = (ring.placement_of(bucket.id)?, bucket.storage);
+    (bucket.mode == Mode::Available && ring.partitions().all().any(is_shared)).then_some(Group { placement, class })
 }

@@ -48,6 +48,25 @@ pub struct Load {
     pub full: bool,
     /// Its syncs are slow.
     pub slow: bool,
+    /// `None` until it has measured that.
+    pub usage: Option<Usage>,
+}
+
+/// What a member measures of itself every second: for plans, for operators, and for the autoscaler.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Usage {
+    /// The share of its time in which it works, 0 to 100.
+    pub busy_percent: u8,
+    /// The share that its store takes of the space that it could take, 0 to 100.
+    pub disk_percent: u8,
+    /// Bytes that it holds, on disk and in memory buckets.
+    pub data_bytes: u64,
+    /// Bytes that its disk has room for.
+    pub room_bytes: u64,
+    /// How fast it has lately received partitions that move.
+    pub copied_bytes_per_second: u64,
+    /// It can be relied on, and is not about to stop.
+    pub is_ready: bool,
 }
 
 /// Who failed to reach a member before it was called dead: two different members, so that one broken link is no death.

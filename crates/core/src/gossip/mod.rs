@@ -121,7 +121,7 @@ impl Gossip {
             said_at: vec![Time(0); count],
             probes: Probes::default(),
             health: LocalHealth::default(),
-            behind_max: (8.0 * (expected_ms(count) / PERIOD_MS as f64).powi(2)) as u64,
+            behind_max: behind_max(count),
             salt: random.next_u64(),
             next_nonce: random.next_u64(),
             // Nodes that started together do not speak together for ever.
@@ -130,6 +130,22 @@ impl Gossip {
             random,
             out: VecDeque::new(),
         }
+    }
+
+    /// The members are others from now on. What is known of those that stay is kept.
+    pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>, now: Time) {
+        fn carry<T: Clone>(values: &mut Vec<T>, were: &[Option<usize>], new: &T) {
+            *values = were
+                .iter()
+                .map(|was| was.map_or(new, |was| &values[was]).clone())
+                .collect();
+        }
+        let were = self.table.set_members(members);
+        carry(&mut self.watches, &were, &Watch::new(expected(were.len()), now));
+        carry(&mut self.connected, &were, &false);
+        carry(&mut self.said_at, &were, &Time(0));
+        self.behind_max = behind_max(were.len());
+        self.turn = 0;
     }
 
     /// When the next period begins.
@@ -407,6 +423,10 @@ fn expected(members: usize) -> Phi {
 
 fn expected_ms(members: usize) -> f64 {
     PERIOD_MS as f64 / (1.0 - missed_share(members))
+}
+
+fn behind_max(members: usize) -> u64 {
+    (8.0 * (expected_ms(members) / PERIOD_MS as f64).powi(2)) as u64
 }
 
 fn fanout(members: usize) -> usize {

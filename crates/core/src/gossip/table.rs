@@ -75,6 +75,22 @@ impl Table {
         }
     }
 
+    /// The members are others from now on. Says for each entry where it was before.
+    pub fn set_members(&mut self, members: impl Iterator<Item = NodeId>) -> Vec<Option<usize>> {
+        let mut next = Self::new(self.state(self.own).node, 0, members);
+        let were: Vec<_> = next
+            .entries
+            .iter()
+            .map(|entry| self.index_of(entry.state.node))
+            .collect();
+        for (entry, was) in next.entries.iter_mut().zip(&were) {
+            *entry = was.map_or(*entry, |was| self.entries[was]);
+        }
+        next.has_news = self.has_news;
+        *self = next;
+        were
+    }
+
     /// Members, this node included.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -40,11 +40,12 @@ impl Hints {
     }
 
     /// Looks for hints that need not wait any longer.
-    fn look_for_given_up(&mut self, site: &Site) {
+    fn look_for_given_up(&mut self, site: &mut Site) {
         if self.look_at > site.now.time {
             return;
         }
         self.look_at = site.now.time.plus_ms(LOOK_MS);
+        self.drop_strays(site);
         let age_ms = site.reap_age_ms;
         self.sent_at.retain(|_, at| at.plus_ms(age_ms) > site.now.time);
         let has_some = |(&home, hints): (&NodeId, &BTreeMap<RecordKey, Hint>)| {
@@ -238,12 +239,13 @@ impl Hints {
         self.op = self.op.wrapping_add(1);
         let op = OpId(self.op);
         for (key, _) in &records {
-            self.sent_at.insert(site.places.place_of(key).0, site.now.time);
+            self.sent_at.insert(site.places.place_of(key), site.now.time);
         }
         let attempt = Attempt { op, number: 0, epoch };
         site.ask_merge(&to, Some(attempt), records.clone(), Space::NotNeeded);
         let delivery = Delivery {
             op,
+            epoch,
             sent_at: site.now.time,
             records,
             bytes: (bytes * to.len()) as u64,
@@ -277,12 +279,13 @@ impl Hints {
     fn missing(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<[NodeId; 3]> {
         let homes = site.places.homes_of(key);
         let mut tally = tally_of(key, &homes, site);
-        hint.confirmed.iter().for_each(|&node| tally.count(node));
+        let confirmed = confirmed(key, hint, site);
+        confirmed.iter().for_each(|&node| tally.count(node));
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
         let own = homes.writers().filter(|other| other.node == home);
         for other in own.chain(homes.writers().filter(|other| other.node != home)) {
             let is_wanted = other.node == home || tally.verdict() != Verdict::Reached;
-            if is_wanted && !hint.confirmed.contains(&other.node) && site.is_reachable(other.node) {
+            if is_wanted && !confirmed.contains(&other.node) && site.is_reachable(other.node) {
                 tally.count(other.node);
                 to.push(other.node);
             }
@@ -343,9 +346,11 @@ impl Hints {
         for (key, record) in &delivery.records {
             if let Some(hint) = of_home.get_mut(key)
                 && (hint.record == *record || active(Mutant::NewerHintDropped))
-                && !hint.confirmed.contains(&by)
             {
-                hint.confirmed.push(by);
+                let (epoch, nodes) = &mut hint.confirmed;
+                nodes.retain(|node| *epoch == delivery.epoch && *node != by);
+                nodes.push(by);
+                *epoch = delivery.epoch;
             }
         }
     }
@@ -390,8 +395,9 @@ impl Hints {
     /// Its home holds it, or is not waited for any longer; and w homes hold it.
     fn may_go(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> bool {
         let mut tally = tally_of(key, &site.places.homes_of(key), site);
-        hint.confirmed.iter().for_each(|&node| tally.count(node));
-        let is_home_served = hint.confirmed.contains(&home) || self.is_given_up(home, key, hint.since, site);
+        let confirmed = confirmed(key, hint, site);
+        confirmed.iter().for_each(|&node| tally.count(node));
+        let is_home_served = confirmed.contains(&home) || self.is_given_up(home, key, hint.since, site);
         is_home_served && tally.verdict() == Verdict::Reached
     }
 
@@ -414,10 +420,20 @@ impl Hints {
             self.resting.remove(&home);
         }
         // Until now it may have been read.
-        self.sent_at.insert(site.places.place_of(key).0, site.now.time);
+        self.sent_at.insert(site.places.place_of(key), site.now.time);
         let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(home, key.clone())));
         self.forgetting.insert(token, (home, key.clone()));
         true
+    }
+}
+
+/// The homes that hold a hint's record. What a home said before the ring changed does not count: it may have left since.
+fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
+    let (epoch, nodes) = &hint.confirmed;
+    if *epoch == site.places.epoch_at(site.places.place_of(key)) {
+        nodes
+    } else {
+        &[]
     }
 }
 

@@ -8,6 +8,7 @@
 //! for too long goes when w other homes hold it: what its home lacks is then left to anti-entropy.
 
 mod delivery;
+mod places;
 mod sign;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +19,11 @@ use smallvec::SmallVec;
 use crate::background::Runs;
 use crate::causality::{Dot, Record, Stamp};
 use crate::event::Event;
-use crate::id::{NodeId, OpId, PartitionId, Place, Token};
+use crate::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::limits::{HINT_AGE_MS_MAX, HINTS_BYTES_MAX};
 use crate::message::{Message, WriteRecords, WriteReply, WriteResult};
 use crate::random::Random;
-use crate::ring::Partitions;
 use crate::site::Site;
 use crate::storage::{HintMemory, Meta, StoreOp};
 use crate::time::{Time, Wall};
@@ -78,8 +78,8 @@ struct Hint {
     /// It was on the disk when this node started.
     is_old: bool,
     since: Wall,
-    /// Homes that have said that they hold `record` durably.
-    confirmed: SmallVec<[NodeId; 3]>,
+    /// Homes that have said that they hold `record` durably, and under which epoch of its place.
+    confirmed: (Epoch, SmallVec<[NodeId; 3]>),
     /// How often the run at hand still tries it; 0 if it was kept since.
     tries_left: u8,
 }
@@ -100,6 +100,7 @@ struct Keeping {
 #[derive(Debug)]
 struct Delivery {
     op: OpId,
+    epoch: Epoch,
     sent_at: Time,
     records: Vec<(RecordKey, Arc<Record>)>,
     /// Bytes sent, to all who were asked.
@@ -140,8 +141,8 @@ pub struct Hints {
     forgetting: BTreeMap<Token, (NodeId, RecordKey)>,
     limits: HintLimits,
     started: Time,
-    /// When something of a partition was last on its way to a home.
-    sent_at: BTreeMap<PartitionId, Time>,
+    /// When something of a place was last on its way to a home.
+    sent_at: BTreeMap<Place, Time>,
     /// Homes with hints that need not wait for them, as far as was looked.
     given_up: BTreeSet<NodeId>,
     look_at: Time,
@@ -197,7 +198,7 @@ impl Hints {
                 durable,
                 is_old: true,
                 since,
-                confirmed: SmallVec::new(),
+                confirmed: Default::default(),
                 tries_left: 0,
             };
             hints.kept.entry(home).or_default().insert(key, hint);
@@ -227,47 +228,6 @@ impl Hints {
     pub fn pending(&self) -> u64 {
         let kept: usize = self.kept.values().map(BTreeMap::len).sum();
         (kept + self.forgetting.len()) as u64
-    }
-
-    /// True if there may be a hint for a partition: what it says may be older than what its homes agree on.
-    #[must_use]
-    pub fn has_for(&self, partition: PartitionId, site: &Site) -> bool {
-        let is_of_it = |key: &RecordKey| site.places.place_of(key).0 == partition;
-        let mut kept = self.kept.values().flat_map(BTreeMap::keys);
-        let mut forgetting = self.forgetting.values().map(|forgotten| &forgotten.1);
-        kept.any(is_of_it) || forgetting.any(is_of_it)
-    }
-
-    /// True if nothing is kept for a partition, and what was sent can't be taken any more: it carries a session token that
-    /// has gone by now. Of what it sent before it was started a node knows nothing, only how long ago that is at least.
-    #[must_use]
-    pub fn is_clear(&self, partition: PartitionId, site: &Site) -> bool {
-        let sent_at = self.sent_at.get(&partition).copied().unwrap_or(self.started);
-        let may_be_taken_until = sent_at.max(self.started).plus_ms(site.reap_age_ms);
-        !self.has_for(partition, site) && may_be_taken_until <= site.now.time
-    }
-
-    /// Places of which something was kept when this node started.
-    #[must_use]
-    pub fn old_places(&self, partitions: Partitions) -> BTreeSet<Place> {
-        let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
-        kept.map(|(key, _)| partitions.place_of(key)).collect()
-    }
-
-    /// This node works on an older disk: what it kept then may long have been delivered, since been deleted, and forgotten
-    /// by all homes. Nothing of places where they have forgotten anything is delivered again.
-    pub fn drop_old(&mut self, is_reaped: impl Fn(Place) -> bool, site: &mut Site) {
-        let partitions = site.places.partitions();
-        let is_doubtful = |(key, hint): (&RecordKey, &Hint)| hint.is_old && is_reaped(partitions.place_of(key));
-        let mut doubtful = Vec::new();
-        for (&home, hints) in &self.kept {
-            let of_home = hints.iter().filter(|entry| is_doubtful(*entry));
-            doubtful.extend(of_home.map(|(key, hint)| (home, key.clone(), Arc::clone(&hint.record))));
-        }
-        for (home, key, record) in doubtful {
-            self.forget(home, &key, &record, site);
-            site.stats.hints_dropped += 1;
-        }
     }
 
     /// Writes on their way to the store.
@@ -336,7 +296,7 @@ impl Hints {
         let mut kept = Vec::with_capacity(records.len());
         for (key, record) in records {
             let sent = record.as_lww().map(|lww| lww.stamp);
-            let Some((record, since)) = self.merge(home, &key, &record, site.now.wall) else {
+            let Some((record, since)) = self.merge(home, &key, &record, site) else {
                 continue;
             };
             if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.stamp))
@@ -364,7 +324,15 @@ impl Hints {
     }
 
     /// What is kept for this home and key from now on, and since when; `None` if the two can't be merged.
-    fn merge(&mut self, home: NodeId, key: &RecordKey, record: &Arc<Record>, now: Wall) -> Option<(Arc<Record>, Wall)> {
+    fn merge(
+        &mut self,
+        home: NodeId,
+        key: &RecordKey,
+        record: &Arc<Record>,
+        site: &mut Site,
+    ) -> Option<(Arc<Record>, Wall)> {
+        self.begin_keeping(site.places.place_of(key), site);
+        let now = site.now.wall;
         let of_home = self.kept.entry(home).or_default();
         let Some(hint) = of_home.get_mut(key) else {
             let hint = Hint {
@@ -372,7 +340,7 @@ impl Hints {
                 durable: None,
                 is_old: false,
                 since: now,
-                confirmed: SmallVec::new(),
+                confirmed: Default::default(),
                 tries_left: 0,
             };
             self.bytes += weight(key, record);
@@ -381,7 +349,7 @@ impl Hints {
         };
         let before = weight(key, &hint.record);
         Arc::make_mut(&mut hint.record).merge(record).ok()?;
-        hint.confirmed.clear();
+        hint.confirmed.1.clear();
         self.bytes = self.bytes + weight(key, &hint.record) - before;
         Some((Arc::clone(&hint.record), hint.since))
     }

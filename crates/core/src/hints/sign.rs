@@ -10,7 +10,7 @@ use crate::event::Event;
 use crate::id::{NodeId, OpId};
 use crate::key::RecordKey;
 use crate::life::Lineage;
-use crate::message::{Attempt, Space, WriteResult};
+use crate::message::{Attempt, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Failure};
 use crate::site::Site;
@@ -25,8 +25,13 @@ impl Hints {
     /// Signs for `home`. What was signed comes as `Event::Changed`, and `Event::Wrote` when it is durable here.
     pub fn sign(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: PutToSign, site: &mut Site) {
         let Attempt {
-            op, number: attempt, ..
+            op,
+            number: attempt,
+            epoch,
         } = attempt;
+        if !site.places.is_in_time(epoch, site.places.place_of(&key)) {
+            return site.notify(op, Event::Refused(site.id, attempt, Refusal::WrongEpoch));
+        }
         if let Some(result) = reason_not_to_sign(&put, site) {
             answer(site.id, Some(op), attempt, result, site);
             return;
@@ -78,7 +83,7 @@ impl Hints {
         record: &Arc<Record>,
         site: &mut Site,
     ) {
-        let Some((record, since)) = self.merge(home, key, record, site.now.wall) else {
+        let Some((record, since)) = self.merge(home, key, record, site) else {
             // What is kept for this home is of another kind than what is kept for others: it came from elsewhere.
             answer(site.id, Some(op), attempt, WriteResult::Failed, site);
             return;

@@ -1,7 +1,8 @@
 //! Where scrub, rebuild and the replica meet: copies that can't be relied on are marked, pulled from the other homes, and
 //! counted again.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Node;
 use crate::bucket::{Bucket, Durability, StorageClass};
@@ -9,16 +10,12 @@ use crate::coordinator::mend::Mend;
 use crate::coordinator::{Meta, Operation, Origin};
 use crate::effect::Notice;
 use crate::id::{NodeId, OpId, Place};
-use crate::limits::TIMEOUT_MS_DEFAULT;
+use crate::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
 use crate::message::{Message, Pull, PullReply, Refusal};
 use crate::mutants::{Mutant, active};
+use crate::rebuild::{ask_page, fingerprint};
 use crate::scrub;
-use crate::storage::{BootState, Holding, Range, Spoiled, StoreError, StoreOp, StoreReply};
-
-/// Records of one page that a rebuilding peer is given.
-const PULL_RECORDS_MAX: u32 = 1_000;
-/// Payload bytes of one such page.
-const PULL_BYTES_MAX: usize = 4 << 20;
+use crate::storage::{BootState, Holding, Range, Spoiled, StoreError, StoreReply};
 
 /// A page that a rebuilding peer has asked for.
 #[derive(Debug)]
@@ -26,6 +23,8 @@ pub(super) struct Giving {
     to: NodeId,
     op: OpId,
     range: Range,
+    /// Fingerprints of what it has there.
+    held: BTreeSet<u64>,
     /// This node's own copy was not complete when it was read.
     is_partial: bool,
 }
@@ -33,7 +32,7 @@ pub(super) struct Giving {
 impl Node {
     /// A peer asks for a page.
     pub(super) fn on_pull(&mut self, from: NodeId, pull: Pull) {
-        let Pull { op, epoch, range } = pull;
+        let Pull { op, epoch, range, held } = pull;
         let partitions = self.site.places.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // Who does not know of a change yet may still acknowledge something, or forget what the asking node copies.
@@ -42,16 +41,13 @@ impl Node {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
             return;
         }
-        let bucket = self.site.bucket(range.bucket);
-        let token = self.site.ask_store(StoreOp::Scan {
-            range: range.clone(),
-            class: bucket.map_or(StorageClass::Disk, |bucket| bucket.storage),
-            records_max: PULL_RECORDS_MAX,
-            bytes_max: PULL_BYTES_MAX,
-            may_wait: true,
-        });
+        if self.pulls.len() >= PULLS_GIVEN_MAX {
+            return self.site.refuse(from, Some(op), 0, Refusal::Busy);
+        }
+        let token = ask_page(range.clone(), &mut self.site);
         let giving = Giving {
             to: from,
+            held: held.into_iter().take(PULL_RECORDS_MAX as usize).collect(),
             op,
             is_partial: !self.is_complete(&range),
             range,
@@ -78,6 +74,8 @@ impl Node {
         let mut page = page.unwrap_or_default();
         self.replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.note_damage(key));
+        page.records
+            .retain(|(key, record)| !giving.held.contains(&fingerprint(key, record)));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
         let place = self.site.places.partitions().touched(&giving.range);
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));
@@ -128,7 +126,12 @@ impl Node {
         for &place in &places {
             self.rebuild.forget(place);
             self.site.trees.forget(place);
-            last = Some(self.site.hold(place, Some(Holding::Rebuilding)));
+            let clearing = self
+                .site
+                .holdings
+                .of(place)
+                .filter(|holding| *holding == Holding::Clearing);
+            last = Some(self.site.hold(place, clearing.or(Some(Holding::Rebuilding))));
         }
         let Some(last) = last else {
             return self.scrub.discard(spoiled, places, &mut self.site);
@@ -137,59 +140,29 @@ impl Node {
         self.scrub.discard_after(last, spoiled, places);
     }
 
-    /// Pulls copies that are marked already.
-    pub(super) fn pull(&mut self, places: &[Place]) {
-        for &place in places {
-            let is_home = self.site.places.is_home(self.site.id, place);
-            if is_home && !self.scrub.is_discarding(place) && self.rebuild.begin(place, &self.site) {
-                self.complete(place);
-            }
-        }
-    }
-
     /// The copy of a place can't be relied on: it is rebuilt, unless there is no other.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
-        if self.scrub.is_discarding(place) {
-            return;
+        if self.site.holdings.is_complete(place) {
+            self.hold(place, Some(Holding::Rebuilding));
         }
-        let is_alone = self.rebuild.begin(place, &self.site);
-        let holding = if is_alone {
-            Holding::Complete
-        } else {
-            Holding::Rebuilding
-        };
-        self.site.hold(place, Some(holding));
-    }
-
-    pub(super) fn complete(&mut self, place: Place) {
-        // What the copy held before may have been given up, or forgotten.
-        self.site.trees.forget(place);
-        self.moves.saving = Some(self.site.hold(place, Some(Holding::Complete)));
-        if !self.site.holdings.is_rebuilding(place.1) {
-            self.rebuild.end(place.1);
-        }
+        self.take_up(place);
     }
 
     /// Asks for the next pages; a copy is complete once all of them are durable here.
     pub(super) fn go_on_rebuilding(&mut self) {
-        // What came would be removed with what is older than what the others have forgotten.
-        if self.site.is_unsettled {
-            return;
-        }
-        let is_pressed = self.admission.is_pressed(self.site.now.time);
-        self.rebuild.go_on(is_pressed, &mut self.site);
-        for place in self.rebuild.take_pulled(|place| self.replica.is_merging(place)) {
+        for (place, aim) in self.rebuild.take_pulled(|place| self.replica.is_merging(place)) {
             if self.replica.take_missed(place) {
-                self.rebuild.begin_again(place, &self.site);
+                self.rebuild.begin_again(place, aim, &self.site);
             } else {
-                self.on_copied(place);
+                self.on_pulled(place, aim);
             }
         }
+        self.rebuild.go_on(self.replica.pages_merging(), &mut self.site);
     }
 
     /// This node's disk has forgotten something: nothing that it holds can be relied on.
     pub(super) fn rebuild_everything(&mut self) {
-        for place in self.all_places() {
+        for place in Arc::clone(self.ring()).places() {
             if self.site.places.is_home(self.site.id, place) {
                 self.begin_rebuild(place);
             } else if self.site.holdings.of(place).is_some() {
@@ -200,14 +173,17 @@ impl Node {
 
     /// What the disk says to hold counts, but for what it may have lost, or never had.
     pub(super) fn take_stock(&mut self, boot: &BootState) {
-        let said: BTreeMap<Place, Holding> = boot.holdings.iter().copied().collect();
-        for place in self.all_places() {
+        let ring = Arc::clone(self.ring());
+        self.site.generations.retain(|place, _| ring.part(*place).is_some());
+        for &(place, holding) in &boot.holdings {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            let is_home = self.site.places.is_home(self.site.id, place);
-            let holding = said.get(&place).copied().filter(|_| !is_home || is_kept);
-            self.site.holdings.set(place, holding);
-            self.take_up(place);
+            if holding == Holding::Clearing || ring.part(place).is_none() {
+                self.clear_out(place);
+            } else if is_kept || !ring.is_home(self.site.id, place) {
+                self.site.holdings.set(place, Some(holding));
+            }
         }
+        ring.places().for_each(|place| self.take_up(place));
     }
 }
 

@@ -2,10 +2,11 @@
 //! the operations and the operator.
 
 use super::Node;
+use crate::cluster::Survey;
 use crate::effect::{Effect, Notice};
 use crate::event::Event;
 use crate::gossip::Output;
-use crate::gossip::member::Load;
+use crate::gossip::member::{Load, Usage};
 use crate::gossip::talk::Talk;
 use crate::id::NodeId;
 use crate::message::Message;
@@ -17,6 +18,9 @@ const LEAVING_NONCE: u64 = u64::MAX;
 impl Node {
     /// A connection came up or went away.
     pub(super) fn on_peer(&mut self, node: NodeId, up: bool) {
+        if !self.site.peers.is_known(node) {
+            return;
+        }
         self.site.peers.set_connected(node, up);
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
@@ -95,6 +99,32 @@ impl Node {
         self.site.circuits.set_slow(node, is_slow);
     }
 
+    /// What the driver has measured. The others hear of it with the next period of gossip.
+    pub fn set_usage(&mut self, usage: Usage) {
+        self.usage = Some(usage);
+    }
+
+    /// What this node sees of the members.
+    #[must_use]
+    pub fn survey(&self) -> Survey {
+        let mut survey = Survey {
+            voters: self.group.voters().collect(),
+            ..Survey::default()
+        };
+        for id in self.ring().members().iter().map(|member| member.id) {
+            let is_own = id == self.site.id;
+            let load = if is_own {
+                self.load()
+            } else {
+                self.load_of(id).unwrap_or_default()
+            };
+            survey.away.extend((!is_own && !self.is_reachable(id)).then_some(id));
+            survey.full.extend(load.full.then_some(id));
+            survey.usage.extend(load.usage.map(|usage| (id, usage)));
+        }
+        survey
+    }
+
     /// What gossip says of this node.
     fn load(&self) -> Load {
         Load {
@@ -102,6 +132,10 @@ impl Node {
             store_bytes: self.site.health.bytes,
             full: self.site.health.room != Room::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
+            usage: self.usage.map(|usage| Usage {
+                is_ready: usage.is_ready && !self.is_leaving,
+                ..usage
+            }),
         }
     }
 

@@ -40,6 +40,8 @@ impl Node {
             }
             return;
         }
+        self.site.peers.set_ring_number(from, epoch.number);
+        self.group.on_ring_number(from, epoch.number, &mut self.site);
         self.site.observe_hlc(hlc);
         if self.site.peers.observe(from, session, wall.0, self.site.now) {
             // A node that starts with a wrong clock is to know it before it signs by it, not half a second later.
@@ -108,7 +110,6 @@ impl Node {
             Message::Pull(pull) => self.on_pull(from, pull),
             Message::PullReply(reply) => {
                 if self.rebuild.on_page(from, &reply, &mut self.site) {
-                    self.site.stats.rebuilt_records += reply.records.len() as u64;
                     self.replica.merge_rebuilt(reply.records, &mut self.site);
                     self.go_on_rebuilding();
                 }
@@ -116,7 +117,7 @@ impl Node {
             Message::Pulse => {}
             Message::Entropy(talk) => self.entropy.on_talk(from, talk, &mut self.site),
             Message::Reaping(talk) => self.on_reap_talk(from, talk),
-            Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, *message, &mut self.site),
+            Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             // This node is a member of no other group.
             Message::Raft(..) => {}
             Message::Cluster(talk) => self.group.on_talk(from, talk, &mut self.site),
@@ -133,7 +134,7 @@ impl Node {
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
         if !self.hints.on_refused(from, op, &mut self.site) {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
-            self.rebuild.on_refused(from, op);
+            self.rebuild.on_refused(from, op, self.site.now.time);
             self.entropy.on_refused(from, op, &mut self.site);
             self.site.notify(op, Event::Refused(from, attempt, reason));
         }

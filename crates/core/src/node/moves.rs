@@ -1,68 +1,45 @@
 //! Where moves meet what a node holds: each change of the ring gives it something to copy, to complete or to clear out.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
-use crate::bucket::Mode;
-use crate::effect::Effect;
-use crate::event::Event;
-use crate::id::{PartitionId, Place};
+use crate::cluster::{self, Command, Part, Step};
+use crate::id::{NodeId, Place, Token};
 use crate::leftovers::Extent;
-use crate::moves::{Role, next_step, role_of};
-use crate::mutants::{Mutant, active};
-use crate::outcome::{Cause, Failure, Outcome};
+use crate::moves::{Role, inherits, next_step, role_of};
+use crate::rebuild::Aim;
 use crate::ring::Ring;
-use crate::storage::Holding;
+use crate::storage::{Holding, Room};
+use crate::time::Time;
 
 impl Node {
-    /// The ring has changed. What the change concerns is served to nobody until this node acts on it.
-    pub(super) fn on_ring(&mut self, ring: Arc<Ring>) {
-        if self.site.places.hear(ring) {
-            self.asked_before_ring = self.replica.last_commit();
-        }
-    }
-
-    /// Acts on the newest ring once all that was taken under the one before is durable: whoever is told by this node that it acts
-    /// on the ring finds here whatever it has ever acknowledged.
-    pub(super) fn act_on_ring(&mut self) {
-        if !self.site.places.is_changing() {
-            return;
-        }
-        if !self.replica.is_answered_up_to(self.asked_before_ring) && !active(Mutant::ServesWhileChanging) {
-            return;
-        }
-        let Some(before) = self.site.places.take() else { return };
-        for place in self.all_places() {
-            let n = self.site.bucket(place.1).map_or(0, |bucket| bucket.n);
-            if before.epoch_of(place.0, n) != self.site.places.epoch_at(place) {
+    /// Takes up all places that are not as they were on the ring before.
+    pub(super) fn follow_places(&mut self, before: &Ring) {
+        let ring = Arc::clone(self.ring());
+        let has_lost_member = before.members().iter().any(|member| ring.member(member.id).is_none());
+        // A disk that was lost may have known a bucket that is new to this one.
+        let remembers_all = !self.site.is_unsettled && self.site.holdings.buckets_rebuilding().next().is_none();
+        for place in ring.places() {
+            let is_new = before.part(place).is_none();
+            if is_new && remembers_all && matches!(self.role(place), Role::Home | Role::Leaving) {
+                self.hold(place, Some(Holding::Complete));
+            }
+            if has_lost_member || before.epoch_of(place) != ring.epoch_of(place) {
                 self.take_up(place);
             }
         }
-        self.entropy.on_ring(&self.site);
-        for (origin, command, deadline) in std::mem::take(&mut self.postponed) {
-            self.site.begin(origin, *command, deadline);
+        for bucket in before
+            .catalog()
+            .iter()
+            .filter(|bucket| ring.catalog().bucket(bucket.id).is_none())
+        {
+            self.site.dropped.insert(bucket.id, bucket.storage);
+            self.site.generations.retain(|place, _| place.1 != bucket.id);
+            ring.partitions()
+                .all()
+                .for_each(|partition| self.take_up((partition, bucket.id)));
         }
-        for id in self.operations.ids() {
-            self.site.notify(id, Event::Look);
-        }
-    }
-
-    /// Commands that have waited for the new ring until their deadline: nothing of them was done.
-    pub(super) fn refuse_postponed(&mut self) {
-        let now = self.site.now.time;
-        for (origin, ..) in self.postponed.extract_if(.., |waiting| waiting.2 <= now) {
-            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
-            self.site.finish(origin, Outcome::Failed(failure));
-        }
-    }
-
-    /// All partitions of all available buckets.
-    pub(super) fn all_places(&self) -> Vec<Place> {
-        let available = self.site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available);
-        let partitions = self.site.places.partitions();
-        let places = available.flat_map(|bucket| partitions.all().map(|partition| (partition, bucket.id)));
-        places.collect()
+        self.moves.look_soon(self.site.now.time);
     }
 
     fn role(&self, place: Place) -> Role {
@@ -70,91 +47,141 @@ impl Node {
         part.map_or(Role::Nobody, |part| role_of(self.site.id, part))
     }
 
-    /// What this node is to a place may be something else from now on.
+    fn inherits(&self, place: Place) -> bool {
+        self.site
+            .places
+            .part(place)
+            .is_some_and(|part| inherits(self.site.id, part))
+    }
+
+    /// Begins what this node's role in a place asks for, given what it holds there.
     pub(super) fn take_up(&mut self, place: Place) {
         self.rebuild.forget(place);
-        self.moves.copied.remove(&place);
-        let holding = self.site.holdings.of(place);
-        let role = self.role(place);
-        self.site
-            .trees
-            .keep(place, matches!(role, Role::Home | Role::Joining | Role::Leaving));
-        match (role, holding) {
+        let has_copied = self.moves.copied.remove(&place);
+        if self.scrub.is_discarding(place) {
+            return;
+        }
+        match (self.role(place), self.site.holdings.of(place)) {
+            // It is taken up again when it is clear.
+            (_, Some(Holding::Clearing)) | (Role::Former | Role::Nobody, None) => {}
+            (Role::Home, Some(Holding::Complete)) if self.inherits(place) => {
+                self.pull(place, Aim::CatchUp, Holding::Complete)
+            }
             (Role::Home | Role::Leaving | Role::Joining, Some(Holding::Complete)) => {}
-            (Role::Home | Role::Leaving | Role::Joining, _) => self.begin_rebuild(place),
-            (Role::Newcomer, None | Some(Holding::Copying)) => self.begin_copy(place),
-            // It is from before this node left, and of another time.
+            (Role::Home | Role::Leaving, _) => self.pull(place, Aim::Restore, Holding::Rebuilding),
+            (Role::Joining, _) => self.pull(place, Aim::CatchUp, Holding::Copying),
+            (Role::Newcomer, Some(Holding::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
+            (Role::Newcomer, None | Some(Holding::Copying)) => self.pull(place, Aim::FirstCopy, Holding::Copying),
             (Role::Newcomer | Role::Former | Role::Nobody, Some(_)) => self.clear_out(place),
-            (Role::Former | Role::Nobody, None) => {}
         }
     }
 
-    fn begin_copy(&mut self, place: Place) {
-        self.site.hold(place, Some(Holding::Copying));
-        if self.rebuild.begin(place, &self.site) {
-            self.moves.copied.insert(place);
+    fn pull(&mut self, place: Place, aim: Aim, meanwhile: Holding) {
+        if self.rebuild.begin(place, aim, &self.site) {
+            self.on_pulled(place, aim);
+        } else if self.site.holdings.of(place) != Some(meanwhile) {
+            self.hold(place, Some(meanwhile));
         }
+    }
+
+    /// All that was to be read of a place is here, durably.
+    pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
+        self.moves.look_soon(self.site.now.time);
+        if aim == Aim::FirstCopy || self.site.holdings.is_complete(place) {
+            self.moves.copied.insert(place);
+            return;
+        }
+        if aim == Aim::Restore {
+            // What the copy held before may have been given up, or forgotten.
+            self.site.trees.forget(place);
+        }
+        self.hold(place, Some(Holding::Complete));
+        self.take_up(place);
     }
 
     pub(super) fn clear_out(&mut self, place: Place) {
-        if self.moves.clearing.insert(place) {
+        self.rebuild.forget(place);
+        self.moves.copied.remove(&place);
+        self.hold(place, Some(Holding::Clearing));
+    }
+
+    pub(super) fn hold(&mut self, place: Place, holding: Option<Holding>) {
+        let token = self.site.hold(place, holding);
+        self.moves.on_asked(place, token);
+    }
+
+    /// The disk says what is held of a place. All earlier writes are there too, so clearing out misses none.
+    pub(super) fn on_holding_saved(&mut self, token: Token) {
+        let Some(place) = self.moves.on_stored(token) else {
+            return;
+        };
+        if self.site.holdings.of(place) == Some(Holding::Clearing) {
             self.leftovers.add(place, Extent::Everything);
         }
+        self.moves.look_soon(self.site.now.time);
     }
 
-    /// A whole copy is here, durably.
-    pub(super) fn on_copied(&mut self, place: Place) {
-        if self.role(place) == Role::Newcomer {
-            self.moves.copied.insert(place);
-        } else {
-            self.complete(place);
-        }
-    }
-
-    /// Proposes what may follow.
+    /// Ends the clearing of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
-        let clearing = self.moves.clearing.iter().copied();
-        let clear: Vec<Place> = clearing.filter(|place| self.leftovers.is_clear(*place)).collect();
-        for place in clear {
-            self.moves.clearing.remove(&place);
-            self.moves.saving = Some(self.site.hold(place, None));
+        self.moves.due = Time::NEVER;
+        let is_clear = |place: &Place| self.moves.is_saved(*place) && self.leftovers.is_clear(*place);
+        for place in self
+            .site
+            .holdings
+            .clearing()
+            .iter()
+            .copied()
+            .filter(is_clear)
+            .collect::<Vec<_>>()
+        {
+            self.hold(place, None);
             self.take_up(place);
         }
-        if self.moves.saving.is_some() || self.site.out_of_service || self.site.is_unsettled {
+        if self.site.out_of_service || self.site.is_unsettled {
             return;
         }
-        let mut steps = Vec::new();
-        let mut seen = BTreeSet::new();
-        for place in self.all_places() {
-            let n = self.site.bucket(place.1).map_or(0, |bucket| bucket.n);
-            let Some(part) = self.site.places.part(place) else {
-                continue;
-            };
-            // Buckets with as many copies move together.
-            if let Some(step) = next_step(self.site.id, part)
-                && seen.insert((place.0, n))
-                && self.is_done(place.0, n)
-            {
-                let expected = part.epoch;
-                steps.push(Effect::Propose { place, expected, step });
+        let (ring, mut steps) = (self.ring(), Vec::new());
+        for (placement, placed) in ring.cluster().placements() {
+            let parts = ring.partitions().all().zip(&placed.parts);
+            for (partition, part) in parts.filter(|(_, part)| !part.is_at_rest()) {
+                let at = cluster::Place { placement, partition };
+                // The buckets of a placement move together.
+                let mut buckets = ring
+                    .available()
+                    .filter(|bucket| ring.placement_of(*bucket) == Some(placement));
+                if let Some(step) = next_step(self.site.id, at, ring.cluster())
+                    && buckets.all(|bucket| self.has_done_its_share((partition, bucket)))
+                    && self.can_follow_through(step, part)
+                {
+                    steps.push((at, part.epoch, step));
+                }
             }
         }
-        steps.into_iter().for_each(|step| self.site.out.push(step));
+        if !steps.is_empty() {
+            self.group.propose(&Command::Steps(steps), &mut self.site);
+        }
     }
 
-    /// True if this node has done what its role in a partition asks for, for all buckets of `n` copies.
-    fn is_done(&self, partition: PartitionId, n: u8) -> bool {
-        let alike = self
-            .site
-            .catalog
-            .iter()
-            .filter(|bucket| bucket.n == n && bucket.mode == Mode::Available);
-        let mut places = alike.map(|bucket| (partition, bucket.id));
-        places.all(|place| match self.role(place) {
-            Role::Newcomer => self.moves.copied.contains(&place),
+    fn has_done_its_share(&self, place: Place) -> bool {
+        let is_done = match self.role(place) {
+            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.room == Room::Enough,
             Role::Joining => self.site.holdings.is_complete(place),
-            Role::Former => self.site.holdings.of(place).is_none() && self.hints.is_clear(partition, &self.site),
+            Role::Home if self.inherits(place) => {
+                self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)
+            }
+            Role::Former => self.site.holdings.of(place).is_none() && !self.hints.has_for(place, &self.site),
             Role::Home | Role::Leaving | Role::Nobody => true,
-        })
+        };
+        is_done && self.moves.is_saved(place)
+    }
+
+    /// During a change writes need both sides. So none begins that would have to wait for a node that is away.
+    fn can_follow_through(&self, step: Step, part: &Part) -> bool {
+        let Step::Join { gives, takes } = step else { return true };
+        let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
+        match gives.filter(|gives| takes.is_some() && self.site.peers.is_known(*gives)) {
+            Some(giver) => !is_away(&giver),
+            None => !part.homes.iter().any(is_away),
+        }
     }
 }

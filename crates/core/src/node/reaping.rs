@@ -5,13 +5,13 @@ use std::sync::Arc;
 use super::Node;
 use crate::causality::Lives;
 use crate::hints::Hints;
-use crate::id::{NodeId, PartitionId, Place, Token};
+use crate::id::{NodeId, Place, Token};
 use crate::key::RecordKey;
 use crate::reaping::Copies;
 use crate::reaping::talk::ReapTalk;
 use crate::replica::Replica;
 use crate::site::Site;
-use crate::storage::{Generation, StoreReply};
+use crate::storage::StoreReply;
 use crate::time::Hlc;
 
 /// What this node holds for itself and for others.
@@ -29,8 +29,8 @@ impl Copies for Held<'_> {
         self.replica.cleared_at(key)
     }
 
-    fn is_clear_of_hints(&self, partition: PartitionId, site: &Site) -> bool {
-        self.hints.is_clear(partition, site)
+    fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool {
+        self.hints.is_clear(place, site)
     }
 
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site) {
@@ -74,8 +74,8 @@ impl Node {
     pub(super) fn begin_settling(&mut self) {
         // In a new directory there is nothing older: it settles at once, and learns what others may ask it for.
         let is_new = !self.boots.has_a_past();
-        let kept = self.hints.old_places(self.site.places.partitions());
-        self.quarantine.open(is_new, &kept, &self.site);
+        let kept = self.hints.old_places(&self.site);
+        self.quarantine.open(is_new, kept, &self.site);
         self.site.is_unsettled = !is_new;
         if is_new {
             self.boots.settle(&mut self.site);
@@ -95,7 +95,7 @@ impl Node {
 
     /// Settles once everything is known.
     pub(super) fn go_on_settling(&mut self) {
-        let Some(reaped) = self.quarantine.take_known(&self.leftovers) else {
+        let Some(reaped) = self.quarantine.take_known(&self.leftovers, &self.site) else {
             return;
         };
         let was_behind = self.site.is_unsettled;
@@ -104,16 +104,11 @@ impl Node {
             let quarantine = &self.quarantine;
             self.hints.drop_old(|place| quarantine.is_reaped(place), &mut self.site);
         }
-        for ((partition, bucket), generation) in reaped {
+        for ((partition, bucket), known) in reaped {
             let place = (partition, bucket);
-            if generation <= self.site.generation(partition, bucket).pinned {
+            if known.pinned <= self.site.generation(partition, bucket).pinned {
                 continue;
             }
-            let known = Generation {
-                pinned: generation,
-                reaped: generation,
-                epoch: self.site.places.epoch_at(place),
-            };
             self.site.keep_generation(partition, bucket, known);
             // What had come before it was known to be behind is gone with the rest.
             if was_behind && self.site.places.is_home(self.site.id, place) {

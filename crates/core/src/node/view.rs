@@ -9,12 +9,12 @@ use crate::bucket::Catalog;
 use crate::causality::ContextLimits;
 use crate::circuit::CircuitView;
 use crate::cluster::group::Group;
+use crate::cluster::{NoRescue, Page};
 use crate::entropy::schedule::EntropyProgress;
 use crate::gossip::member::Load;
 use crate::hints::Hints;
 use crate::id::{BucketId, Life, NodeId};
 use crate::liveness::Liveness;
-use crate::quorum::majority;
 use crate::reaping::ReapingProgress;
 use crate::rebuild::Lack;
 use crate::ring::Ring;
@@ -30,6 +30,10 @@ impl Node {
     /// What a clean stop keeps of the trees, with the marker.
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
+        // The next boot has the newer ring, on which trees may stand for other buckets.
+        if self.site.places.is_changing() {
+            return Vec::new();
+        }
         self.site.trees.checkpoint()
     }
 
@@ -83,7 +87,7 @@ impl Node {
         }
         let up = 1 + self.site.peers.up().count();
         let members = self.site.places.members().len();
-        if up < usize::from(majority(members as u8)) {
+        if up < members / 2 + 1 {
             return Err(format!(
                 "{up} of {members} nodes are connected, which is less than a majority"
             ));
@@ -134,6 +138,7 @@ impl Node {
             Work::AntiEntropy => self.entropy.is_run_going(),
             Work::Scrub => self.scrub.is_run_going(),
             Work::Reaping => self.reaping.is_run_going(),
+            Work::Transfers => false,
         }
     }
 
@@ -158,6 +163,35 @@ impl Node {
     #[must_use]
     pub fn is_settling(&self) -> bool {
         self.site.is_unsettled
+    }
+
+    /// This node.
+    #[must_use]
+    pub fn id(&self) -> NodeId {
+        self.site.id
+    }
+
+    /// The cluster, for a node that is to begin its log with it.
+    #[must_use]
+    pub fn page(&self) -> Page {
+        self.group.page()
+    }
+
+    /// The number of the ring that a member acts on, as far as this node has heard.
+    #[must_use]
+    pub fn ring_number_of(&self, node: NodeId) -> u64 {
+        if node == self.site.id {
+            return self.ring().epoch().number;
+        }
+        self.site.peers.ring_number_of(node)
+    }
+
+    /// The members that a rescue of the cluster group would remove for good: all that are out of reach.
+    ///
+    /// # Errors
+    /// Why there is no rescue.
+    pub fn rescue_plan(&self) -> Result<Vec<NodeId>, NoRescue> {
+        self.group.rescue_plan(&self.site)
     }
 
     /// This node in the cluster group.

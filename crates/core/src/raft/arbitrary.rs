@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use crate::causality::arbitrary::bytes;
 use crate::cluster::talk::ClusterTalk;
 use crate::id::NodeId;
-use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Seat, Start, Talk};
+use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Seat, Talk};
 use crate::wire::arbitrary::counted;
 
 fn seat() -> impl Strategy<Value = Seat> {
@@ -61,16 +61,11 @@ pub fn message() -> impl Strategy<Value = Message> {
 /// Whatever nodes say of the cluster group's decisions.
 pub fn cluster_talk() -> impl Strategy<Value = ClusterTalk> {
     let entries = prop::collection::vec(entry(), 0..4);
-    let start = (position(), prop::collection::vec(seat(), 0..7)).prop_map(|(at, voters)| Start { at, voters });
     prop_oneof![
-        (any::<u64>(), counted()).prop_map(|(nonce, after)| ClusterTalk::Ask { nonce, after }),
-        any::<u64>().prop_map(|nonce| ClusterTalk::Nothing { nonce }),
-        (any::<u64>(), counted(), entries).prop_map(|(nonce, after, entries)| ClusterTalk::Entries {
-            nonce,
-            after,
-            entries
-        }),
-        (any::<u64>(), start, bytes()).prop_map(|(nonce, start, cluster)| ClusterTalk::Page { nonce, start, cluster }),
+        counted().prop_map(|after| ClusterTalk::Ask { after }),
+        Just(ClusterTalk::Led),
+        (counted(), entries).prop_map(|(after, entries)| ClusterTalk::Entries { after, entries }),
+        bytes().prop_map(ClusterTalk::Page),
         bytes().prop_map(ClusterTalk::Propose),
     ]
 }

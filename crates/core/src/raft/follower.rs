@@ -123,6 +123,14 @@ impl Raft {
         self.finish(out);
     }
 
+    /// Another member knows that this entry is committed. If it is in this log, so are all before it.
+    pub fn learn_committed(&mut self, at: Position, out: &mut Vec<Effect>) {
+        if at.index > self.commit && self.log.has(at) {
+            self.commit = at.index;
+            self.finish(out);
+        }
+    }
+
     /// The records are being copied from a member that has them all. `start` is what the first page showed, or what this
     /// member had applied if that is less and only some of its records are copied. Until `on_copied` the log is kept from there
     /// on, and goes on: a log that ends before it begins anew there, which is answered.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::causality::Lives;
-use crate::id::PartitionId;
+use crate::id::Place;
 use crate::key::RecordKey;
 use crate::site::Site;
 use crate::time::Hlc;
@@ -14,8 +14,8 @@ pub trait Copies {
     fn is_busy_with(&self, key: &RecordKey) -> bool;
     /// Everything of the key's partition and bucket up to this is gone.
     fn cleared_at(&self, key: &RecordKey) -> Hlc;
-    /// Nothing of a partition is kept for others, and what was sent of it can't be taken any more.
-    fn is_clear_of_hints(&self, partition: PartitionId, site: &Site) -> bool;
+    /// Nothing of a place is kept for others, and what was sent of it can't be taken any more.
+    fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool;
     /// Folds the contexts of records that still hash to this.
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site);
     /// Removes records that still hash to this.

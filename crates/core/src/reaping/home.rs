@@ -39,6 +39,8 @@ struct Check {
     asker: NodeId,
     op: OpId,
     place: Place,
+    /// Of the place, when the question came.
+    epoch: Epoch,
     generation: u64,
     entries: Vec<(RecordKey, u128)>,
     waiting: usize,
@@ -99,13 +101,7 @@ impl HomeSide {
         let is_able = site.holdings.is_complete(place) && site.places.is_at_rest(place) && !site.out_of_service;
         let is_new = generation == 0 || generation > site.generation(partition, bucket).pinned;
         if !is_sound || !is_home || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
-            return Some(ReapTalk::Answer {
-                op,
-                differing: Vec::new(),
-                unable: true,
-                generation: site.generation(partition, bucket).pinned,
-                life: site.minter.settled_life(),
-            });
+            return Some(unable(op, place, site));
         }
         self.next += 1;
         let class = found.map_or(StorageClass::Disk, |bucket| bucket.storage);
@@ -139,6 +135,7 @@ impl HomeSide {
             asker,
             op,
             place,
+            epoch: site.places.epoch_at(place),
             generation,
             entries,
             waiting,
@@ -211,7 +208,7 @@ impl HomeSide {
         if check.generation == 0 {
             return Some(answer_to(&check, false, own.pinned, site));
         }
-        if check.generation <= own.pinned {
+        if check.generation <= own.pinned || !site.places.is_in_time(check.epoch, check.place) {
             return Some(answer_to(&check, true, own.pinned, site));
         }
         let pinned = Generation {
@@ -232,7 +229,7 @@ impl HomeSide {
         let answer = answer_to(&check, false, own, site);
         let pin = Pin {
             lead: check.asker,
-            epoch: site.places.epoch_at(check.place),
+            epoch: check.epoch,
             generation: check.generation,
             entries: check.entries,
             until: site.now.time.plus_ms(PIN_MS),
@@ -307,6 +304,17 @@ impl HomeSide {
     /// Questions that are being looked into.
     pub(super) fn in_flight(&self) -> usize {
         self.checks.len() + self.saving.len() + self.clearing.len()
+    }
+}
+
+/// This home can't take part now.
+pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapTalk {
+    ReapTalk::Answer {
+        op,
+        differing: Vec::new(),
+        unable: true,
+        generation: site.generation(partition, bucket).pinned,
+        life: site.minter.settled_life(),
     }
 }
 

@@ -455,10 +455,11 @@ impl Lead {
         }
     }
 
-    /// Nodes that were away and are back are in nobody's way.
+    /// Nodes that were away and are back, or were removed, are in nobody's way.
     pub(super) fn on_tick(&mut self, site: &Site) {
-        self.blocks
-            .retain(|node, (block, _)| *block != Block::Away || !site.is_reachable(*node));
+        self.blocks.retain(|node, (block, _)| {
+            site.peers.is_known(*node) && (*block != Block::Away || !site.is_reachable(*node))
+        });
     }
 }
 

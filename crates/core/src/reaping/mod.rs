@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use crate::background::{Runs, Work};
 use crate::causality::Lives;
-use crate::id::{Life, NodeId, Token};
+use crate::id::{Life, NodeId, Place, Token};
 use crate::site::Site;
 use crate::storage::{StoreError, StoreReply};
 use crate::time::Time;
@@ -235,7 +235,11 @@ impl Reaping {
                 entries,
             } => {
                 let place = (partition, bucket);
-                if let Some(answer) = self.home.on_ask(from, op, place, generation, entries, site) {
+                // A home may have been a stand-in, and still keep something for another home.
+                let keeps_hints = generation > 0 && !copies.is_clear_of_hints(place, site);
+                if keeps_hints || !is_of_this_epoch(from, place, site) {
+                    self.answer(from, home::unable(op, place, site), site);
+                } else if let Some(answer) = self.home.on_ask(from, op, place, generation, entries, site) {
                     self.answer(from, answer, site);
                 }
             }
@@ -256,7 +260,8 @@ impl Reaping {
                 bucket,
                 generation,
             } => {
-                let is_clear = copies.is_clear_of_hints(partition, site);
+                let is_clear = is_of_this_epoch(from, (partition, bucket), site)
+                    && copies.is_clear_of_hints((partition, bucket), site);
                 let answer = if is_clear {
                     self.home.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
@@ -322,6 +327,12 @@ impl Reaping {
     }
 }
 
+/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new homes and stand-ins.
+fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
+    let part = site.places.part(place);
+    part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)
+}
+
 /// A planted bug: nobody else is asked. Every actor without a sibling is taken for dead.
 fn carry_out_alone(goal: Goal, found: Vec<Found>, copies: &mut impl Copies, site: &mut Site) {
     let nobody = Life(0);
@@ -337,29 +348,21 @@ fn carry_out_alone(goal: Goal, found: Vec<Found>, copies: &mut impl Copies, site
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::bucket::{Bucket, Catalog};
-    use crate::id::PartitionId;
+    use crate::bucket::Bucket;
+    use crate::cluster::{Cluster, Member};
     use crate::key::RecordKey;
-    use crate::ring::{Member, Ring};
+    use crate::ring::Ring;
     use crate::time::{Hlc, HlcClock, Now, Wall};
 
     /// A node that is its whole cluster.
     pub(crate) fn alone() -> Site {
-        let catalog = Arc::new(Catalog::new(Bucket::initial()));
-        let id = NodeId::of_name("n1");
-        let member = Member {
-            id,
-            name: "n1".into(),
-            dc: "dc1".into(),
-            rack: "r1".into(),
-            capacity: 1,
-        };
-        let ring = Arc::new(Ring::new(vec![member], 16, &catalog));
+        let cluster = Cluster::found(1, 16, vec![Member::named("n1")], Bucket::initial());
+        let ring = Arc::new(Ring::of(Arc::new(cluster)));
         let now = Now {
             time: Time(1_000_000),
             wall: Wall(1_700_000_000_000),
         };
-        Site::new(id, ring, catalog, HlcClock::default(), 1, now)
+        Site::new(NodeId(1), ring, HlcClock::default(), 1, now)
     }
 
     pub(crate) struct NoCopies;
@@ -373,7 +376,7 @@ pub(crate) mod tests {
             Hlc::ZERO
         }
 
-        fn is_clear_of_hints(&self, _: PartitionId, _: &Site) -> bool {
+        fn is_clear_of_hints(&self, _: Place, _: &Site) -> bool {
             true
         }
 

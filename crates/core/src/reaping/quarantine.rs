@@ -9,10 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Mode, StorageClass};
-use crate::id::{NodeId, Place};
+use crate::id::{Epoch, NodeId, Place};
 use crate::leftovers::{Extent, Leftovers};
 use crate::message::Generations;
+use crate::ring::Ring;
 use crate::site::Site;
+use crate::storage::Generation;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -25,15 +27,34 @@ pub struct Quarantine {
     /// Places of which others have said that they have a generation.
     heard: BTreeSet<Place>,
     /// Places whose records here are older than what was reaped, with the generation to take over.
-    behind: BTreeMap<Place, u64>,
+    behind: BTreeMap<Place, Generation>,
+    /// Places of which this node kept hints when it started.
+    kept: BTreeSet<Place>,
 }
 
 impl Quarantine {
     /// This node has forgotten something: everything that it holds with others is in doubt, and what it keeps for them, of
     /// these places.
-    pub fn open(&mut self, is_new: bool, kept: &BTreeSet<Place>, site: &Site) {
+    pub fn open(&mut self, is_new: bool, kept: BTreeSet<Place>, site: &Site) {
         self.is_open = true;
         self.is_new = is_new;
+        self.kept = kept;
+        self.ask_about(|_| true, site);
+    }
+
+    /// The disk's ring was an old one too: the homes of today are asked about the places that have changed.
+    pub fn on_ring(&mut self, before: &Ring, site: &Site) {
+        if self.is_open {
+            let has_changed = |place| before.epoch_of(place) != site.places.ring().epoch_of(place);
+            self.unknown.retain(|place, homes| {
+                homes.retain(|home| site.peers.is_known(*home));
+                !has_changed(*place) && !homes.is_empty()
+            });
+            self.ask_about(has_changed, site);
+        }
+    }
+
+    fn ask_about(&mut self, is_asked: impl Fn(Place) -> bool, site: &Site) {
         for bucket in site.catalog.iter() {
             if bucket.mode != Mode::Available {
                 continue;
@@ -43,11 +64,14 @@ impl Quarantine {
             for partition in site.places.partitions().all() {
                 let place = (partition, bucket.id);
                 let homes = site.places.homes(place);
-                let others = homes.iter().map(|home| home.node).filter(|&node| node != site.id);
+                let others = homes
+                    .iter()
+                    .map(|home| home.node)
+                    .filter(|&node| site.peers.is_known(node));
                 let others: BTreeSet<NodeId> = others.collect();
-                let is_home = others.len() < homes.len();
-                let is_concerned = (is_on_disk && is_home) || kept.contains(&place);
-                if is_concerned && !others.is_empty() {
+                let is_home = site.places.is_to_hold(place);
+                let is_concerned = (is_on_disk && is_home) || self.kept.contains(&place);
+                if is_concerned && is_asked(place) && !others.is_empty() {
                     self.unknown.insert(place, others);
                 }
             }
@@ -68,9 +92,16 @@ impl Quarantine {
 
     /// Another home says what was reaped.
     pub fn on_generations(&mut self, from: NodeId, reaped: &Generations, leftovers: &mut Leftovers, site: &Site) {
-        if !self.is_open {
+        // It is asked again once this node knows who is a home today.
+        let theirs = site.peers.ring_number_of(from);
+        if !self.is_open || theirs > site.places.ring_epoch().number {
             return;
         }
+        let epochs: BTreeMap<Place, Epoch> = reaped
+            .epochs
+            .iter()
+            .map(|&(p, b, epoch)| ((p, b), Epoch(epoch)))
+            .collect();
         for &(partition, bucket, generation) in &reaped.known {
             let place = (partition, bucket);
             // Of a place with one home nobody else can say what it holds: those who stand in for it have promised as well.
@@ -79,9 +110,11 @@ impl Quarantine {
             }
             self.heard.insert(place);
             let known = self.behind.get(&place).copied();
-            let known = known.unwrap_or(site.generation(partition, bucket).pinned);
+            let known = known.unwrap_or(site.generation(partition, bucket)).pinned;
             if generation > known && is_concerned(place, site) {
-                self.behind.insert(place, generation);
+                let epoch = epochs.get(&place).copied().unwrap_or_default();
+                let (pinned, reaped) = (generation, generation);
+                self.behind.insert(place, Generation { pinned, reaped, epoch });
                 if !self.is_new {
                     leftovers.add(place, Extent::Records);
                 }
@@ -89,7 +122,7 @@ impl Quarantine {
         }
         let rebuilding: BTreeSet<Place> = reaped.rebuilding.iter().copied().collect();
         self.unknown.retain(|place, homes| {
-            let was_there = homes.remove(&from);
+            let was_there = theirs >= site.places.epoch_at(*place).0 && homes.remove(&from);
             let is_known = was_there && !rebuilding.contains(place);
             !is_known && !homes.is_empty()
         });
@@ -102,9 +135,10 @@ impl Quarantine {
     }
 
     /// Once nothing is left to learn or remove: the generations to take over.
-    pub fn take_known(&mut self, leftovers: &Leftovers) -> Option<BTreeMap<Place, u64>> {
+    pub fn take_known(&mut self, leftovers: &Leftovers, site: &Site) -> Option<BTreeMap<Place, Generation>> {
+        let is_ahead = |peer| site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| leftovers.is_clear(*place));
-        if !self.is_open || !self.unknown.is_empty() || !is_clear {
+        if !self.is_open || !self.unknown.is_empty() || !is_clear || site.peers.connected().any(is_ahead) {
             return None;
         }
         self.is_open = false;
@@ -112,7 +146,7 @@ impl Quarantine {
     }
 }
 
-/// True if this node is a home of a place, or may stand in for one: then it has promised, or would have.
+/// True if this node holds a place, or may keep hints of it: then it has promised, or would have.
 fn is_concerned(place: Place, site: &Site) -> bool {
-    site.places.is_stand_in(place) || site.places.is_home(site.id, place)
+    site.places.part(place).is_some_and(|part| part.names(site.id))
 }

@@ -17,7 +17,7 @@ use crate::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::map::FastMap;
 use crate::replica::held::{CommitId, Current, JobId};
 use crate::replica::reads::ReadJob;
-use crate::replica::service::{Awaited, Replica, class_of};
+use crate::replica::service::{Awaited, Replica};
 use crate::ring::Partitions;
 use crate::site::Site;
 use crate::storage::{Page, Range, StoreError, StoreOp, StoreReply};
@@ -199,7 +199,7 @@ impl Replica {
 
     fn ask_survey_page(&mut self, place: Place, range: Range, site: &mut Site) {
         let token = site.ask_store(StoreOp::Scan {
-            class: class_of(range.bucket, site),
+            class: site.class_of(range.bucket),
             range,
             records_max: STEP_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,
@@ -227,10 +227,7 @@ impl Replica {
             }
         };
         // Other homes may hold what is damaged here, and give it back. Where there are none it is lost.
-        let has_others = site
-            .catalog
-            .bucket(place.1)
-            .is_some_and(|bucket| site.places.copies(bucket) > 1);
+        let has_others = site.places.homes(place).len() > 1;
         *is_sound &= page.damaged.is_empty() || !has_others;
         page.damaged.iter().for_each(|key| site.note_damage(key));
         let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();

@@ -11,7 +11,7 @@ use crate::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::message::{AnswerLimit, Message, ReadAnswer, ReadReply, ReadWant, Refusal};
 use crate::mutants::{Mutant, active};
 use crate::replica::held::{CommitId, Current, Held, JobId};
-use crate::replica::service::{Asker, Awaited, Job, Replica, class_of};
+use crate::replica::service::{Asker, Awaited, Job, Replica};
 use crate::site::Site;
 use crate::storage::{AtHand, Page, StoreError, StoreOp};
 use crate::time::Hlc;
@@ -88,7 +88,7 @@ impl Replica {
                 above,
             } => {
                 job.above = above;
-                let class = class_of(range.bucket, site);
+                let class = site.class_of(range.bucket);
                 // A partition in it may have another home by now.
                 job.answer.rebuilding =
                     !site.places.is_own_range(&range) || !site.holdings.are_complete(&range, site.places.partitions());
@@ -130,7 +130,7 @@ impl Replica {
             }
             return;
         }
-        let class = class_of(key.bucket(), site);
+        let class = site.class_of(key.bucket());
         job.awaited += 1;
         let token = site.ask_store(StoreOp::Get {
             key: key.clone(),

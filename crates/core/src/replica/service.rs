@@ -11,7 +11,7 @@ use crate::causality::{Record, Stamp};
 use crate::change::{self, Change, Changed};
 use crate::entropy::trees::Delta;
 use crate::event::Event;
-use crate::id::{BucketId, Epoch, NodeId, OpId, Place, Token};
+use crate::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::map::FastMap;
 use crate::message::{Attempt, Message, Refusal, Space, WriteReply, WriteResult};
@@ -19,7 +19,7 @@ use crate::mutants::{Mutant, active};
 use crate::replica::clears::{Cleared, above_clear};
 use crate::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::replica::reads::ReadJob;
-use crate::replica::writes::{Purpose, WriteJob, is_stray, may_have_held_dots};
+use crate::replica::writes::{Purpose, WriteJob, is_cleared_out, is_stray, may_have_held_dots};
 use crate::ring::Partitions;
 use crate::site::{Site, is_of_a_write};
 use crate::storage::{StoreError, StoreOp, StoreReply, Write};
@@ -209,8 +209,9 @@ impl Replica {
         if is_stray(purpose, &changes, site) {
             return self.drop_stray(purpose, &changes, site);
         }
-        if site.out_of_service || !site.health.room.takes(space) {
-            let full = !site.out_of_service;
+        let is_closed = site.out_of_service || is_cleared_out(purpose, &changes, site);
+        if is_closed || !site.health.room.takes(space) {
+            let full = !is_closed;
             let result = if full {
                 WriteResult::DiskFull
             } else {
@@ -231,7 +232,7 @@ impl Replica {
         for (key, _) in &changes {
             held.push(key.clone());
             if self.held.hold(key) {
-                let class = class_of(key.bucket(), site);
+                let class = site.class_of(key.bucket());
                 let token = site.ask_store(StoreOp::Get {
                     key: key.clone(),
                     class,
@@ -393,7 +394,7 @@ impl Replica {
                     held.last_commit = self.last_commit + 1;
                     durability = Durability::Synced;
                     writes.push(Write {
-                        class: class_of(key.bucket(), site),
+                        class: site.class_of(key.bucket()),
                         key: key.clone(),
                         record: None,
                     });
@@ -530,12 +531,6 @@ impl Replica {
             answer_write(job.asker, job.result, site);
         }
     }
-}
-
-pub(super) fn class_of(bucket: BucketId, site: &Site) -> StorageClass {
-    site.catalog
-        .bucket(bucket)
-        .map_or(StorageClass::Disk, |bucket| bucket.storage)
 }
 
 fn sent_stamp(change: &Change) -> Option<Stamp> {

@@ -76,6 +76,12 @@ impl Replica {
         }
     }
 
+    /// Pages of rebuilds that are not durable.
+    #[must_use]
+    pub fn pages_merging(&self) -> usize {
+        self.merging.values().sum()
+    }
+
     /// True while a page of a place's rebuild is not durable.
     #[must_use]
     pub fn is_merging(&self, place: Place) -> bool {
@@ -156,6 +162,10 @@ impl Replica {
             unreachable!("a put without a request id is new, and a register's signature is a stamp")
         };
         self.cleared.note_record(key, &record);
+        // Other partitions of the bucket may have a second home already.
+        if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
+            site.trees.on_asked(self.last_commit + 1, [delta].into());
+        }
         self.held.hold_written(key, &record, self.last_commit + 1);
         let write = Write {
             key: key.clone(),
@@ -191,6 +201,13 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     let is_unasked = matches!(purpose, Purpose::Repair | Purpose::Rebuild);
     let place = changes.first().map(|change| site.places.place_of(&change.0));
     is_unasked && place.is_some_and(|place| !site.places.is_to_hold(place))
+}
+
+/// True if the place is being cleared out: what is written now would go with the leftovers.
+pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let clearing = site.holdings.clearing();
+    let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.places.place_of(&change.0));
+    !clearing.is_empty() && purpose != Purpose::Reap && changes.first().is_some_and(is_there)
 }
 
 /// True if this life may have signed a dot for the record.

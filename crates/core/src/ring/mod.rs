@@ -1,8 +1,6 @@
-//! The ring: which nodes are home to which partition. A pure value: the same members and buckets give the same ring on
-//! every node, and its hash travels on every message.
+//! The ring: how partitions are placed on nodes, and how a request looks up where they are.
 
 mod balance;
-pub mod epoch;
 pub mod hash;
 pub mod partitions;
 pub mod placement;
@@ -18,9 +16,8 @@ mod least;
 #[cfg(test)]
 mod properties;
 
-pub use epoch::epoch_of;
 pub use hash::placement_hash;
 pub use partitions::Partitions;
-pub use placement::{Before, PLACEMENT_VERSION, Placement};
+pub use placement::{Before, Placement};
 pub use view::{Homes, Member, PreferenceList, Ring};
 pub use wanted::Wanted;

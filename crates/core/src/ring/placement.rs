@@ -12,9 +12,6 @@ use crate::ring::spread::{Balance, HomeCounts, Topology};
 use crate::ring::stand_ins::{StandIns, stand_ins_of};
 use crate::ring::{Member, Wanted};
 
-/// Counted into the ring's hash: two releases that would place differently refuse one another.
-pub const PLACEMENT_VERSION: u8 = 2;
-
 /// What there is of a partition before it is placed anew.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Before {

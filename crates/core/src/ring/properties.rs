@@ -11,7 +11,7 @@ use crate::ring::{Before, Member, Placement, Wanted};
 fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> Member {
     let name = format!("node-{index}");
     Member {
-        id: NodeId::of_name(&name),
+        id: NodeId((twox_hash::XxHash3_64::oneshot(name.as_bytes()) >> 32) as u32),
         name: name.as_str().into(),
         dc: format!("dc{dc}").as_str().into(),
         rack: format!("rack{rack}").as_str().into(),

@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 
 use crate::id::NodeId;
-use crate::scaling::{GROW_AFTER_MS, Limits, SHRINK_AFTER_MS};
+use crate::scaling::{Limits, Times};
 use crate::time::Time;
 
-/// After so long without a sample nobody knows what was, in milliseconds.
+/// If a sample is so late, nobody knows what was, in milliseconds.
 const GAP_MS_MAX: u64 = 60_000;
-/// Samples that come sooner say nothing new, in milliseconds; so there is a bound on how many there are.
-const GAP_MS_MIN: u64 = 5_000;
+/// The time before nodes come has at most so many samples. Each is the mean of what was said since the one before, so one busy
+/// second keeps no node.
+const SAMPLES_TO_GROW: u64 = 18;
 
 /// What one node says, as shares of 1.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -47,27 +48,46 @@ pub(super) struct Levels {
 /// See the module.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct History {
+    times: Times,
     nodes: usize,
+    /// What the nodes had to do at each moment since the last sample.
+    busy_since: Vec<f64>,
     samples: VecDeque<Sample>,
 }
 
 impl History {
+    /// An empty one.
+    #[must_use]
+    pub fn new(times: Times) -> Self {
+        Self {
+            times,
+            ..Self::default()
+        }
+    }
+
     /// Adds what all nodes say now. `is_calm`: none is away, and no partition moves. Otherwise the history begins anew.
     pub fn add(&mut self, at: Time, loads: &[Load], is_calm: bool) {
+        let period_ms = self.times.grow_after_ms / SAMPLES_TO_GROW;
         let since_last = self.samples.back().map(|last| last.at.ms_until(at));
-        if !is_calm || loads.len() != self.nodes || since_last.is_some_and(|gap| gap > GAP_MS_MAX) {
+        if !is_calm || loads.len() != self.nodes || since_last.is_some_and(|gap| gap > period_ms + GAP_MS_MAX) {
             self.samples.clear();
             self.nodes = loads.len();
-        } else if since_last.is_some_and(|gap| gap < GAP_MS_MIN) {
+            self.busy_since.clear();
+        }
+        let Some(mut sample) = Sample::new(at, loads).filter(|_| is_calm) else {
+            return;
+        };
+        self.busy_since.push(sample.levels.busy);
+        if !self.samples.is_empty() && since_last < Some(period_ms) {
             return;
         }
-        if is_calm {
-            self.samples.extend(Sample::new(at, loads));
-        }
+        let count = self.busy_since.len() as f64;
+        sample.levels.busy = self.busy_since.drain(..).sum::<f64>() / count;
+        self.samples.push_back(sample);
         while self
             .samples
             .get(1)
-            .is_some_and(|next| next.at.ms_until(at) >= SHRINK_AFTER_MS)
+            .is_some_and(|next| next.at.ms_until(at) >= self.times.shrink_after_ms)
         {
             self.samples.pop_front();
         }
@@ -75,6 +95,11 @@ impl History {
 
     pub(super) fn nodes(&self) -> usize {
         self.nodes
+    }
+
+    /// True if it is long enough for a decision.
+    pub(super) fn has_rested(&self) -> bool {
+        self.lasts_ms() >= self.times.rest_ms
     }
 
     /// From the first sample to the last.
@@ -108,8 +133,8 @@ impl History {
 
     /// A node that alone has been above the limits in the last minutes.
     pub(super) fn outlier(&self, limits: &Limits) -> Option<NodeId> {
-        let by_busy = self.last(GROW_AFTER_MS).map(|sample| sample.busiest);
-        let by_disk = self.last(GROW_AFTER_MS).map(|sample| sample.fullest);
+        let by_busy = self.last(self.times.grow_after_ms).map(|sample| sample.busiest);
+        let by_disk = self.last(self.times.grow_after_ms).map(|sample| sample.fullest);
         constantly_above(by_busy, limits.busy.most).or_else(|| constantly_above(by_disk, limits.disk.most))
     }
 }

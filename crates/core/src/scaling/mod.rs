@@ -1,4 +1,4 @@
-//! How many nodes there should be, from what the nodes have said of their load. Who decides knows nothing of why: so it waits for
+//! How many nodes there should be, from what the nodes have said of their load. The decision knows no causes, so it waits for
 //! a quiet time, looks back some minutes, and asks for a number that it will still want afterwards.
 //!
 //! ```text
@@ -8,20 +8,16 @@
 //! So the load must fall by a fifth before nodes go that had to come, and rise by three quarters before nodes come that went.
 
 mod history;
+mod scaler;
+#[cfg(test)]
+mod stories;
 #[cfg(test)]
 mod traces;
 
 use crate::id::NodeId;
 pub use crate::scaling::history::{History, Load};
+pub use crate::scaling::scaler::{Action, Mode, Order, Scaler, State, ordinal};
 
-/// Nodes come when there has been too much to do on average for so long, in milliseconds.
-pub const GROW_AFTER_MS: u64 = 3 * 60_000;
-/// So long, in milliseconds, shows how much there is to do now.
-const LATELY_MS: u64 = 60_000;
-/// Nodes go when there has never been much to do for so long, in milliseconds.
-pub const SHRINK_AFTER_MS: u64 = 30 * 60_000;
-/// For how long everybody must have been there and nothing have moved before anything is decided, in milliseconds.
-pub const REST_MS: u64 = 10 * 60_000;
 /// A step makes the cluster at most so many times as large: what the load was said to be may be wrong.
 const GROWTH_MAX: usize = 3;
 /// Fewer nodes are worth the copying if at least one of so many may go.
@@ -38,6 +34,27 @@ pub struct Band {
     pub least: f64,
 }
 
+/// How far a decision looks back, in milliseconds. Each time is at least as long as the one before.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Times {
+    /// Nodes come when there has been too much to do on average for so long. Its last third says how many.
+    pub grow_after_ms: u64,
+    /// All nodes must have been there, and nothing have moved, for so long before anything is decided.
+    pub rest_ms: u64,
+    /// Nodes go when there has never been much to do for so long.
+    pub shrink_after_ms: u64,
+}
+
+impl Default for Times {
+    fn default() -> Self {
+        Self {
+            grow_after_ms: 3 * 60_000,
+            rest_ms: 10 * 60_000,
+            shrink_after_ms: 30 * 60_000,
+        }
+    }
+}
+
 /// What holds for a cluster.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Limits {
@@ -49,6 +66,8 @@ pub struct Limits {
     pub busy: Band,
     /// The share of their disks that is used.
     pub disk: Band,
+    /// How far a decision looks back.
+    pub times: Times,
 }
 
 impl Limits {
@@ -62,6 +81,7 @@ impl Limits {
             busy: band(0.70, 0.50, 0.40),
             // A disk fills slowly, and what is full can't take even a repair.
             disk: band(0.75, 0.60, 0.48),
+            times: Times::default(),
         }
     }
 }
@@ -80,11 +100,11 @@ pub enum Decision {
 /// See the module. Whoever follows the decision begins another history: what was is no measure of what will be.
 #[must_use]
 pub fn decide(history: &History, limits: &Limits) -> Decision {
-    if history.lasts_ms() < REST_MS {
+    if !history.has_rested() {
         return Decision::Stay;
     }
-    let nodes = history.nodes();
-    let (steady, now) = (history.mean(GROW_AFTER_MS), history.mean(LATELY_MS));
+    let (nodes, times) = (history.nodes(), limits.times);
+    let (steady, now) = (history.mean(times.grow_after_ms), history.mean(times.grow_after_ms / 3));
     let for_work = limits.busy.needed(nodes, steady.busy, now.busy);
     let needed = for_work.max(limits.disk.needed(nodes, steady.disk, now.disk));
     let needed = needed
@@ -100,13 +120,20 @@ pub fn decide(history: &History, limits: &Limits) -> Decision {
         .enough(nodes, peak.busy)
         .max(limits.disk.enough(nodes, peak.fullest));
     let saved = nodes.saturating_sub(enough.max(limits.nodes_min));
-    if saved > 0 && saved * SHARE_SAVED >= nodes && history.lasts_ms() >= SHRINK_AFTER_MS {
+    if saved > 0 && saved * SHARE_SAVED >= nodes && history.lasts_ms() >= times.shrink_after_ms {
         return Decision::Scale(nodes - saved);
     }
     history.outlier(limits).map_or(Decision::Stay, Decision::Look)
 }
 
 impl Band {
+    /// The band with another upper end and the same proportions, which keep a step from being undone.
+    #[must_use]
+    pub fn up_to(self, most: f64) -> Self {
+        let (goal, least) = (self.goal * most / self.most, self.least * most / self.most);
+        Self { most, goal, least }
+    }
+
     /// How many nodes it takes if so many have been so full for a while, and are so full now.
     fn needed(&self, nodes: usize, steady: f64, now: f64) -> usize {
         if steady > self.most {

@@ -11,7 +11,7 @@ use crate::causality::arbitrary::{
 use crate::causality::{Record, codec};
 use crate::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::entropy::talk::{EntropyTalk, Group, Level};
-use crate::gossip::member::{Incarnation, Load, MemberState, Version, Witnesses};
+use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Version, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId};
 use crate::key::RecordKey;
@@ -232,7 +232,17 @@ fn incarnation() -> impl Strategy<Value = Incarnation> {
 }
 
 fn member_state() -> impl Strategy<Value = MemberState> {
-    let load = any::<(u32, u64, bool, bool)>().prop_map(|(operations, store_bytes, full, slow)| Load {
+    let usage = any::<([u8; 2], [u64; 3], bool)>().prop_map(|(shares, bytes, is_ready)| Usage {
+        busy_percent: shares[0] % 101,
+        disk_percent: shares[1] % 101,
+        data_bytes: bytes[0],
+        room_bytes: bytes[1],
+        copied_bytes_per_second: bytes[2],
+        is_ready,
+    });
+    let load = (any::<(u32, u64, bool, bool)>(), prop::option::of(usage));
+    let load = load.prop_map(|((operations, store_bytes, full, slow), usage)| Load {
+        usage,
         operations,
         store_bytes,
         full,
@@ -381,6 +391,7 @@ fn message() -> impl Strategy<Value = Message> {
                 asks,
                 must_learn,
                 pinned: reaped.known,
+                kept_since: reaped.epochs,
             })
         ),
         (counted(), any::<(u64, bool)>(), prop::option::of(generations())).prop_map(
@@ -391,19 +402,18 @@ fn message() -> impl Strategy<Value = Message> {
                 reaped,
             })
         ),
-        (op(), any::<u64>(), range()).prop_map(|(op, epoch, range)| {
+        (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
             let epoch = Epoch(epoch);
-            Message::Pull(Pull { op, epoch, range })
+            Message::Pull(Pull { op, epoch, range, held })
         }),
         (
             op(),
             records(),
             prop::option::of(bytes()),
             any::<(bool, bool)>(),
-            (counted(), counted()),
+            (counted(), counted(), counted().prop_map(Epoch)),
         )
-            .prop_map(|(op, records, next, (partial, failed), (pinned, reaped))| {
-                let epoch = Epoch::default();
+            .prop_map(|(op, records, next, (partial, failed), (pinned, reaped, epoch))| {
                 Message::PullReply(PullReply {
                     op,
                     records,
@@ -424,12 +434,17 @@ fn message() -> impl Strategy<Value = Message> {
 }
 
 fn generations() -> impl Strategy<Value = Generations> {
-    let known = prop::collection::vec((any::<u16>(), any::<u32>(), counted()), 0..4);
-    (known, any::<Vec<(u16, u32)>>()).prop_map(|(known, rebuilding)| Generations {
-        known: known
-            .into_iter()
-            .map(|(partition, bucket, number)| (PartitionId(partition), BucketId(bucket), number))
-            .collect(),
+    let number = || {
+        (
+            any::<u16>().prop_map(PartitionId),
+            any::<u32>().prop_map(BucketId),
+            counted(),
+        )
+    };
+    let numbers = || prop::collection::vec(number(), 0..4);
+    (numbers(), numbers(), any::<Vec<(u16, u32)>>()).prop_map(|(known, epochs, rebuilding)| Generations {
+        known,
+        epochs,
         rebuilding: rebuilding
             .into_iter()
             .map(|(partition, bucket)| (PartitionId(partition), BucketId(bucket)))
@@ -439,7 +454,8 @@ fn generations() -> impl Strategy<Value = Generations> {
 
 fn group() -> impl Strategy<Value = Group> {
     let class = prop_oneof![Just(StorageClass::Disk), Just(StorageClass::Memory)];
-    (any::<u8>(), class).prop_map(|(n, class)| Group { n, class })
+    let placement = any::<u32>().prop_map(crate::cluster::PlacementId);
+    (placement, class).prop_map(|(placement, class)| Group { placement, class })
 }
 
 fn entropy() -> impl Strategy<Value = EntropyTalk> {

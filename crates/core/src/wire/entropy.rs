@@ -7,10 +7,11 @@
 use bytes::Bytes;
 
 use crate::bucket::StorageClass;
+use crate::cluster::PlacementId;
 use crate::cursor::{Cursor, Malformed};
 use crate::entropy::talk::{EntropyTalk, Group, Level};
 use crate::id::{OpId, PartitionId};
-use crate::wire::message::{byte, pack_range, unpack_range};
+use crate::wire::message::{pack_range, unpack_range};
 use crate::wire::{WireError, lists, v1};
 
 const DIGESTS: u32 = 1;
@@ -152,7 +153,7 @@ pub(super) fn unpack(packed: v1::Entropy) -> Result<EntropyTalk, WireError> {
 }
 
 fn push_group(group: Group, packed: &mut v1::Entropy) {
-    packed.copies = u32::from(group.n);
+    packed.placement = group.placement.0;
     packed.class_code = match group.class {
         StorageClass::Disk => ON_DISK,
         StorageClass::Memory => IN_MEMORY,
@@ -165,8 +166,8 @@ fn group(packed: &v1::Entropy) -> Result<Group, WireError> {
         IN_MEMORY => StorageClass::Memory,
         _ => return Err(WireError::Malformed),
     };
-    let n = byte(packed.copies)?;
-    Ok(Group { n, class })
+    let placement = PlacementId(packed.placement);
+    Ok(Group { placement, class })
 }
 
 pub(super) fn push_numbers(numbers: &[u16]) -> Bytes {

@@ -8,9 +8,10 @@ use bytes::{Buf, BufMut, BytesMut};
 use prost::Message as _;
 
 use crate::cursor::crc32c;
+use crate::handshake::{Hello, Reply};
 use crate::limits::FRAME_BYTES_MAX;
 use crate::message::Envelope;
-use crate::wire::{EncodeError, Hello, WireError, message, v1};
+use crate::wire::{EncodeError, WireError, handshake, message, v1};
 
 /// The version of frames and messages. In 1 names of records began with their partition.
 pub const VERSION: u8 = 2;
@@ -22,8 +23,10 @@ pub const HELLO_BYTES_MAX: usize = 4 << 10;
 /// What a frame holds.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Frame {
-    /// The handshake.
-    Hello(Hello),
+    /// The caller's first frame.
+    Hello(Box<Hello>),
+    /// The first frame of the node that was called.
+    Reply(Box<Reply>),
     /// A message.
     Envelope(Box<Envelope>),
 }
@@ -41,7 +44,23 @@ pub fn encode_frame(envelope: &Envelope, out: &mut BytesMut) -> Result<(), Encod
 /// # Errors
 /// `TooLarge` if its names are absurdly long; nothing was appended.
 pub fn encode_hello_frame(hello: &Hello, out: &mut BytesMut) -> Result<(), EncodeError> {
-    push_frame(&message::pack_hello(hello), out)
+    push_bare(v1::Body::Hello(Box::new(handshake::pack_hello(hello))), out)
+}
+
+/// Appends a frame with the reply to a handshake.
+///
+/// # Errors
+/// `TooLarge` if its page is; nothing was appended.
+pub fn encode_reply_frame(reply: &Reply, out: &mut BytesMut) -> Result<(), EncodeError> {
+    push_bare(v1::Body::HelloReply(Box::new(handshake::pack_reply(reply))), out)
+}
+
+fn push_bare(body: v1::Body, out: &mut BytesMut) -> Result<(), EncodeError> {
+    let packet = v1::Packet {
+        body: Some(body),
+        ..v1::Packet::default()
+    };
+    push_frame(&packet, out)
 }
 
 fn push_frame(packet: &v1::Packet, out: &mut BytesMut) -> Result<(), EncodeError> {

@@ -3,13 +3,15 @@
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
-//! state:    version | operations | store bytes | full + slow × 2, u8 | if dead: first u32 | second u32
+//! state:    version | operations | store bytes | full + slow × 2 + measured × 4, u8 | if measured: usage
+//!           | if dead: first u32 | second u32
+//! usage:    busy u8 | disk u8 | ready u8 | data bytes | room bytes | copied bytes a second
 //! ```
 
 use bytes::Bytes;
 
 use crate::cursor::{Cursor, Malformed, push_varint};
-use crate::gossip::member::{Incarnation, Load, MemberState, Version, Witnesses};
+use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Version, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::id::NodeId;
 use crate::wire::{WireError, counted, v1};
@@ -23,6 +25,7 @@ const PROBE_REPORT: u32 = 6;
 
 const FULL: u8 = 1;
 const SLOW: u8 = 2;
+const MEASURED: u8 = 4;
 
 /// The prost form.
 pub(super) fn pack(talk: &Talk) -> v1::Gossip {
@@ -142,7 +145,13 @@ fn push_states(states: &[MemberState]) -> Bytes {
         push_varint(&mut out, state.load.store_bytes);
         let full = if state.load.full { FULL } else { 0 };
         let slow = if state.load.slow { SLOW } else { 0 };
-        out.push(full | slow);
+        out.push(full | slow | state.load.usage.map_or(0, |_| MEASURED));
+        if let Some(usage) = state.load.usage {
+            out.extend([usage.busy_percent, usage.disk_percent, u8::from(usage.is_ready)]);
+            for number in [usage.data_bytes, usage.room_bytes, usage.copied_bytes_per_second] {
+                push_varint(&mut out, number);
+            }
+        }
         if let Some(Witnesses { first, second }) = state.death {
             out.extend_from_slice(&first.0.to_le_bytes());
             out.extend_from_slice(&second.0.to_le_bytes());
@@ -174,9 +183,10 @@ fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
     let operations = u32::try_from(cursor.varint()?).map_err(|_| Malformed)?;
     let store_bytes = cursor.varint()?;
     let flags = cursor.u8()?;
-    if flags & !(FULL | SLOW) != 0 {
+    if flags & !(FULL | SLOW | MEASURED) != 0 {
         return Err(WireError::Malformed);
     }
+    let usage = (flags & MEASURED != 0).then(|| usage(cursor)).transpose()?;
     let death = if version.is_dead {
         Some(Witnesses {
             first: NodeId(cursor.u32()?),
@@ -194,8 +204,24 @@ fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
             store_bytes,
             full: flags & FULL != 0,
             slow: flags & SLOW != 0,
+            usage,
         },
         death,
+    })
+}
+
+fn usage(cursor: &mut Cursor<'_>) -> Result<Usage, Malformed> {
+    let (busy_percent, disk_percent, ready) = (cursor.u8()?, cursor.u8()?, cursor.u8()?);
+    if busy_percent.max(disk_percent) > 100 || ready > 1 {
+        return Err(Malformed);
+    }
+    Ok(Usage {
+        busy_percent,
+        disk_percent,
+        is_ready: ready == 1,
+        data_bytes: cursor.varint()?,
+        room_bytes: cursor.varint()?,
+        copied_bytes_per_second: cursor.varint()?,
     })
 }
 

@@ -12,7 +12,8 @@ use crate::message::{
 use crate::storage::{Generation, Range};
 use crate::time::{Hlc, Wall};
 use crate::wire::{
-    EncodeError, Frame, Hello, WireError, cluster, command, counted, entropy, gossip, lists, outcome, raft, reaping, v1,
+    EncodeError, Frame, WireError, cluster, command, counted, entropy, gossip, handshake, lists, outcome, raft,
+    reaping, v1,
 };
 
 const WRITE_DONE: u32 = 1;
@@ -31,43 +32,11 @@ pub(super) fn pack(envelope: &Envelope) -> Result<v1::Packet, EncodeError> {
     })
 }
 
-/// The prost form of a handshake.
-pub(super) fn pack_hello(hello: &Hello) -> v1::Packet {
-    let hello = v1::Hello {
-        cluster: hello.cluster.clone(),
-        node: hello.node,
-        name: hello.name.clone(),
-        version: hello.version,
-        incarnation: hello.incarnation,
-        seals: hello.seals,
-    };
-    v1::Packet {
-        body: Some(v1::Body::Hello(hello)),
-        ..v1::Packet::default()
-    }
-}
-
 /// Reads a prost form.
 pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
     let message = match packet.body.ok_or(WireError::UnknownMessage)? {
-        v1::Body::Hello(hello) => {
-            let v1::Hello {
-                cluster,
-                node,
-                name,
-                version,
-                incarnation,
-                seals,
-            } = hello;
-            return Ok(Frame::Hello(Hello {
-                cluster,
-                node,
-                name,
-                version,
-                incarnation,
-                seals,
-            }));
-        }
+        v1::Body::Hello(hello) => return Ok(Frame::Hello(Box::new(handshake::unpack_hello(*hello)?))),
+        v1::Body::HelloReply(reply) => return Ok(Frame::Reply(Box::new(handshake::unpack_reply(*reply)?))),
         v1::Body::Read(read) => Message::Read(Read {
             op: OpId(read.op),
             attempt: attempt(read.attempt)?,
@@ -112,6 +81,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             asks: boot.asks,
             must_learn: boot.must_learn,
             pinned: unpack_numbers(&boot.generation_list)?,
+            kept_since: unpack_numbers(&boot.kept_list)?,
         }),
         v1::Body::BootReply(reply) => Message::BootReply(BootReply {
             nonce: reply.nonce,
@@ -122,6 +92,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
         v1::Body::Pull(pull) => Message::Pull(Pull {
             epoch: Epoch(pull.epoch),
             op: OpId(pull.op),
+            held: pull.held,
             range: unpack_range(pull.range.ok_or(WireError::Malformed)?),
         }),
         v1::Body::PullReply(reply) => Message::PullReply(PullReply {
@@ -133,7 +104,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             generation: Generation {
                 pinned: counted(reply.pinned)?,
                 reaped: counted(reply.reaped)?,
-                epoch: Epoch::default(),
+                epoch: Epoch(counted(reply.reaped_epoch)?),
             },
         }),
         v1::Body::Pulse(_) => Message::Pulse,
@@ -197,11 +168,13 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             asks: boot.asks,
             must_learn: boot.must_learn,
             generation_list: pack_numbers(&boot.pinned),
+            kept_list: pack_numbers(&boot.kept_since),
         }),
         Message::BootReply(reply) => v1::Body::BootReply(pack_boot_reply(reply)),
         Message::Pull(pull) => v1::Body::Pull(v1::Pull {
             epoch: pull.epoch.0,
             op: pull.op.0,
+            held: pull.held.clone(),
             range: Some(pack_range(&pull.range)),
         }),
         Message::PullReply(reply) => v1::Body::PullReply(v1::PullReply {
@@ -212,6 +185,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             is_failed: reply.failed,
             pinned: reply.generation.pinned,
             reaped: reply.generation.reaped,
+            reaped_epoch: reply.generation.epoch.0,
         }),
         Message::Pulse => v1::Body::Pulse(v1::Pulse {}),
         Message::Gossip(talk) => v1::Body::Gossip(gossip::pack(talk)),
@@ -410,6 +384,7 @@ fn pack_boot_reply(reply: &BootReply) -> v1::BootReply {
         regressed: reply.regressed,
         says_reaped: reaped.is_some(),
         generation_list: pack_numbers(reaped.map_or(&[][..], |reaped| &reaped.known[..])),
+        epoch_list: pack_numbers(reaped.map_or(&[][..], |reaped| &reaped.epochs[..])),
         rebuilding_list: pack_numbers(&reaped.map_or_else(Vec::new, |reaped| {
             let places = reaped.rebuilding.iter();
             places.map(|&(partition, bucket)| (partition, bucket, 0)).collect()
@@ -423,6 +398,7 @@ fn unpack_generations(reply: &v1::BootReply) -> Result<Option<Generations>, Wire
     }
     Ok(Some(Generations {
         known: unpack_numbers(&reply.generation_list)?,
+        epochs: unpack_numbers(&reply.epoch_list)?,
         rebuilding: unpack_numbers(&reply.rebuilding_list)?
             .into_iter()
             .map(|(partition, bucket, _)| (partition, bucket))

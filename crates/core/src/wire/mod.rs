@@ -16,6 +16,7 @@ mod command;
 mod entropy;
 mod frame;
 mod gossip;
+mod handshake;
 mod lists;
 mod message;
 mod outcome;
@@ -25,24 +26,9 @@ mod reaping;
 mod tests;
 mod v1;
 
-pub use frame::{Frame, FrameDecoder, HEADER_BYTES, HELLO_BYTES_MAX, VERSION, encode_frame, encode_hello_frame};
-
-/// The first frame of a connection, in both directions: who speaks.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Hello {
-    /// The cluster; another one is refused.
-    pub cluster: String,
-    /// The sender's id.
-    pub node: u32,
-    /// The name that gave the id.
-    pub name: String,
-    /// The newest wire version that the sender speaks.
-    pub version: u32,
-    /// The sender's boot number.
-    pub incarnation: u64,
-    /// What [`crate::seal::Seals`] says of the sender's secret; 0 from versions that have none.
-    pub seals: u64,
-}
+pub use frame::{
+    Frame, FrameDecoder, HEADER_BYTES, HELLO_BYTES_MAX, VERSION, encode_frame, encode_hello_frame, encode_reply_frame,
+};
 
 /// A number that nodes count up: how often one started, how often something was reaped. None gets past this by counting; one
 /// that is higher would be the last for ever, since numbers are never used again.
@@ -122,6 +108,6 @@ pub fn encode(envelope: &Envelope, out: &mut BytesMut) -> Result<(), EncodeError
 pub fn decode(bytes: Bytes) -> Result<Envelope, WireError> {
     match message::unpack(v1::Packet::decode(bytes)?)? {
         Frame::Envelope(envelope) => Ok(*envelope),
-        Frame::Hello(_) => Err(WireError::UnknownMessage),
+        Frame::Hello(_) | Frame::Reply(_) => Err(WireError::UnknownMessage),
     }
 }

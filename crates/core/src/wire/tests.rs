@@ -20,8 +20,7 @@ use crate::storage::Range;
 use crate::time::{Hlc, Wall};
 use crate::wire::arbitrary::envelope;
 use crate::wire::{
-    EncodeError, Frame, FrameDecoder, HEADER_BYTES, Hello, VERSION, WireError, decode, encode, encode_frame,
-    encode_hello_frame, v1,
+    EncodeError, Frame, FrameDecoder, HEADER_BYTES, VERSION, WireError, decode, encode, encode_frame, v1,
 };
 
 fn framed(envelope: &Envelope) -> BytesMut {
@@ -49,17 +48,6 @@ fn pulse() -> Envelope {
         wall: Wall(300),
         session: 0x2122_2324_2526_2728,
         message: Message::Pulse,
-    }
-}
-
-fn hello() -> Hello {
-    Hello {
-        cluster: "c".into(),
-        node: 7,
-        name: "n1".into(),
-        version: 1,
-        incarnation: 2,
-        seals: 0,
     }
 }
 
@@ -91,13 +79,6 @@ fn frames_have_these_bytes_for_ever() {
             ..pulse()
         })),
         "760000009a8cd1ad02080111080706050403020119181716151413121120ac02292827262524232221625309090000000000000010011a0c07000000080000000000000022340f0000000000000100000000000000056b00011d0000000101000000000000000000000000000000000000000000000093b6ca8930013803"
-    );
-    let mut out = BytesMut::new();
-    encode_hello_frame(&hello(), &mut out).expect("short");
-    assert_eq!(hex(&out), "130000005b244038024a100a016315070000001a026e3120012802");
-    assert_eq!(
-        FrameDecoder::before_hello().next_frame(&mut out),
-        Ok(Some(Frame::Hello(hello())))
     );
 }
 
@@ -144,6 +125,7 @@ fn gossip_has_these_bytes_for_ever() {
             store_bytes: 1 << 20,
             full: false,
             slow: true,
+            usage: None,
         },
         death: None,
     };
@@ -199,6 +181,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     );
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
             range: Range {
@@ -221,6 +204,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     };
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
             range: too_long,
@@ -402,14 +386,6 @@ proptest! {
         prost::encoding::uint64::encode(field, &word, &mut out);
         prost::encoding::string::encode(field + 1, &"later".to_owned(), &mut out);
         prop_assert_eq!(decode(out.freeze()), Ok(envelope));
-    }
-
-    #[test]
-    fn a_handshake_gives_itself_back(cluster in ".{0,20}", name in ".{0,20}", node: u32, version: u32, incarnation: u64, seals: u64) {
-        let hello = Hello { cluster, node, name, version, incarnation, seals };
-        let mut out = BytesMut::new();
-        encode_hello_frame(&hello, &mut out).expect("short");
-        prop_assert_eq!(FrameDecoder::before_hello().next_frame(&mut out), Ok(Some(Frame::Hello(hello))));
     }
 }
 

@@ -2,10 +2,12 @@
 //! named `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
 
 mod groups;
+mod handshake;
 
 use bytes::Bytes;
 
 pub(super) use self::groups::{Cluster, Raft};
+pub(super) use self::handshake::{Hello, HelloReply};
 
 /// Every frame's body: what every message carries, and the message.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -22,15 +24,17 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
+        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26"
     )]
     pub(super) body: Option<Body>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(super) enum Body {
+    #[prost(message, tag = "8")]
+    HelloReply(Box<HelloReply>),
     #[prost(message, tag = "9")]
-    Hello(Hello),
+    Hello(Box<Hello>),
     #[prost(message, tag = "10")]
     Read(Read),
     #[prost(message, tag = "11")]
@@ -65,22 +69,6 @@ pub(super) enum Body {
     Raft(Box<Raft>),
     #[prost(message, tag = "26")]
     Cluster(Box<Cluster>),
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Hello {
-    #[prost(string, tag = "1")]
-    pub(super) cluster: String,
-    #[prost(fixed32, tag = "2")]
-    pub(super) node: u32,
-    #[prost(string, tag = "3")]
-    pub(super) name: String,
-    #[prost(uint32, tag = "4")]
-    pub(super) version: u32,
-    #[prost(uint64, tag = "5")]
-    pub(super) incarnation: u64,
-    #[prost(fixed64, tag = "6")]
-    pub(super) seals: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -371,6 +359,8 @@ pub(super) struct Boot {
     pub(super) must_learn: bool,
     #[prost(bytes = "bytes", tag = "7")]
     pub(super) generation_list: Bytes,
+    #[prost(bytes = "bytes", tag = "8")]
+    pub(super) kept_list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -387,6 +377,8 @@ pub(super) struct BootReply {
     pub(super) generation_list: Bytes,
     #[prost(bytes = "bytes", tag = "6")]
     pub(super) rebuilding_list: Bytes,
+    #[prost(bytes = "bytes", tag = "7")]
+    pub(super) epoch_list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -397,6 +389,8 @@ pub(super) struct Pull {
     pub(super) range: Option<Range>,
     #[prost(uint64, tag = "3")]
     pub(super) epoch: u64,
+    #[prost(fixed64, repeated, tag = "4")]
+    pub(super) held: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -415,6 +409,8 @@ pub(super) struct PullReply {
     pub(super) pinned: u64,
     #[prost(uint64, tag = "7")]
     pub(super) reaped: u64,
+    #[prost(uint64, tag = "8")]
+    pub(super) reaped_epoch: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -445,7 +441,7 @@ pub(super) struct Entropy {
     #[prost(fixed64, tag = "2")]
     pub(super) op: u64,
     #[prost(uint32, tag = "3")]
-    pub(super) copies: u32,
+    pub(super) placement: u32,
     #[prost(uint32, tag = "4")]
     pub(super) class_code: u32,
     #[prost(uint32, tag = "5")]

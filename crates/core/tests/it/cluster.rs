@@ -4,21 +4,21 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use torc_core::background::{PaceChange, Work};
-use torc_core::bucket::{Bucket, Catalog};
+use torc_core::bucket::Bucket;
 use torc_core::causality::{ClientContext, Value, codec};
-use torc_core::cluster::Step;
+use torc_core::cluster::{self, Member, Page};
 use torc_core::command::{Command, Options, Request};
 use torc_core::effect::{Effect, Input, Outbox};
 use torc_core::entropy::talk::EntropyTalk;
 use torc_core::id::{BucketId, NodeId, Place, RequestId, Token};
 use torc_core::key::RecordKey;
 use torc_core::message::{Envelope, Message};
-use torc_core::node::{Node, NodeConfig};
+use torc_core::node::Node;
 use torc_core::outcome::{Found, Outcome};
 use torc_core::places::Places;
 use torc_core::reaping::talk::ReapTalk;
-use torc_core::ring::{Member, Ring, placement_hash};
-use torc_core::storage::{BootState, Holding, Page, StoreError, StoreOp, StoreReply};
+use torc_core::ring::placement_hash;
+use torc_core::storage::{BootState, Holding, LogChange, StoreError, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
 pub use crate::ask::{delete, get, keys, put, target};
@@ -54,19 +54,15 @@ pub struct Cluster {
     pub silent: Vec<NodeId>,
     /// The stores of these take nothing.
     pub failing: Vec<NodeId>,
-    /// The disks of these answer nothing until they are woken.
+    /// The disks of these answer nothing but for the cluster group until they are woken.
     pub asleep: Vec<NodeId>,
     /// What they were asked.
     unanswered: Vec<(NodeId, Token, StoreOp)>,
     /// These are not told that contexts may be folded.
     pub misses_folds: Vec<NodeId>,
-    ring: Arc<Ring>,
-    catalog: Arc<Catalog>,
     pub now: Now,
     next_request: u64,
     outcomes: BTreeMap<RequestId, Outcome>,
-    /// Steps that nodes have proposed.
-    pub proposals: Vec<(Place, u64, Step)>,
     /// What is on its way: from whom, to whom.
     pub wire: VecDeque<(NodeId, NodeId, Box<Envelope>)>,
     /// How often one home named its records to another, and how many.
@@ -76,8 +72,8 @@ pub struct Cluster {
     pub loses_comparisons: bool,
     /// What these ask in comparisons is lost.
     pub unheard: Vec<NodeId>,
-    /// These take no part in the cluster group once they start anew.
-    pub outsiders: Vec<NodeId>,
+    /// These hear nothing from the cluster group.
+    pub uninformed: Vec<NodeId>,
 }
 
 impl Cluster {
@@ -95,24 +91,18 @@ impl Cluster {
 
     /// Nodes in data centres of these sizes: the first ones in the first.
     pub fn over_data_centres(sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
-        let catalog = Arc::new(Catalog::new(buckets));
         let places = sizes.iter().enumerate();
         let dcs = places.flat_map(|(dc, &size)| std::iter::repeat_n(dc + 1, size));
-        let members: Vec<Member> = (1..)
-            .zip(dcs)
-            .map(|(i, dc)| {
-                let name = format!("n{i}");
-                Member {
-                    id: NodeId::of_name(&name),
-                    name: name.as_str().into(),
-                    dc: format!("dc{dc}").as_str().into(),
-                    rack: "r1".into(),
-                    capacity: 1,
-                }
-            })
-            .collect();
-        let names: Vec<NodeId> = members.iter().map(|member| member.id).collect();
-        let ring = Arc::new(Ring::new(members, partitions, &catalog));
+        let members = (1..).zip(dcs).map(|(i, dc)| Member {
+            dc: format!("dc{dc}").into(),
+            ..Member::named(&format!("n{i}"))
+        });
+        let page = Page::founding(
+            cluster::Cluster::found(1, partitions, members.collect(), buckets),
+            NodeId(1),
+            1,
+        );
+        let names: Vec<NodeId> = page.cluster.members().map(|(id, _)| id).collect();
         let now = Now {
             time: Time(1_000_000),
             wall: Wall(1_700_000_000_000),
@@ -129,37 +119,23 @@ impl Cluster {
             asleep: Vec::new(),
             unanswered: Vec::new(),
             misses_folds: Vec::new(),
-            ring: Arc::clone(&ring),
-            catalog: Arc::clone(&catalog),
             now,
             next_request: 0,
             outcomes: BTreeMap::new(),
-            proposals: Vec::new(),
             wire: VecDeque::new(),
             listings: 0,
             named: 0,
             loses_comparisons: false,
             unheard: Vec::new(),
-            outsiders: Vec::new(),
+            uninformed: Vec::new(),
         };
-        for (i, &id) in names.iter().enumerate() {
-            let config = NodeConfig {
-                id,
-                ring: Arc::clone(&ring),
-                catalog: Arc::clone(&catalog),
-                seed: i as u64 + 1,
-                in_group: true,
+        for &id in &names {
+            let log = if id == names[0] {
+                page.log_of_founder()
+            } else {
+                page.log_of(id, 1)
             };
-            let mut out = Outbox::new();
-            let boot = BootState {
-                incarnation: 1,
-                lineage: vec![100 + i as u64],
-                ..BootState::default()
-            };
-            let node = Node::new(config, boot, now, &mut out);
-            cluster.nodes.insert(id, node);
-            cluster.disks.insert(id, Disk::default());
-            cluster.perform(id, out);
+            cluster.start(id, &log);
         }
         for &a in &names {
             for &b in &names {
@@ -232,11 +208,11 @@ impl Cluster {
 
     /// The homes of a key, in order, and the nodes that may stand in for them.
     pub fn preference_list(&self, bucket: BucketId, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
-        let bucket = self.catalog.bucket(bucket).expect("a bucket");
+        let bucket = self.ring().catalog().bucket(bucket).expect("a bucket");
         let hash = placement_hash(&bucket.name, key.as_bytes());
         let list = self
-            .ring
-            .preference_list(self.ring.partitions().of_hash(hash), bucket.n);
+            .ring()
+            .preference_list((self.ring().partitions().of_hash(hash), bucket.id));
         (
             list.homes.iter().map(|home| home.node).collect(),
             list.fallbacks.to_vec(),
@@ -245,7 +221,7 @@ impl Cluster {
 
     /// The name of a key's own record.
     pub fn name(&self, bucket: BucketId, key: &str) -> RecordKey {
-        let known = self.catalog.bucket(bucket).expect("a bucket");
+        let known = self.ring().catalog().bucket(bucket).expect("a bucket");
         let hash = placement_hash(&known.name, key.as_bytes());
         RecordKey::new(bucket, hash, key.as_bytes(), b"")
     }
@@ -260,23 +236,32 @@ impl Cluster {
         }
     }
 
-    /// A node that is cut off starts anew, on the disk it has.
     /// What a disk says that lacks nothing.
     pub fn all_complete(&self, node: NodeId) -> Vec<(Place, Holding)> {
-        let places = Places::new(node, Arc::clone(&self.ring), Arc::clone(&self.catalog)).own_places();
+        let places = Places::new(node, Arc::clone(self.ring())).own_places();
         places.into_iter().map(|place| (place, Holding::Complete)).collect()
     }
 
-    pub fn restart(&mut self, id: NodeId, boot: BootState) {
-        let config = NodeConfig {
-            id,
-            ring: Arc::clone(&self.ring),
-            catalog: Arc::clone(&self.catalog),
-            seed: boot.lineage.iter().sum(),
-            in_group: !self.outsiders.contains(&id),
+    /// A node starts on a new disk.
+    pub fn start(&mut self, id: NodeId, log: &LogChange) {
+        let mut boot = BootState {
+            incarnation: 1,
+            lineage: vec![99 + u64::from(id.0)],
+            ..BootState::default()
         };
+        boot.change_log(log);
+        self.disks.insert(id, Disk::default());
+        self.restart(id, boot);
+    }
+
+    /// A node that is cut off starts anew, on the records that it has. Without a log it gets the newest page.
+    pub fn restart(&mut self, id: NodeId, mut boot: BootState) {
+        let seed = boot.lineage.iter().sum();
+        if boot.logs.is_empty() {
+            boot.change_log(&self.newest().page().log_of(id, seed));
+        }
         let mut out = Outbox::new();
-        let node = Node::new(config, boot, self.now, &mut out);
+        let node = Node::new(seed, boot, self.now, &mut out);
         self.nodes.insert(id, node);
         self.perform(id, out);
     }
@@ -430,7 +415,9 @@ impl Cluster {
                         self.wire.push_back((id, node, envelope.clone()));
                     }
                 }
-                Effect::Store { token, op } if self.asleep.contains(&id) => self.unanswered.push((id, token, op)),
+                Effect::Store { token, op } if self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)) => {
+                    self.unanswered.push((id, token, op))
+                }
                 Effect::Store { token, op } => answers.push(Input::Stored {
                     token,
                     reply: self.store(id, op),
@@ -441,8 +428,7 @@ impl Cluster {
                         "a request is answered once"
                     );
                 }
-                Effect::Propose { place, expected, step } => self.proposals.push((place, expected, step)),
-                Effect::Notice(_) | Effect::Reconnect { .. } => {}
+                Effect::Notice(_) | Effect::Ring(_) | Effect::Reconnect { .. } => {}
             }
         }
         answers.reverse();
@@ -463,7 +449,7 @@ impl Cluster {
                 bytes_max,
                 ..
             } => {
-                let (mut page, mut bytes) = (Page::default(), 0);
+                let (mut page, mut bytes) = (torc_core::storage::Page::default(), 0);
                 for (key, record) in &disk.records {
                     let name = key.as_bytes();
                     let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);
@@ -530,6 +516,9 @@ impl Cluster {
             }
             let is_answer = matches!(envelope.message, Message::ReadReply(_) | Message::WriteReply(_));
             if is_answer && self.silent.contains(&from) {
+                continue;
+            }
+            if matches!(envelope.message, Message::Raft(..) | Message::Cluster(_)) && self.uninformed.contains(&to) {
                 continue;
             }
             let is_fold = matches!(envelope.message, Message::Reaping(ReapTalk::Fold { .. }));

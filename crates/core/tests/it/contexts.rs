@@ -75,8 +75,9 @@ fn entries_of_lives_that_are_over_are_folded_at_all_homes_together() {
 /// replaced. The next walk folds it everywhere.
 #[test]
 fn a_home_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk() {
-    let (mut cluster, node, _) = after_lives(12);
-    let deaf = *cluster.names.iter().find(|name| **name != node).expect("three nodes");
+    let (mut cluster, ..) = after_lives(12);
+    // The first home leads the folding.
+    let deaf = cluster.preference_list(DEFAULT, "k").0[1];
     cluster.misses_folds.push(deaf);
     cluster.run_for_ms(600_000);
     let lengths = |cluster: &Cluster| -> Vec<usize> { held(cluster).iter().map(|r| r.seen.entries()).collect() };

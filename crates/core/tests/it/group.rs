@@ -1,9 +1,8 @@
-//! The cluster group inside nodes: who founds it, who votes, how news spread, and that no data wait for it.
+//! The cluster group inside nodes: who votes, how news spread, and that no data wait for it.
 
-use torc_core::cluster::{Command, Member};
+use torc_core::cluster::{Command, Member, NoRescue};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
-use torc_core::message::Message;
 use torc_core::storage::BootState;
 
 use crate::cluster::{Cluster, DEFAULT};
@@ -14,20 +13,20 @@ fn founded(count: usize) -> Cluster {
     let voters = [0, 1, 1, 3, 3, 5, 5, 5][count];
     cluster.run_until(|cluster| {
         let mut groups = cluster.nodes.values().map(|node| node.group());
-        groups.all(|group| group.cluster().is_some() && group.voters().count() == voters)
+        groups.all(|group| group.voters().count() == voters)
     });
     cluster
 }
 
 /// The capacity of the first member, as a node knows it.
 fn capacity(cluster: &Cluster, at: NodeId) -> Option<u32> {
-    let known = cluster.nodes[&at].group().cluster()?;
+    let known = cluster.nodes[&at].group().cluster();
     known.members().next().map(|(_, member)| member.capacity)
 }
 
 /// A node wants the first member to have this capacity.
 fn propose(cluster: &mut Cluster, by: NodeId, capacity: u32) {
-    let known = cluster.nodes[&by].group().cluster().expect("a cluster");
+    let known = cluster.nodes[&by].group().cluster();
     let (id, member) = known.members().next().expect("a member");
     let member = Member {
         capacity,
@@ -86,8 +85,7 @@ fn return_without_disk(cluster: &mut Cluster, node: NodeId) {
     cluster.bring_back(node);
 }
 
-/// Its old seat may have promised what it has forgotten, so it must not speak for that one; and the first member must not found a
-/// second cluster.
+/// Its old seat may have promised what it has forgotten, so it must not speak for that one.
 #[test]
 fn who_has_lost_its_disk_votes_again_as_another_seat() {
     for lost in 0..3 {
@@ -132,35 +130,44 @@ fn who_has_two_seats_sends_nothing_to_itself() {
     cluster.run_for_ms(10_000);
 }
 
-/// So are the server's nodes.
 #[test]
-fn who_takes_no_part_says_and_learns_nothing() {
-    for takes_part in [true, false] {
-        let mut cluster = founded(3);
-        let node = cluster.names[0];
-        cluster.cut(node);
-        if !takes_part {
-            cluster.outsiders.push(node);
-        }
-        return_without_disk(&mut cluster, node);
-        // After each delivery its answers are on the wire; after the last tick its questions are.
-        cluster.is_slow = true;
-        let mut has_spoken = false;
-        for _ in 0..500 {
-            cluster.run_for_ms(20);
-            has_spoken |= speaks(&cluster, node);
-        }
-        cluster.stand_still_for_ms(1_000);
-        cluster.step(node, Input::Tick);
-        has_spoken |= speaks(&cluster, node);
-        assert_eq!(has_spoken, takes_part);
-        assert_eq!(cluster.nodes[&node].group().cluster().is_some(), takes_part);
+fn a_survivor_rescues_a_group_whose_majority_is_lost() {
+    let mut cluster = founded(5);
+    let (lost, left) = (cluster.names[..3].to_vec(), cluster.names[3..].to_vec());
+    assert_eq!(cluster.nodes[&left[0]].rescue_plan(), Err(NoRescue::HasLeader));
+    lost.iter().for_each(|node| cluster.cut(*node));
+    cluster.run_until(|cluster| left.iter().all(|node| cluster.nodes[node].rescue_plan().is_ok()));
+    let before = cluster.ring().epoch();
+    cluster.step(left[0], Input::Rescue(lost[..2].to_vec()));
+    assert_eq!(
+        cluster.ring().epoch(),
+        before,
+        "the operator has not agreed to lose the third"
+    );
+    // Both at the same moment.
+    left.iter()
+        .for_each(|node| cluster.step(*node, Input::Rescue(lost.clone())));
+    cluster.run_for_ms(2_000);
+    cluster.rebalance();
+    cluster.mend();
+    cluster.run_for_ms(5_000);
+    assert_eq!(cluster.nodes[&left[0]].ring(), cluster.nodes[&left[1]].ring());
+    assert_eq!(cluster.ring().members().len(), 2);
+    assert!(!cluster.nodes[&left[0]].is_reachable(lost[0]));
+    for key in (0..50).map(|number| format!("k{number}")) {
+        cluster.put(left[0], DEFAULT, &key, "bread", None);
+        assert_eq!(cluster.get(left[1], DEFAULT, &key).siblings.len(), 1);
     }
 }
 
-/// Something that a node says of the group is on its way.
-fn speaks(cluster: &Cluster, node: NodeId) -> bool {
-    let is_of_group = |message: &Message| matches!(message, Message::Raft(..) | Message::Cluster(_));
-    let mut wire = cluster.wire.iter();
-    wire.any(|(from, _, envelope)| *from == node && is_of_group(&envelope.message))
+#[test]
+fn a_node_without_a_vote_does_not_rescue_a_group_that_works() {
+    let mut cluster = founded(7);
+    cluster.run_for_ms(30_000);
+    assert!(
+        cluster
+            .nodes
+            .values()
+            .all(|node| node.rescue_plan() == Err(NoRescue::HasLeader))
+    );
 }

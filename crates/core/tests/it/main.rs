@@ -20,6 +20,7 @@ mod late_writes;
 mod long_answers;
 mod moves;
 mod old_disks;
+mod operator;
 mod outbid_updates;
 mod overload;
 mod paces;

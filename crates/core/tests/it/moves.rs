@@ -1,15 +1,15 @@
-//! One home hands its copy of a partition to another node while clients write. Who decides is played by the test.
+//! Partitions get other homes while clients write.
 
-use std::sync::Arc;
-
-use torc_core::cluster::{Change, Part, Stage, Step};
+use torc_core::background::Work;
+use torc_core::bucket::{Bucket, Conflict};
+use torc_core::cluster::{Command, Copies, Place, PlacementId, Stage};
 use torc_core::command::Options;
 use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::quorum::QuorumSize;
-use torc_core::ring::Ring;
+use torc_core::id::{BucketId, NodeId, PartitionId};
+use torc_core::outcome::Outcome;
+use torc_core::storage::{Room, StoreHealth};
 
-use crate::cluster::{Cluster, DEFAULT, get, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, RESUME, put};
 
 const STRICT: Options = Options {
     read: None,
@@ -18,155 +18,169 @@ const STRICT: Options = Options {
     timeout_ms: None,
 };
 
-/// Four nodes of which three have the only partition, and the one that has not.
-fn cluster() -> (Cluster, Vec<NodeId>, NodeId) {
-    let cluster = Cluster::with_partitions(4, 1);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k");
-    let newcomer = others[0];
-    (cluster, homes, newcomer)
+/// The only partition is to have these homes.
+pub fn goal(homes: &[NodeId]) -> impl FnOnce(u64) -> Command {
+    let (placement, partition) = (PlacementId(1), PartitionId(0));
+    let copies = Copies {
+        homes: homes.into(),
+        ..Copies::default()
+    };
+    let goals = vec![(Place { placement, partition }, copies)];
+    |expected| Command::Plan { expected, goals }
 }
 
-fn part(cluster: &Cluster) -> Part {
-    let ring = newest(cluster);
-    ring.part(ring.partitions().of_hash(0), 3)
-        .expect("the only one")
-        .clone()
+/// Five nodes, of which the last three have the only partition. Nothing but moves makes their copies equal.
+fn cluster() -> (Cluster, [NodeId; 3], NodeId) {
+    let mut cluster = Cluster::with_partitions(5, 1);
+    let homes = [3, 4, 5].map(NodeId);
+    cluster.decide(goal(&homes));
+    cluster.come_to_rest();
+    cluster.loses_comparisons = true;
+    (cluster, homes, NodeId(2))
 }
 
-fn newest(cluster: &Cluster) -> Arc<Ring> {
-    let rings = cluster.nodes.values().map(|node| node.ring());
-    Arc::clone(rings.max_by_key(|ring| ring.epoch().number).expect("a node"))
+fn stage(cluster: &Cluster) -> Option<Stage> {
+    Some(cluster.ring().part((PartitionId(0), DEFAULT))?.change?.stage)
 }
 
-/// It is so from now on.
-fn decided(cluster: &Cluster, part: Part) -> Arc<Ring> {
-    let ring = newest(cluster);
-    let number = ring.epoch().number + 1;
-    let part = Part { epoch: number, ..part };
-    Arc::new(ring.changed(number, [(3, ring.partitions().of_hash(0), part)]))
+fn held(cluster: &Cluster, node: NodeId) -> usize {
+    cluster.disks[&node].records.len()
 }
 
-fn tell(cluster: &mut Cluster, ring: &Arc<Ring>, nodes: &[NodeId]) {
-    for &node in nodes {
-        cluster.step(node, Input::Ring(Arc::clone(ring)));
-    }
-    cluster.deliver();
-}
-
-/// Decides this and tells everybody.
-fn decide(cluster: &mut Cluster, part: Part) {
-    let ring = decided(cluster, part);
-    let names = cluster.names.clone();
-    tell(cluster, &ring, &names);
-}
-
-fn waits_for(cluster: &mut Cluster, step: Step) {
-    cluster.proposals.clear();
-    for _ in 0..100 {
-        cluster.run_for_ms(100);
-        let epoch = part(cluster).epoch;
-        if cluster
-            .proposals
-            .iter()
-            .any(|proposal| proposal.1 == epoch && proposal.2 == step)
-        {
-            return;
-        }
-    }
-    panic!("nobody proposes {step:?}, but {:?}", cluster.proposals);
+/// Writes a key that one home misses.
+fn put_without(cluster: &mut Cluster, home: NodeId, key: &str) {
+    cluster.put(NodeId(1), DEFAULT, key, "v", None);
+    let name = cluster.name(DEFAULT, key);
+    cluster.disks.get_mut(&home).expect("a disk").records.remove(&name);
 }
 
 #[test]
-fn a_home_hands_its_partition_to_another_node() {
-    let (mut cluster, homes, newcomer) = cluster();
-    let (gives, takes) = (homes[0], newcomer);
-    for number in 0..40 {
-        cluster.put(homes[1], DEFAULT, &format!("k{number}"), "v", None);
+fn a_home_hands_its_partition_to_another_node_and_each_record_is_sent_once() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    for number in 0..600 {
+        cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
     }
-    let mut part = part(&cluster);
-    part.goal = Some([takes, homes[1], homes[2]].into_iter().collect());
-    part.stand_ins.clear();
-    decide(&mut cluster, part.clone());
-    let join = Step::Join {
-        gives: Some(gives),
-        takes: Some(takes),
-    };
-    waits_for(&mut cluster, join);
-    assert_eq!(cluster.disks[&takes].records.len(), 40, "copied, unnoticed");
-    cluster.put(homes[1], DEFAULT, "meanwhile", "v", None);
-    assert_eq!(cluster.disks[&takes].records.len(), 40);
-
-    let change = |stage| Change {
-        gives: Some(gives),
-        takes: Some(takes),
-        stage,
-    };
-    part.change = Some(change(Stage::Joining));
-    decide(&mut cluster, part.clone());
-    waits_for(&mut cluster, Step::Switch);
-    assert_eq!(cluster.disks[&takes].records.len(), 41, "and what came since");
-    cluster.put(homes[1], DEFAULT, "to both", "v", None);
-    cluster.run_for_ms(100);
-    for holder in [gives, takes] {
-        let name = cluster.name(DEFAULT, "to both");
-        assert!(cluster.disks[&holder].records.contains_key(&name));
-    }
-
-    part.change = Some(change(Stage::Leaving));
-    decide(&mut cluster, part.clone());
-    waits_for(&mut cluster, Step::Finish);
-    part.homes = part.goal.take().expect("a goal");
-    part.change = None;
-    part.former = [gives].into_iter().collect();
-    decide(&mut cluster, part);
-    cluster.run_for_ms(200_000);
-    waits_for(&mut cluster, Step::Clear(gives));
-    assert!(cluster.disks[&gives].records.is_empty());
-    let options = Options {
-        read: Some(QuorumSize::All),
-        ..STRICT
-    };
-    let found = cluster.ask(gives, get(DEFAULT, "to both", options));
-    assert!(format!("{found:?}").contains("Found"), "{found:?}");
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| held(cluster, takes) == 600);
+    let first_copy = cluster.nodes[&takes].stats().copied_bytes;
+    cluster.put(a, DEFAULT, "meanwhile", "v", None);
+    assert_eq!(held(&cluster, takes), 600, "it copies unnoticed");
+    cluster.come_to_rest();
+    assert_eq!((held(&cluster, takes), held(&cluster, gives)), (601, 0));
+    let caught_up = cluster.nodes[&takes].stats().copied_bytes - first_copy;
+    assert!(
+        (1..first_copy / 300).contains(&caught_up),
+        "{caught_up} after {first_copy}"
+    );
+    assert_eq!(cluster.get(gives, DEFAULT, "meanwhile").siblings.len(), 1);
 }
 
-/// The newcomer takes the place of the first home, and takes part in writes already.
-fn joining(cluster: &Cluster, homes: &[NodeId], newcomer: NodeId) -> Part {
-    let mut part = part(cluster);
-    part.goal = Some([newcomer, homes[1], homes[2]].into_iter().collect());
-    part.stand_ins.clear();
-    part.change = Some(Change {
-        gives: Some(homes[0]),
-        takes: Some(newcomer),
-        stage: Stage::Joining,
-    });
-    part
-}
-
-/// The write was acknowledged by a home that did not know of the change, and would have come behind the newcomer's last look.
+/// A home that does not know of the change may still acknowledge a write, behind the newcomer's last look.
 #[test]
 fn a_newcomer_waits_until_the_home_whose_place_it_takes_knows_of_it() {
-    let (mut cluster, homes, newcomer) = cluster();
-    let part = joining(&cluster, &homes, newcomer);
-    let ring = decided(&cluster, part);
-    tell(&mut cluster, &ring, &[newcomer]);
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    cluster.uninformed = vec![gives];
+    cluster.decide(goal(&[takes, a, b]));
     cluster.run_for_ms(6_000);
-    assert_eq!(cluster.proposals, []);
-    tell(&mut cluster, &ring, &homes);
-    waits_for(&mut cluster, Step::Switch);
+    assert_eq!(stage(&cluster), Some(Stage::Joining));
+    cluster.uninformed.clear();
+    cluster.come_to_rest();
 }
 
 #[test]
 fn while_a_home_changes_a_write_needs_a_quorum_before_and_after() {
-    let (mut cluster, homes, newcomer) = cluster();
-    let part = joining(&cluster, &homes, newcomer);
-    decide(&mut cluster, part);
-    cluster.silent = vec![newcomer, homes[2]];
-    let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, STRICT));
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| stage(cluster).is_some());
+    cluster.uninformed = cluster.names.clone();
+    cluster.silent = vec![takes, b];
+    let write = cluster.begin(gives, put(DEFAULT, "k", "v", None, STRICT));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(write), "two of three before, one of three after");
-    cluster.silent = vec![homes[2]];
-    let write = cluster.begin(homes[0], put(DEFAULT, "l", "v", None, STRICT));
-    cluster.run_for_ms(200);
-    assert!(cluster.is_answered(write));
+    cluster.silent = vec![b];
+    assert!(matches!(
+        cluster.ask(gives, put(DEFAULT, "l", "v", None, STRICT)),
+        Outcome::Written(_)
+    ));
+}
+
+#[test]
+fn the_home_that_stays_inherits_what_only_the_others_had() {
+    let (mut cluster, [stays, a, b], _) = cluster();
+    put_without(&mut cluster, stays, "k");
+    cluster.decide(goal(&[stays]));
+    cluster.come_to_rest();
+    assert_eq!([stays, a, b].map(|node| held(&cluster, node)), [1, 0, 0]);
+}
+
+#[test]
+fn a_move_waits_for_a_giver_that_is_away_and_reads_all_others_once_it_is_removed() {
+    let (mut cluster, [lost, a, b], takes) = cluster();
+    put_without(&mut cluster, a, "k");
+    put_without(&mut cluster, b, "l");
+    cluster.cut(lost);
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_for_ms(10_000);
+    assert_eq!((stage(&cluster), held(&cluster, takes)), (None, 1));
+    cluster.decide(|_| Command::Remove(lost));
+    cluster.come_to_rest();
+    assert_eq!(held(&cluster, takes), 2);
+}
+
+#[test]
+fn a_newcomer_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
+    let (mut cluster, [_, a, b], takes) = cluster();
+    cluster.put(a, DEFAULT, "k", "v", None);
+    cluster.control(takes, Work::Transfers, PAUSE);
+    cluster.decide(goal(&[takes, a, b]));
+    for room in [Room::Scarce, Room::Enough] {
+        cluster.run_for_ms(2_000);
+        assert_eq!((stage(&cluster), held(&cluster, takes)), (None, 0));
+        cluster.step(
+            takes,
+            Input::StoreHealth(StoreHealth {
+                room,
+                ..StoreHealth::default()
+            }),
+        );
+        cluster.control(takes, Work::Transfers, RESUME);
+    }
+    cluster.come_to_rest();
+}
+
+#[test]
+fn one_node_grows_to_six() {
+    let mut cluster = Cluster::new(1);
+    for number in 0..100 {
+        cluster.put(NodeId(1), DEFAULT, &format!("k{number}"), "v", None);
+    }
+    let joined: Vec<NodeId> = (0..5).map(|_| cluster.join()).collect();
+    cluster.rebalance();
+    assert_eq!(
+        cluster.names.iter().map(|node| held(&cluster, *node)).sum::<usize>(),
+        300
+    );
+    cluster.cut(NodeId(1));
+    for number in 0..100 {
+        assert_eq!(cluster.get(joined[0], DEFAULT, &format!("k{number}")).siblings.len(), 1);
+    }
+}
+
+#[test]
+fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped() {
+    let mut cluster = Cluster::new(3);
+    cluster.cut(NodeId(3));
+    let (bucket, homes) = (Bucket::available(BucketId(4), "carts", Conflict::Siblings), Vec::new());
+    cluster.decide(|expected| Command::Create {
+        expected,
+        wanted: Wanted::Copies(bucket.n),
+        bucket,
+        homes,
+    });
+    cluster.put(NodeId(1), BucketId(4), "k", "v", None);
+    assert_eq!(cluster.get(NodeId(2), BucketId(4), "k").siblings.len(), 1);
+    cluster.mend();
+    cluster.run_until(|cluster| held(cluster, NodeId(3)) == 1);
+    cluster.decide(|_| Command::Drop(BucketId(4)));
+    cluster.run_until(|cluster| cluster.names.iter().all(|node| held(cluster, *node) == 0));
 }

@@ -1,27 +1,27 @@
 //! The order of a key's homes changes, and nodes hear of it one after the other: what was planned before is refused by those who
 //! know it, and planned anew by whoever asked.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
+use torc_core::cluster::Page;
 use torc_core::command::{Command, Options, UpdateKey};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::keyspace::{Update, UpdateReply};
 use torc_core::outcome::Outcome;
-use torc_core::ring::Ring;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
+use crate::moves::goal;
 
-/// The ring after `first` became the first home of everything in a cluster of one partition.
-fn led_by(cluster: &Cluster, first: NodeId) -> Arc<Ring> {
-    let ring = cluster.nodes[&first].ring();
-    let partition = ring.partitions().of_hash(0);
-    let mut part = ring.part(partition, 3).expect("the only one").clone();
-    let at = part.homes.iter().position(|home| *home == first).expect("a home");
-    part.homes[..=at].rotate_right(1);
-    part.epoch = ring.epoch().number + 1;
-    Arc::new(ring.changed(part.epoch, [(3, partition, part)]))
+/// The cluster of one partition after `first` became its first home. Nodes hear of it only from the story.
+fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Page> {
+    cluster.uninformed = cluster.names.clone();
+    let mut page = cluster.newest().page();
+    let mut homes = homes(cluster);
+    homes.sort_by_key(|home| *home != first);
+    page.start.at.index += 1;
+    let goal = goal(&homes)(page.cluster.epoch());
+    page.cluster.apply(page.start.at.index, goal).expect("they are members");
+    Box::new(page)
 }
 
 /// The homes of everything, the first one first.
@@ -42,14 +42,14 @@ fn a_read_waits_for_a_change_that_its_homes_know_already() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let homes = homes(&cluster);
     cluster.put(homes[0], DEFAULT, "k", "v", None);
-    let ring = led_by(&cluster, homes[2]);
+    let ring = led_by(&mut cluster, homes[2]);
     for &home in &homes[1..] {
-        cluster.step(home, Input::Ring(Arc::clone(&ring)));
+        cluster.step(home, Input::Page(ring.clone()));
     }
     let read = cluster.begin(homes[0], get(DEFAULT, "k", Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(read));
-    cluster.step(homes[0], Input::Ring(ring));
+    cluster.step(homes[0], Input::Page(ring));
     cluster.run_for_ms(20);
     let Some(Outcome::Found(found)) = cluster.outcome(read) else {
         panic!("an answer")
@@ -61,12 +61,12 @@ fn a_read_waits_for_a_change_that_its_homes_know_already() {
 fn a_write_waits_for_homes_that_have_yet_to_hear_of_a_change() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let homes = homes(&cluster);
-    let ring = led_by(&cluster, homes[2]);
-    cluster.step(homes[0], Input::Ring(Arc::clone(&ring)));
+    let ring = led_by(&mut cluster, homes[2]);
+    cluster.step(homes[0], Input::Page(ring.clone()));
     let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[1], Input::Ring(ring));
+    cluster.step(homes[1], Input::Page(ring));
     cluster.run_for_ms(40);
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
 }
@@ -76,17 +76,17 @@ fn a_write_waits_for_homes_that_have_yet_to_hear_of_a_change() {
 fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let homes = homes(&cluster);
-    let ring = led_by(&cluster, homes[2]);
+    let ring = led_by(&mut cluster, homes[2]);
     cluster.silent = vec![homes[2]];
     cluster.asleep = vec![homes[1]];
     let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.deliver();
-    cluster.step(homes[1], Input::Ring(Arc::clone(&ring)));
+    cluster.step(homes[1], Input::Page(ring.clone()));
     cluster.wake();
     let name = cluster.name(DEFAULT, "k");
     assert!(!cluster.disks[&homes[1]].records.contains_key(&name));
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[0], Input::Ring(ring));
+    cluster.step(homes[0], Input::Page(ring));
     cluster.run_for_ms(40);
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
     assert!(cluster.disks[&homes[1]].records.contains_key(&name));
@@ -97,11 +97,11 @@ fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
 fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let homes = homes(&cluster);
-    let ring = led_by(&cluster, homes[2]);
+    let ring = led_by(&mut cluster, homes[2]);
     let first = cluster.begin(homes[0], append("a"));
-    cluster.step(homes[0], Input::Ring(Arc::clone(&ring)));
+    cluster.step(homes[0], Input::Page(ring.clone()));
     for &home in &homes[1..] {
-        cluster.step(home, Input::Ring(Arc::clone(&ring)));
+        cluster.step(home, Input::Page(ring.clone()));
     }
     cluster.run_for_ms(100);
     let appended = |outcome: Option<Outcome>| match outcome {

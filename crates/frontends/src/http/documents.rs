@@ -1,11 +1,10 @@
-//! The documents about buckets, members and the ring, as plain structs that the shell fills or that are computed from
-//! the core's own values.
+//! The documents about buckets and the ring.
 
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use torc_core::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
-use torc_core::id::NodeId;
 use torc_core::ring::{Ring, placement_hash};
 
+use crate::http::cluster::PlacementView;
 use crate::http::names;
 use crate::http::problem::Problem;
 use crate::http::reply::HttpReply;
@@ -53,8 +52,8 @@ pub struct BucketView {
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
     pub siblings_max: u32,
-    /// `spread`: n distinct nodes over as many data centres and racks as there are.
-    pub placement: &'static str,
+    /// Where the copies are.
+    pub placement: PlacementView,
 }
 
 impl BucketView {
@@ -67,7 +66,7 @@ impl BucketView {
                 Mode::Available => "available",
                 Mode::Consistent => "consistent",
             },
-            n: ring.effective_n(bucket.n),
+            n: ring.copies(bucket.id),
             n_wanted: bucket.n,
             r: bucket.r.as_text(),
             w: bucket.w.as_text(),
@@ -86,62 +85,9 @@ impl BucketView {
             ttl: bucket.ttl_seconds,
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
-            placement: "spread",
+            placement: PlacementView::of(ring.cluster().wanted_by(bucket.id)),
         }
     }
-}
-
-/// `GET /v1/cluster`.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct ClusterView {
-    /// The cluster's name or id.
-    pub cluster: String,
-    /// The version of the ring.
-    pub ring_epoch: u64,
-    /// Partitions of the ring.
-    pub partitions: u32,
-    /// The members.
-    pub nodes: Vec<NodeRow>,
-}
-
-/// One member, as this node sees it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct NodeRow {
-    /// As 8 hex digits.
-    #[serde(serialize_with = "as_text")]
-    pub id: NodeId,
-    /// Its name.
-    pub name: String,
-    /// Where it listens.
-    pub host: String,
-    /// Its base port.
-    pub base_port: u16,
-    /// Its data centre.
-    pub dc: String,
-    /// Its rack.
-    pub rack: String,
-    /// Its share of the load, relative to the others.
-    pub capacity: u32,
-    /// What this node thinks of it.
-    pub liveness: Liveness,
-    /// Copies of partitions that live on it.
-    pub virtual_nodes: u32,
-    /// Bytes in its store; null where this node does not know.
-    pub bytes: Option<u64>,
-}
-
-/// A member as this node sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Liveness {
-    /// It answers.
-    Alive,
-    /// It has been silent for a while.
-    Suspect,
-    /// It is believed dead.
-    Dead,
-    /// It has left.
-    Left,
 }
 
 /// `GET /v1/ring`.
@@ -162,7 +108,7 @@ impl RingView {
     #[must_use]
     pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
         let partition = ring.partitions().of_hash(placement_hash(&bucket.name, key));
-        let preference = ring.preference_list(partition, bucket.n);
+        let preference = ring.preference_list((partition, bucket.id));
         Self {
             partition: partition.0,
             ring_epoch: ring.epoch().number,
@@ -184,8 +130,4 @@ impl From<Problem> for HttpReply {
     fn from(problem: Problem) -> Self {
         problem.reply()
     }
-}
-
-fn as_text<S: Serializer>(id: &NodeId, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(id)
 }

@@ -4,6 +4,7 @@
 
 mod admin;
 mod batch;
+mod cluster;
 mod dates;
 mod documents;
 mod faults;
@@ -28,8 +29,11 @@ mod table;
 mod tests;
 
 pub use admin::PaceView;
+pub use cluster::{
+    BucketChange, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueView, may_stop,
+};
 pub use dates::rfc3339;
-pub use documents::{BucketView, BucketsView, ClusterView, Liveness, NodeRow, RingView};
+pub use documents::{BucketView, BucketsView, RingView};
 pub use faults::{FaultSet, FsyncFault};
 pub use inspect::inspect_context;
 pub use names::NodeNames;
@@ -43,5 +47,5 @@ pub use reply::{HttpReply, names as header_names};
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
 pub use status::{
     ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,
-    QueuesView, ReapingView, ScrubView, StatusView, StoreView, TransferView, WaitView,
+    QueuesView, ReapingView, ScalingView, ScrubView, StatusView, StoreView, TransferView, WaitView,
 };

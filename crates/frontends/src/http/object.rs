@@ -6,7 +6,23 @@ use std::marker::PhantomData;
 
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{Deserializer, MapAccess, Visitor};
+use serde::de::{DeserializeOwned, Deserializer, MapAccess, Visitor};
+
+use crate::http::problem::Problem;
+
+/// Reads a body all of whose fields may be left out; so may the body. `what` it should be is for the error.
+pub(crate) fn read<T: DeserializeOwned + Default>(body: &[u8], what: &str) -> Result<T, Problem> {
+    if body.is_empty() {
+        return Ok(T::default());
+    }
+    match serde_json::from_slice(body) {
+        Ok(Object(read)) => Ok(read),
+        Err(error) => Err(Problem::bad_request(format!(
+            "the body is not {what}: {:.300}",
+            error.to_string()
+        ))),
+    }
+}
 
 /// A struct read from an object, and from nothing else.
 #[derive(Debug)]

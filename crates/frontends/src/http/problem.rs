@@ -34,6 +34,12 @@ pub enum Code {
     TooManySiblings,
     /// A request id was used for two different requests.
     RequestIdReused,
+    /// Something was decided since the plan that a change names.
+    RingChanged,
+    /// The cluster is in no state for this change.
+    ChangeRefused,
+    /// What was to be new exists.
+    PreconditionFailed,
     /// The value is longer than its bucket allows.
     ValueTooLarge,
     /// The key or sort key is too long.
@@ -58,7 +64,7 @@ pub enum Code {
 
 impl Code {
     /// All codes.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 22] = [
         Self::BadRequest,
         Self::BadContext,
         Self::ForeignOrigin,
@@ -68,6 +74,9 @@ impl Code {
         Self::WrongMode,
         Self::TooManySiblings,
         Self::RequestIdReused,
+        Self::RingChanged,
+        Self::ChangeRefused,
+        Self::PreconditionFailed,
         Self::ValueTooLarge,
         Self::KeyTooLarge,
         Self::BodyTooLarge,
@@ -93,6 +102,9 @@ impl Code {
             Self::WrongMode => "wrong_mode",
             Self::TooManySiblings => "too_many_siblings",
             Self::RequestIdReused => "request_id_reused",
+            Self::RingChanged => "ring_changed",
+            Self::ChangeRefused => "change_refused",
+            Self::PreconditionFailed => "precondition_failed",
             Self::ValueTooLarge => "value_too_large",
             Self::KeyTooLarge => "key_too_large",
             Self::BodyTooLarge => "body_too_large",
@@ -114,7 +126,12 @@ impl Code {
             Self::ForeignOrigin => StatusCode::FORBIDDEN,
             Self::NotFound | Self::NoSuchBucket => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
-            Self::WrongMode | Self::TooManySiblings | Self::RequestIdReused => StatusCode::CONFLICT,
+            Self::WrongMode
+            | Self::TooManySiblings
+            | Self::RequestIdReused
+            | Self::RingChanged
+            | Self::ChangeRefused => StatusCode::CONFLICT,
+            Self::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
             Self::ValueTooLarge | Self::KeyTooLarge | Self::BodyTooLarge | Self::ResultTooLarge => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
@@ -346,7 +363,7 @@ pub(crate) fn value_too_large(limit: u64, actual: Option<u64>) -> Problem {
     Problem::new(
         Code::ValueTooLarge,
         format!(
-            "the value has {has} and the bucket allows {limit}; raise the bucket's value_bytes_max in the configuration, \
+            "the value has {has} and the bucket allows {limit}; raise the bucket's value_bytes_max (`torc bucket set`), \
              or store it in parts"
         ),
     )

@@ -15,6 +15,7 @@ use torc_core::seal::{Seal, Seals};
 use torc_core::time::Wall;
 
 use crate::http::admin::parse_pace;
+use crate::http::cluster::{BucketChange, Order, parse_rescue, parse_wish};
 use crate::http::faults::FaultSet;
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
@@ -46,6 +47,10 @@ pub enum NodeRequest {
     Bucket(Arc<Bucket>),
     /// `ClusterView`.
     Cluster,
+    /// `may_stop`.
+    MayStop,
+    /// Something that takes planning, or a decision of the cluster group.
+    Order(Box<Order>),
     /// `RingView::of`.
     Ring {
         /// Its bucket.
@@ -208,6 +213,7 @@ fn dispatch(
     query: Query,
     request: Request<'_>,
 ) -> Result<Route, Problem> {
+    let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
     Ok(match operation.endpoint {
         Endpoint::GetValue => Route::Command(plan::get(bucket, key, query, &request)?),
         Endpoint::PutValue => Route::Command(plan::put(bucket, key, query, &request)?),
@@ -225,7 +231,14 @@ fn dispatch(
         },
         Endpoint::ListBuckets => Route::Node(NodeRequest::Buckets),
         Endpoint::ShowBucket => Route::Node(NodeRequest::Bucket(request.bucket(bucket)?)),
-        Endpoint::PutBucket | Endpoint::DropBucket => return Err(buckets_are_configured()),
+        Endpoint::PutBucket => order(Order::PutBucket(Box::new(BucketChange::parse(bucket, &request)?))),
+        Endpoint::DropBucket => order(Order::DropBucket(request.bucket(bucket)?.id)),
+        Endpoint::Plan => order(Order::Plan(parse_wish(&request.body)?.0)),
+        Endpoint::Change => order(parse_wish(&request.body).map(|(wish, epoch)| Order::Change(wish, epoch))?),
+        Endpoint::Abort => order(Order::Abort),
+        Endpoint::PlanRescue => order(Order::PlanRescue),
+        Endpoint::Rescue => order(Order::Rescue(parse_rescue(&request.body)?)),
+        Endpoint::MayStop => Route::Node(NodeRequest::MayStop),
         Endpoint::Cluster => Route::Node(NodeRequest::Cluster),
         Endpoint::Ring => {
             let bucket = request.bucket(&query.bucket)?;
@@ -272,12 +285,4 @@ fn no_such_method(method: &Method, resource: &Resource) -> Problem {
             format!("{} does not take {method}; it takes {allow}", resource.template()),
         )
     }
-}
-
-fn buckets_are_configured() -> Problem {
-    Problem::new(
-        Code::NotInThisVersion,
-        "buckets can't be changed while a cluster runs in this version; they come from [[buckets]] in each node's \
-         configuration",
-    )
 }

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use crate::http::cluster::{GroupView, MovesView};
+
 /// The whole document.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub struct StatusView {
@@ -17,7 +19,11 @@ pub struct StatusView {
     pub scrub: ScrubView,
     /// How deleted and expired records are forgotten.
     pub reaping: ReapingView,
-    /// Copies that are being rebuilt or moved.
+    /// The cluster group.
+    pub group: GroupView,
+    /// Partitions that move to or from this node.
+    pub moves: MovesView,
+    /// Copies that are being rebuilt.
     pub transfers: Vec<TransferView>,
     /// What waits.
     pub queues: QueuesView,
@@ -27,10 +33,25 @@ pub struct StatusView {
     pub actor: ActorView,
     /// The clock.
     pub clock: ClockView,
+    /// The autoscaler; null if it is off.
+    pub scaling: Option<ScalingView>,
     /// The keys asked for most; empty where that is not measured.
     pub hot_keys: Vec<HotKey>,
     /// What somebody should look at, in sentences.
     pub warnings: Vec<String>,
+}
+
+/// The autoscaler.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ScalingView {
+    /// `following`, `waiting`, `changing`, `watching`, `hot` or `proposing`.
+    pub state: &'static str,
+    /// The same for people.
+    pub message: String,
+    /// How many nodes there should be; null if another node leads.
+    pub nodes_wanted: Option<usize>,
+    /// Why the executor's last order failed, if it did.
+    pub failure: Option<String>,
 }
 
 /// Hints.

@@ -21,6 +21,8 @@ enum Work {
     Scrub,
     /// Forgetting deleted and expired records
     Reaping,
+    /// Copying partitions from other nodes, for moves and rebuilds
+    Transfers,
 }
 
 impl Work {
@@ -30,6 +32,7 @@ impl Work {
             Self::AntiEntropy => "/v1/admin/anti_entropy",
             Self::Scrub => "/v1/admin/scrub",
             Self::Reaping => "/v1/admin/reaping",
+            Self::Transfers => "/v1/admin/transfers",
         }
     }
 }

@@ -1,11 +1,16 @@
-//! `torc bucket`: what buckets there are.
+//! `torc bucket`: show, create, change and drop buckets.
 
-use clap::Subcommand;
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand};
 use comfy_table::{Table, TableStyle};
-use serde_json::Value;
+use http::Method;
+use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::failure::Failure;
-use super::{Later, Session, percent, print_line};
+use super::consent::Consent;
+use super::failure::{Failure, Intent};
+use super::{Session, percent, print_line};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -17,12 +22,84 @@ pub enum BucketCommand {
         /// Its name
         name: String,
     },
-    /// Create a bucket (not in this version)
-    Create(Later),
-    /// Change a bucket (not in this version)
-    Set(Later),
-    /// Drop a bucket (not in this version)
-    Drop(Later),
+    /// Create a bucket
+    Create(Settings),
+    /// Change the settings that are named; mode, conflict, durability and storage can't change
+    Set(Settings),
+    /// Delete a bucket with all its records
+    Drop {
+        /// Its name
+        name: String,
+        #[command(flatten)]
+        consent: Consent,
+    },
+}
+
+/// A bucket's settings, named as over HTTP. The node judges them.
+#[derive(Debug, Args, Serialize)]
+pub struct Settings {
+    /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
+    name: String,
+    /// Copies of each record [new buckets: 3]
+    #[arg(long)]
+    n: Option<u8>,
+    /// Copies by data centre, such as dc1=2,dc2=1 [new buckets: spread]
+    #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
+    placement: Option<Value>,
+    /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets: quorum]
+    #[arg(long)]
+    r: Option<String>,
+    /// Answers that a write waits for [new buckets: quorum]
+    #[arg(long)]
+    w: Option<String>,
+    /// Time to live of writes that name none [new buckets: none]
+    #[arg(long, value_name = "SECONDS|none", value_parser = ttl)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl: Option<Value>,
+    /// Longest value [new buckets: 1048576]
+    #[arg(long, value_name = "BYTES")]
+    value_bytes_max: Option<u32>,
+    /// Most siblings that a put may leave [new buckets: 100]
+    #[arg(long, value_name = "COUNT")]
+    siblings_max: Option<u32>,
+    /// Consistent buckets are not in this version
+    #[arg(long, value_parser = ["available", "consistent"])]
+    mode: Option<String>,
+    /// Concurrent writes are all kept, or the last one wins [new buckets: siblings]
+    #[arg(long, value_parser = ["siblings", "lww"])]
+    conflict: Option<String>,
+    /// A write counts once it is synced to disk, or once it is applied [new buckets on disk: synced]
+    #[arg(long, value_parser = ["synced", "buffered"])]
+    durability: Option<String>,
+    /// Where records live [new buckets: disk]
+    #[arg(long, value_parser = ["disk", "memory"])]
+    storage: Option<String>,
+    #[command(flatten)]
+    #[serde(skip)]
+    consent: Consent,
+}
+
+/// Reads `NAME=NUMBER`.
+pub fn pair(text: &str) -> Result<(String, u32), String> {
+    let parts = text.rsplit_once('=');
+    let pair = parts.and_then(|(name, number)| Some((name.to_owned(), number.parse().ok()?)));
+    pair.ok_or_else(|| "write a name, `=` and a number".into())
+}
+
+fn placement(text: &str) -> Result<Value, String> {
+    if text == "spread" {
+        return Ok(text.into());
+    }
+    let by_dc: BTreeMap<String, u32> = text.split(',').map(pair).collect::<Result<_, _>>()?;
+    Ok(json!(by_dc))
+}
+
+fn ttl(text: &str) -> Result<Value, std::num::ParseIntError> {
+    if text == "none" {
+        Ok(Value::Null)
+    } else {
+        text.parse::<u64>().map(Value::from)
+    }
 }
 
 /// Runs it.
@@ -44,27 +121,58 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             Ok(())
         }
         BucketCommand::Show { name } => {
-            let bucket = session.json_of(&format!("/v1/buckets/{}", percent::encode(name.as_bytes())))?;
-            if session.json {
-                print_line(&bucket.to_string());
-            } else {
-                for (field, value) in bucket.as_object().into_iter().flatten() {
-                    print_line(&format!("{field:16} {}", shown(value)));
-                }
-            }
+            let bucket = session.json_of(&path(name))?;
+            show(&bucket, session);
             Ok(())
         }
-        BucketCommand::Create(_) => Err(refused("create")),
-        BucketCommand::Set(_) => Err(refused("set")),
-        BucketCommand::Drop(_) => Err(refused("drop")),
+        BucketCommand::Create(settings) => put(settings, "if-none-match", session),
+        BucketCommand::Set(settings) => {
+            ask_about_fewer_copies(settings, session)?;
+            put(settings, "if-match", session)
+        }
+        BucketCommand::Drop { name, consent } => {
+            session.json_of(&path(name))?;
+            consent.ask(
+                &format!("Delete bucket '{name}' and all its records for good?"),
+                session.json,
+            )?;
+            session.send(Intent::Change, Method::DELETE, &path(name), &[], &Value::Null)?;
+            session.tell(&json!({ "dropped": name }), &format!("bucket '{name}' is dropped"));
+            Ok(())
+        }
     }
 }
 
-fn refused(what: &str) -> Failure {
-    let message = format!(
-        "`torc bucket {what}` is not in this version; buckets stand in [[buckets]] of every node's torc.toml (docs/configuration.md)"
-    );
-    Failure::local("not_in_this_version", message)
+fn path(name: &str) -> String {
+    format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
+}
+
+fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<(), Failure> {
+    let by_dc = settings.placement.as_ref().and_then(Value::as_object);
+    let sum = by_dc.map(|by_dc| by_dc.values().filter_map(Value::as_u64).sum());
+    let now = session.json_of(&path(&settings.name))?["n"].as_u64().unwrap_or(0);
+    match sum.or(settings.n.map(u64::from)) {
+        Some(n) if (1..now).contains(&n) => settings
+            .consent
+            .ask(&format!("Keep {n} of the {now} copies of each record?"), session.json),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
+    let (target, headers) = (path(&settings.name), [(condition, "*")]);
+    let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings))?;
+    show(&bucket, session);
+    if !session.json && bucket["n"] != bucket["n_wanted"] {
+        print_line("n follows n_wanted as far as there are nodes; `torc cluster status` shows how far that is");
+    }
+    Ok(())
+}
+
+fn show(bucket: &Value, session: &Session) {
+    let fields = bucket.as_object().into_iter().flatten();
+    let lines = Vec::from_iter(fields.map(|(field, value)| format!("{field:16} {}", shown(value))));
+    session.tell(bucket, &lines.join("\n"));
 }
 
 /// A JSON value for a table: texts without quotes, nothing as `-`.

@@ -18,6 +18,8 @@ pub enum Intent {
     Read,
     /// It writes.
     Write,
+    /// It changes members or buckets.
+    Change,
 }
 
 /// Why a command was not done.
@@ -77,7 +79,11 @@ impl Failure {
             ),
             CallError::Lost(why) if intent == Intent::Read => Self::local("connection_lost", why),
             CallError::Lost(why) => {
-                let message = format!("{why}; the write may or may not have been done: read the key to find out");
+                let message = if intent == Intent::Change {
+                    format!("{why}; the change may or may not have been made: look at the cluster to find out")
+                } else {
+                    format!("{why}; the write may or may not have been done: read the key to find out")
+                };
                 let error = json!({"error": "connection_lost", "message": message, "outcome": "unknown"});
                 Self { code: UNKNOWN, error }
             }

@@ -5,6 +5,7 @@ mod admin;
 mod bucket;
 mod client;
 mod cluster;
+mod consent;
 mod crew;
 mod delete;
 mod export;
@@ -18,7 +19,6 @@ mod percent;
 mod progress;
 mod put;
 mod status;
-mod wait;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -26,6 +26,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use http::Method;
+use serde_json::Value;
 
 pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};
@@ -65,10 +66,10 @@ pub enum Command {
     Delete(delete::DeleteArgs),
     /// List the keys of a bucket, or the sort keys of one key
     List(list::ListArgs),
-    /// Show buckets
+    /// Show, create, change and drop buckets
     #[command(subcommand)]
     Bucket(bucket::BucketCommand),
-    /// Show the cluster
+    /// Show the cluster, and change its members
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Show the state of one node
@@ -157,12 +158,47 @@ impl Session {
     }
 
     /// A GET whose answer is JSON.
-    pub fn json_of(&mut self, target: &str) -> Result<serde_json::Value, Failure> {
+    pub fn json_of(&mut self, target: &str) -> Result<Value, Failure> {
         let headers = [("accept", "application/json")];
         let answer = self.call(Intent::Read, Method::GET, target, &headers, Bytes::new(), &[200])?;
-        let parsed = serde_json::from_slice(&answer.body);
-        parsed.map_err(|error| Failure::local("bad_answer", format!("{target} answered no JSON: {error}")))
+        json_in(&answer, target)
     }
+
+    /// A request and its answer in JSON; null stands for no body.
+    pub fn send(
+        &mut self,
+        intent: Intent,
+        method: Method,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &Value,
+    ) -> Result<Value, Failure> {
+        let body = if body.is_null() {
+            Bytes::new()
+        } else {
+            body.to_string().into()
+        };
+        let answer = self.call(intent, method, target, headers, body, &[200, 201, 204])?;
+        if answer.status == 204 {
+            Ok(Value::Null)
+        } else {
+            json_in(&answer, target)
+        }
+    }
+
+    /// Prints a result, in JSON or in words.
+    pub fn tell(&self, json: &Value, words: &str) {
+        if self.json {
+            print_line(&json.to_string());
+        } else {
+            print_line(words);
+        }
+    }
+}
+
+fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
+    let parsed = serde_json::from_slice(&answer.body);
+    parsed.map_err(|error| Failure::local("bad_answer", format!("{target} answered no JSON: {error}")))
 }
 
 /// Runs a command.

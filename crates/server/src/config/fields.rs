@@ -1,7 +1,8 @@
 //! Every field of a configuration: its name, what it may be, its default and what it is for. The page
 //! `docs/configuration.md` is held to this list by a test.
 
-use torc_core::limits::{PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, TTL_SECONDS_MAX};
+use torc_core::handshake::BASE_PORT_MAX;
+use torc_core::limits::{PARTITIONS_MAX, PARTITIONS_MIN};
 
 /// What a field may hold.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -16,14 +17,14 @@ pub enum Kind {
     Flag,
     /// One of these words.
     Choice(&'static [&'static str]),
-    /// A quorum: 1 to 9 or a name.
-    Quorum,
+    /// A list of `host:port`.
+    Addresses,
 }
 
 /// One field.
 #[derive(Clone, Copy, Debug)]
 pub struct Field {
-    /// Its path: `name`, `limits.connections_max`, `members.host`.
+    /// Its path: `name`, `limits.connections_max`.
     pub name: &'static str,
     /// What it may hold.
     pub kind: Kind,
@@ -50,12 +51,9 @@ const fn field(name: &'static str, kind: Kind, default: &'static str, meaning: &
     }
 }
 
-const PORT: Kind = Kind::Number(1, 65_530);
+const PORT: Kind = Kind::Number(1, BASE_PORT_MAX as i64);
 const CAPACITY: Kind = Kind::Number(1, 1_000_000);
 const GIB: u64 = 1 << 30;
-
-/// The longest `value_bytes_max`: a frame between nodes has to hold the value and its siblings' names.
-pub const VALUE_BYTES_MAX_MAX: i64 = 8 << 20;
 
 /// All of them, in the order of the page.
 pub const FIELDS: &[Field] = &[
@@ -77,17 +75,24 @@ pub const FIELDS: &[Field] = &[
         "torc-data",
         "The data directory, relative to where the node is started",
     ),
+    field("host", Kind::Text, "127.0.0.1", "The address to bind"),
     field(
-        "host",
+        "advertise",
         Kind::Text,
-        "127.0.0.1",
-        "The address to bind, under which the other nodes find this one",
+        "",
+        "`HOST` or `HOST:BASE_PORT` under which the other nodes find this one, if that is not `host` and `base_port`",
     ),
     field(
         "base_port",
         PORT,
         "7000",
         "B: peers are served on B+1, HTTP on B+2, the Redis protocol on B+3",
+    ),
+    field(
+        "join",
+        Kind::Addresses,
+        "[]",
+        "Peer ports (B+1) of any members, as `HOST:PORT`; without any, a node with an empty directory founds a cluster ([more](#founding-and-joining))",
     ),
     field("dc", Kind::Text, "dc1", "The data centre this node stands in"),
     field(
@@ -100,7 +105,7 @@ pub const FIELDS: &[Field] = &[
         "capacity",
         CAPACITY,
         "1",
-        "This node's share of the data, relative to the others",
+        "This node's share of the data, relative to the others, when it joins; later `torc cluster set-capacity` changes it",
     ),
     field(
         "shards",
@@ -130,7 +135,13 @@ pub const FIELDS: &[Field] = &[
         "partitions",
         Kind::Number(PARTITIONS_MIN as i64, PARTITIONS_MAX as i64),
         "256",
-        "Slices of the ring, fixed when the cluster is created",
+        "Slices of the ring, fixed when the cluster is founded",
+    ),
+    field(
+        "storage",
+        Kind::Choice(&["disk", "memory"]),
+        "disk",
+        "Where the buckets `default` and `redis` keep their records, fixed when the cluster is founded",
     ),
     field(
         "secret",
@@ -222,81 +233,77 @@ pub const FIELDS: &[Field] = &[
         "64MiB",
         "Unsent messages to one peer; clients' requests wait or are refused before that, and beyond it the connection is made anew",
     ),
-    field("members.name", Kind::Text, "", "The member's name"),
-    field("members.host", Kind::Text, "127.0.0.1", "The member's address"),
-    field("members.base_port", PORT, "7000", "The member's base port"),
-    field("members.dc", Kind::Text, "dc1", "The member's data centre"),
-    field("members.rack", Kind::Text, "rack1", "The member's rack"),
-    field("members.capacity", CAPACITY, "1", "The member's share of the data"),
     field(
-        "buckets.name",
+        "scaling.mode",
+        Kind::Choice(&["off", "propose", "apply"]),
+        "off",
+        "`propose` says how many nodes there should be; `apply` sees to it",
+    ),
+    field(
+        "scaling.min",
+        Kind::Number(1, 1_000),
+        "3",
+        "Fewest nodes; a bucket with more copies keeps more",
+    ),
+    field(
+        "scaling.max",
+        Kind::Number(1, 1_000),
+        "9",
+        "Most nodes that are asked for",
+    ),
+    field(
+        "scaling.busy_percent_max",
+        Kind::Number(1, 100),
+        "70",
+        "Nodes come when all are busier than this on average",
+    ),
+    field(
+        "scaling.disk_percent_max",
+        Kind::Number(1, 100),
+        "75",
+        "Nodes come when two disks are fuller than this",
+    ),
+    field(
+        "scaling.grow_after_seconds",
+        Kind::Number(1, 86_400),
+        "180",
+        "How long that must last",
+    ),
+    field(
+        "scaling.rest_seconds",
+        Kind::Number(1, 86_400),
+        "600",
+        "Nothing is decided until all nodes have been there, and nothing has moved, for so long",
+    ),
+    field(
+        "scaling.shrink_after_seconds",
+        Kind::Number(1, 86_400),
+        "1800",
+        "Nodes go when fewer would have been enough for so long",
+    ),
+    field(
+        "scaling.command",
         Kind::Text,
         "",
-        "The bucket's name: 1 to 64 of `a-z 0-9 _ -`",
+        "An executor: a line for `sh` that sees to it that `$SCALE_NODES` nodes run",
     ),
     field(
-        "buckets.id",
-        Kind::Number(16, u32::MAX as i64),
-        "16 + its place in the list",
-        "The bucket's number, never used again for another; the three initial buckets have 1, 2 and 3",
-    ),
-    field(
-        "buckets.mode",
-        Kind::Choice(&["available", "consistent"]),
-        "available",
-        "`available`; consistent buckets serve no data in this version",
-    ),
-    field("buckets.n", Kind::Number(1, REPLICAS_MAX as i64), "3", "Copies"),
-    field(
-        "buckets.r",
-        Kind::Quorum,
-        "quorum",
-        "Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum",
-    ),
-    field("buckets.w", Kind::Quorum, "quorum", "Answers that a write waits for"),
-    field(
-        "buckets.conflict",
-        Kind::Choice(&["siblings", "lww"]),
-        "siblings",
-        "Concurrent writes: keep all for the client to resolve, or the last one wins",
-    ),
-    field(
-        "buckets.durability",
-        Kind::Choice(&["synced", "buffered"]),
-        "synced",
-        "A write counts once synced to disk, or once applied",
-    ),
-    field(
-        "buckets.storage",
-        Kind::Choice(&["disk", "memory"]),
-        "disk",
-        "Where records live; memory buckets are `buffered`",
-    ),
-    field(
-        "buckets.ttl_seconds",
-        Kind::Number(1, TTL_SECONDS_MAX as i64),
+        "scaling.webhook",
+        Kind::Text,
         "",
-        "Time to live of writes that name none; without it they never expire",
+        "An executor: an http URL that gets each order by POST",
     ),
     field(
-        "buckets.value_bytes_max",
-        Kind::Number(1, VALUE_BYTES_MAX_MAX),
-        "1048576",
-        "Longest value",
-    ),
-    field(
-        "buckets.siblings_max",
-        Kind::Number(1, 10_000),
-        "100",
-        "Most siblings that a client's put may leave",
+        "scaling.kubernetes",
+        Kind::Text,
+        "",
+        "An executor: the http URL of a StatefulSet's scale subresource, behind `kubectl proxy`",
     ),
 ];
 
-/// The environment variable of a field: `limits.connections_max` is `TORC_LIMITS_CONNECTIONS_MAX`. The lists
-/// `members` and `buckets` have none.
-pub fn variable(field: &Field) -> Option<String> {
-    let in_list = field.name.starts_with("members.") || field.name.starts_with("buckets.");
-    (!in_list).then(|| format!("TORC_{}", field.name.replace('.', "_").to_uppercase()))
+/// The environment variable of a field: `limits.connections_max` is `TORC_LIMITS_CONNECTIONS_MAX`.
+pub fn variable(field: &Field) -> String {
+    format!("TORC_{}", field.name.replace('.', "_").to_uppercase())
 }
 
 /// The field of this path.

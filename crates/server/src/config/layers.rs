@@ -8,7 +8,7 @@ use toml::{Table, Value};
 use super::fields::{FIELDS, Field, Kind, find, variable};
 use super::problem::Problem;
 use super::size::ByteSize;
-use torc_core::quorum::QuorumSize;
+use super::split_address;
 
 /// Where a value was given.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -36,8 +36,6 @@ impl std::fmt::Display for Origin {
 pub struct Layers {
     /// What was given, legal values only.
     pub table: Table,
-    /// Where each value came from, by path.
-    pub origins: BTreeMap<String, Origin>,
     /// What could not be used.
     pub problems: Vec<Problem>,
 }
@@ -58,13 +56,22 @@ impl Layers {
         let origin = Origin::File(path.to_owned());
         for (name, value) in table {
             match (name.as_str(), value) {
-                ("members" | "buckets", Value::Array(items)) => self.list(&name, items, &origin),
-                ("clock" | "limits", Value::Table(inner)) => {
+                ("members", _) => self.problems.push(Problem::new(
+                    format!("{path} lists [[members]]"),
+                    "the cluster keeps its members itself",
+                    "remove them, set this node's own `host`, and give every node the same `join = [\"HOST:7001\", …]`",
+                )),
+                ("buckets", _) => self.problems.push(Problem::new(
+                    format!("{path} lists [[buckets]]"),
+                    "the cluster keeps its buckets itself",
+                    "remove them, and run `torc bucket create` or `torc bucket set` once the cluster serves",
+                )),
+                ("clock" | "limits" | "scaling", Value::Table(inner)) => {
                     for (inner_name, value) in inner {
-                        self.set(&format!("{name}.{inner_name}"), value, origin.clone());
+                        self.set(&format!("{name}.{inner_name}"), value, &origin);
                     }
                 }
-                (_, value) => self.set(&name, value, origin.clone()),
+                (_, value) => self.set(&name, value, &origin),
             }
         }
     }
@@ -72,9 +79,9 @@ impl Layers {
     /// Lays the environment over what is there.
     pub fn environment(&mut self, variables: &BTreeMap<String, String>) {
         for field in FIELDS {
-            let Some(name) = variable(field) else { continue };
+            let name = variable(field);
             if let Some(text) = variables.get(&name) {
-                self.set(field.name, from_text(field, text), Origin::Variable(name));
+                self.set(field.name, from_text(field, text), &Origin::Variable(name));
             }
         }
     }
@@ -82,42 +89,10 @@ impl Layers {
     /// Lays a flag over what is there.
     pub fn flag(&mut self, name: &str, value: impl Into<Value>) {
         let flag = format!("--{}", name.replace('_', "-"));
-        self.set(name, value.into(), Origin::Flag(flag));
+        self.set(name, value.into(), &Origin::Flag(flag));
     }
 
-    fn list(&mut self, name: &str, items: Vec<Value>, origin: &Origin) {
-        let mut kept = Vec::new();
-        for (at, item) in items.into_iter().enumerate() {
-            let Value::Table(entry) = item else {
-                let what = format!("item {} of `{name}` ({origin}) is no table", at + 1);
-                self.problems.push(Problem::new(
-                    what,
-                    "each has several fields",
-                    format!("write [[{name}]] before it"),
-                ));
-                continue;
-            };
-            let mut legal = Table::new();
-            for (inner_name, value) in entry {
-                let path = format!("{name}.{inner_name}");
-                let told = format!("`{inner_name}` of item {} of `{name}` ({origin})", at + 1);
-                if let Some(value) = self.legal(&path, &told, value) {
-                    legal.insert(inner_name, value);
-                }
-            }
-            if legal.contains_key("name") {
-                kept.push(Value::Table(legal));
-            } else {
-                let what = format!("item {} of `{name}` ({origin}) has no legal name", at + 1);
-                self.problems
-                    .push(Problem::new(what, "the name is its identity", "add `name = \"…\"`"));
-            }
-        }
-        self.origins.insert(name.to_owned(), origin.clone());
-        self.table.insert(name.to_owned(), Value::Array(kept));
-    }
-
-    fn set(&mut self, path: &str, value: Value, origin: Origin) {
+    fn set(&mut self, path: &str, value: Value, origin: &Origin) {
         let told = format!("`{path}` ({origin})");
         let Some(value) = self.legal(path, &told, value) else {
             return;
@@ -133,7 +108,6 @@ impl Layers {
                 }
             }
         }
-        self.origins.insert(path.to_owned(), origin);
     }
 
     /// The value if the field exists and may hold it; else a problem.
@@ -195,13 +169,22 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             &format!("one of {}", words.join(", ")),
             &format!("\"{}\"", words[0]),
         )),
-        (Kind::Quorum, Value::String(text)) if QuorumSize::parse(text).is_some() => Ok(()),
-        (Kind::Quorum, Value::Integer(1..=9)) => Ok(()),
-        (Kind::Quorum, _) => Err(kind(
-            "1 to 9, one, quorum, all, local_one, local_quorum or each_quorum",
-            "\"quorum\" or 2",
+        (Kind::Addresses, Value::Array(items)) if items.iter().all(is_address) => Ok(()),
+        (Kind::Addresses, _) => Err(kind(
+            "a list of HOST:PORT, each with a node's base port + 1,",
+            "[\"10.0.0.1:7001\", \"10.0.0.2:7001\"] in a file, and 10.0.0.1:7001,10.0.0.2:7001 elsewhere",
         )),
     }
+}
+
+fn is_address(value: &Value) -> bool {
+    value.as_str().and_then(split_address).is_some()
+}
+
+/// A list that is written with commas.
+pub fn list(text: &str) -> Value {
+    let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
+    Value::Array(items.map(Value::from).collect())
 }
 
 /// A variable's text as the kind of value its field holds; text that is no such value is left for `judge` to refuse.
@@ -214,7 +197,8 @@ fn from_text(field: &Field, text: &str) -> Value {
             "false" | "0" => Value::Boolean(false),
             _ => as_text(),
         },
-        Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
+        Kind::Text | Kind::Size(..) | Kind::Choice(_) => as_text(),
+        Kind::Addresses => list(text),
     }
 }
 

@@ -5,6 +5,7 @@ mod directory;
 mod fields;
 mod layers;
 mod problem;
+mod scaling;
 mod size;
 mod validate;
 mod variables;
@@ -20,11 +21,13 @@ use torc_core::admission::AdmissionLimits;
 use torc_core::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
 use torc_core::seal::Seals;
 
-pub use cluster::{BucketConfig, MemberConfig};
+pub use cluster::peer_address;
 pub use directory::why_not_opened;
-pub use layers::Layers;
+pub use layers::{Layers, list};
 pub use problem::{Problem, Problems};
+pub use scaling::{Executor, ScalingConfig};
 pub use size::ByteSize;
+pub use torc_core::handshake::split_address;
 pub use variables::ignored_variables;
 
 /// The ports of a node, counted from its base port.
@@ -43,7 +46,9 @@ pub struct Config {
     pub name: String,
     pub dir: PathBuf,
     pub host: String,
+    pub advertise: String,
     pub base_port: u16,
+    pub join: Vec<String>,
     pub dc: String,
     pub rack: String,
     pub capacity: u32,
@@ -52,6 +57,7 @@ pub struct Config {
     pub sync_interval_ms: u64,
     pub free_space_min: ByteSize,
     pub partitions: u32,
+    pub storage: Storage,
     pub secret: String,
     pub secret_other: String,
     pub log: LogTarget,
@@ -61,10 +67,17 @@ pub struct Config {
     pub insecure: bool,
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub members: Vec<MemberConfig>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub buckets: Vec<BucketConfig>,
+    pub scaling: ScalingConfig,
+}
+
+/// Where the first buckets of a new cluster keep their records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Storage {
+    /// On disk.
+    Disk,
+    /// In memory alone.
+    Memory,
 }
 
 /// Where the log goes.
@@ -120,7 +133,9 @@ impl Default for Config {
             name: "n1".into(),
             dir: "torc-data".into(),
             host: "127.0.0.1".into(),
+            advertise: String::new(),
             base_port: 7000,
+            join: Vec::new(),
             dc: "dc1".into(),
             rack: "rack1".into(),
             capacity: 1,
@@ -129,6 +144,7 @@ impl Default for Config {
             sync_interval_ms: 100,
             free_space_min: ByteSize(256 << 20),
             partitions: torc_core::limits::PARTITIONS_DEFAULT,
+            storage: Storage::Disk,
             secret: String::new(),
             secret_other: String::new(),
             log: LogTarget::Stderr,
@@ -138,8 +154,7 @@ impl Default for Config {
             insecure: false,
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
-            members: Vec::new(),
-            buckets: Vec::new(),
+            scaling: ScalingConfig::default(),
         }
     }
 }
@@ -165,12 +180,8 @@ impl Config {
     /// # Errors
     /// Every problem at once.
     pub fn from_layers(layers: Layers) -> Result<Self, Problems> {
-        let Layers {
-            table,
-            origins,
-            mut problems,
-        } = layers;
-        let mut config: Self = match table.try_into() {
+        let Layers { table, mut problems } = layers;
+        let config: Self = match table.try_into() {
             Ok(config) => config,
             Err(error) => {
                 // The layers hold legal values only, so this names a field of which `fields.rs` and the struct disagree.
@@ -182,7 +193,6 @@ impl Config {
                 return Err(Problems(problems));
             }
         };
-        config.adopt_own_entry(&origins, &mut problems);
         config.validate(&mut problems);
         if problems.is_empty() {
             Ok(config)

@@ -11,8 +11,6 @@ pub struct Problem {
     pub why: String,
     /// What to do.
     pub remedy: String,
-    /// What it consists of, a line each.
-    pub details: Vec<String>,
 }
 
 impl Problem {
@@ -22,15 +20,13 @@ impl Problem {
             what: what.into(),
             why: why.into(),
             remedy: remedy.into(),
-            details: Vec::new(),
         }
     }
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}; {}", self.what, self.why, self.remedy)?;
-        self.details.iter().try_for_each(|detail| write!(f, "\n  {detail}"))
+        write!(f, "{}: {}; {}", self.what, self.why, self.remedy)
     }
 }
 

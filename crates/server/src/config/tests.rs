@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::id::BucketId;
+use torc_core::bucket::{Durability, StorageClass};
 
 use super::fields::{FIELDS, Kind};
 use super::{ByteSize, Config, Layers, Problems};
@@ -27,10 +27,7 @@ fn an_empty_file_gives_the_documented_defaults() {
     let config = read("").expect("legal");
     assert_eq!(config, Config::default());
     let table = toml::Table::try_from(&config).expect("a table");
-    for field in FIELDS
-        .iter()
-        .filter(|field| !field.name.starts_with("members.") && !field.name.starts_with("buckets."))
-    {
+    for field in FIELDS {
         let value = field
             .name
             .split('.')
@@ -56,24 +53,12 @@ fn an_empty_file_gives_the_documented_defaults() {
 
 #[test]
 fn every_field_of_the_struct_is_in_the_list() {
-    let members = vec![Config::default().own_entry()];
-    let config = Config {
-        members,
-        ..Config::default()
-    };
+    let config = Config::default();
     let table = toml::Table::try_from(&config).expect("a table");
     for (name, value) in &table {
         match value {
             toml::Value::Table(inner) => {
                 for inner_name in inner.keys() {
-                    assert!(
-                        super::fields::find(&format!("{name}.{inner_name}")).is_some(),
-                        "{name}.{inner_name}"
-                    );
-                }
-            }
-            toml::Value::Array(items) => {
-                for inner_name in items[0].as_table().expect("a table").keys() {
                     assert!(
                         super::fields::find(&format!("{name}.{inner_name}")).is_some(),
                         "{name}.{inner_name}"
@@ -115,7 +100,7 @@ fn every_problem_is_told_at_once() {
     let told = problems(
         "nmae = \"x\"\nbase_port = 70000\nhost = \"0.0.0.0\"\nmemory_max = \"lots\"\nshards = 65\n\
          [limits]\nconnections_max = \"many\"\n\
-         [[buckets]]\nname = \"Bad Name\"\nn = 2\nr = 3\n[[buckets]]\nmode = \"available\"\n",
+         [[buckets]]\nname = \"carts\"\n[[members]]\nname = \"n1\"\n",
     );
     for part in [
         "unknown field `nmae`",
@@ -125,16 +110,15 @@ fn every_problem_is_told_at_once() {
         "`memory_max` (in torc.toml) is \"lots\"",
         "`shards` (in torc.toml) is 65",
         "`limits.connections_max`",
-        "`Bad Name` is no bucket name",
-        "`r` of bucket Bad Name is 3",
-        "item 2 of `buckets` (in torc.toml) has no legal name",
+        "`torc bucket create`",
+        "the same `join = [",
     ] {
         assert!(
             told.iter().any(|line| line.contains(part)),
             "nothing says {part}: {told:#?}"
         );
     }
-    assert_eq!(told.len(), 9, "{told:#?}");
+    assert_eq!(told.len(), 8, "{told:#?}");
 }
 
 #[test]
@@ -149,47 +133,32 @@ fn a_variable_that_is_no_number_is_named() {
 }
 
 #[test]
-fn a_node_takes_its_address_from_the_member_list_and_may_not_contradict_it() {
-    let members = "name = \"b\"\n%\n[[members]]\nname = \"a\"\nbase_port = 100\n[[members]]\nname = \"b\"\nbase_port = 200\nrack = \"r9\"\n";
-    let config = read(&members.replace('%', "")).expect("legal");
-    assert_eq!((config.base_port, config.rack.as_str()), (200, "r9"));
-    let told = problems(&members.replace('%', "base_port = 300"));
-    assert!(
-        told[0].contains("`base_port` is 300 (in torc.toml) and 200 in [[members]]"),
-        "{told:?}"
-    );
+fn a_node_advertises_what_it_binds_unless_it_is_told_otherwise() {
+    for (text, advertised) in [
+        ("base_port = 100", "127.0.0.1:100"),
+        ("advertise = \"db1.example\"", "db1.example:7000"),
+        ("advertise = \"10.0.0.1:9000\"", "10.0.0.1:9000"),
+        ("advertise = \"fd00::1\"", "[fd00::1]:7000"),
+        ("host = \"0.0.0.0\"\ninsecure = true", "localhost:7000"),
+    ] {
+        assert_eq!(read(text).expect(text).advertised(), advertised);
+    }
+    for text in [
+        "advertise = \"0.0.0.0\"",
+        "advertise = \"db1:70000\"",
+        "advertise = \"http://db1\"",
+        "host = \"0.0.0.0\"\ninsecure = true\njoin = [\"db1:7001\"]",
+    ] {
+        assert!(problems(text)[0].contains("`advertise`"), "{text}");
+    }
 }
 
 #[test]
-fn members_that_can_not_live_together_are_refused() {
-    let told = problems(
-        "name = \"c\"\n[[members]]\nname = \"a\"\nbase_port = 100\n[[members]]\nname = \"a\"\nbase_port = 200\n\
-         [[members]]\nname = \"b\"\nbase_port = 103\n",
-    );
-    assert!(
-        told.iter().any(|line| line.contains("no member is called so")),
-        "{told:?}"
-    );
-    assert!(
-        told.iter().any(|line| line.contains("two [[members]] are called a")),
-        "{told:?}"
-    );
-    assert!(told.iter().any(|line| line.contains("share ports")), "{told:?}");
-}
-
-#[test]
-fn a_configured_bucket_replaces_the_initial_one_of_its_name_and_others_get_their_own_ids() {
-    let config = read("[[buckets]]\nname = \"redis\"\nw = \"all\"\n[[buckets]]\nname = \"carts\"\nn = 5\nr = 2\n")
-        .expect("legal");
-    let buckets = config.all_buckets();
-    let of = |name: &str| buckets.iter().find(|bucket| *bucket.name == *name).expect("there");
-    assert_eq!(
-        (of("redis").id, of("redis").w),
-        (BucketId(2), torc_core::quorum::QuorumSize::All)
-    );
-    assert_eq!((of("carts").id, of("carts").n), (BucketId(17), 5));
-    assert_eq!(buckets.len(), 4);
-    assert_eq!(config.catalog().iter().count(), 4);
+fn nodes_to_join_are_listed_with_their_ports() {
+    let mut layers = Layers::default();
+    layers.environment(&BTreeMap::from([("TORC_JOIN".to_owned(), "a:1, [::1]:2".to_owned())]));
+    assert_eq!(Config::from_layers(layers).expect("legal").join, ["a:1", "[::1]:2"]);
+    assert!(problems("join = [\"a\"]")[0].contains("base port + 1"));
 }
 
 #[test]
@@ -205,14 +174,9 @@ fn a_secret_that_can_be_guessed_is_refused_and_not_repeated() {
 }
 
 #[test]
-fn a_memory_bucket_is_buffered_and_a_synced_one_is_refused() {
-    let config = read("[[buckets]]\nname = \"cache\"\nstorage = \"memory\"\n").expect("legal");
-    let cache = config
-        .all_buckets()
-        .into_iter()
-        .find(|bucket| &*bucket.name == "cache")
-        .expect("there");
-    assert_eq!(cache.durability, torc_core::bucket::Durability::Buffered);
-    let told = problems("[[buckets]]\nname = \"cache\"\nstorage = \"memory\"\ndurability = \"synced\"\n");
-    assert!(told[0].contains("`synced` in `memory`"), "{told:?}");
+fn a_cluster_in_memory_begins_with_two_buffered_buckets_there() {
+    let mut buckets = read("storage = \"memory\"").expect("legal").first_buckets();
+    buckets.retain(|bucket| (bucket.storage, bucket.durability) == (StorageClass::Memory, Durability::Buffered));
+    let names: Vec<&str> = buckets.iter().map(|bucket| &*bucket.name).collect();
+    assert_eq!(names, ["default", "redis"]);
 }

@@ -14,11 +14,7 @@ pub fn ignored_variables() -> Option<String> {
 }
 
 fn warning(names: impl Iterator<Item = String>) -> Option<String> {
-    let known: Vec<String> = FIELDS
-        .iter()
-        .filter_map(variable)
-        .chain(OTHERS.map(str::to_owned))
-        .collect();
+    let known: Vec<String> = FIELDS.iter().map(variable).chain(OTHERS.map(str::to_owned)).collect();
     let mut told: Vec<String> = names
         .filter(|name| !known.contains(name))
         .map(|name| match nearest(&name, known.iter().map(String::as_str)) {

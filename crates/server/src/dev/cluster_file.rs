@@ -2,25 +2,27 @@
 
 use std::path::Path;
 
-use serde::Serialize;
+use comfy_table::{Table, TableStyle};
+use serde::{Deserialize, Serialize};
 
 use super::plan::NodePlan;
 use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
 
 /// One node of the file.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
+#[allow(missing_docs)]
 pub struct Entry {
-    name: String,
-    pid: u32,
-    dir: String,
+    pub name: String,
+    pub pid: u32,
+    pub dir: String,
     peer: String,
-    http: String,
+    pub http: String,
     resp: String,
 }
 
-#[derive(Debug, Serialize)]
-struct ClusterFile<'a> {
-    nodes: &'a [Entry],
+#[derive(Debug, Serialize, Deserialize)]
+struct ClusterFile {
+    nodes: Vec<Entry>,
 }
 
 impl Entry {
@@ -41,9 +43,27 @@ impl Entry {
 ///
 /// # Errors
 /// The directory can't be written to.
-pub fn write(dir: &Path, nodes: &[Entry]) -> std::io::Result<()> {
+pub fn write(dir: &Path, nodes: Vec<Entry>) -> std::io::Result<()> {
     let text = serde_json::to_string(&ClusterFile { nodes }).map_err(std::io::Error::other)?;
     let path = dir.join("cluster.json.new");
     std::fs::write(&path, text + "\n")?;
     std::fs::rename(path, dir.join("cluster.json"))
+}
+
+/// The nodes that the file named last; none if it can't be read.
+pub fn read(dir: &Path) -> Vec<Entry> {
+    let text = std::fs::read(dir.join("cluster.json")).unwrap_or_default();
+    serde_json::from_slice(&text).map_or_else(|_| Vec::new(), |file: ClusterFile| file.nodes)
+}
+
+/// Prints nodes as a table.
+pub fn print(nodes: &[Entry]) {
+    let mut table = Table::new();
+    table
+        .load_style(TableStyle::new())
+        .set_header(["node", "pid", "HTTP", "Redis", "directory"]);
+    for node in nodes {
+        table.add_row([&node.name, &node.pid.to_string(), &node.http, &node.resp, &node.dir]);
+    }
+    println!("{}", table.trim_fmt());
 }

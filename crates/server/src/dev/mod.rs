@@ -2,7 +2,11 @@
 
 mod by_hand;
 mod cluster_file;
+mod control;
 mod plan;
+mod process;
+mod ready;
+mod scale;
 mod supervisor;
 
 use std::path::PathBuf;
@@ -20,7 +24,7 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 /// Run a whole local cluster: one process a node, supervised; Ctrl-C stops it all
 #[derive(Debug, Args)]
 pub struct DevArgs {
-    /// How many nodes [default: 3, or as many as --dir holds]
+    /// How many nodes a new cluster has [default: 3]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(plan::NODES_MAX)))]
     pub nodes: Option<u16>,
 
@@ -43,6 +47,14 @@ pub struct DevArgs {
     /// Bring a node that died back after a second
     #[arg(long)]
     pub restart: bool,
+
+    /// Join one more node to the running cluster of this --dir or --base-port; with --nodes, as many as it takes to have that many
+    #[arg(long)]
+    pub add: bool,
+
+    /// Let the cluster grow under load and shrink again, between so many nodes
+    #[arg(long, value_name = "MIN..MAX", conflicts_with = "add")]
+    pub scale: Option<scale::Scale>,
 }
 
 /// Runs the cluster until it is told to stop.
@@ -50,7 +62,10 @@ pub struct DevArgs {
 /// # Errors
 /// What kept it from starting; nothing is left running.
 pub fn run(args: &DevArgs) -> anyhow::Result<ExitCode> {
-    let plan = Plan::make(args)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    if args.add {
+        return runtime.block_on(control::add(args));
+    }
+    let plan = Plan::make(args)?;
     runtime.block_on(Supervisor::new(plan, args.restart).run())
 }

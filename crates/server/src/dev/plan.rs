@@ -8,18 +8,23 @@ use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
 use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::shell::Departure;
 
-use super::{DevArgs, STOP_TIME_MAX, by_hand};
+use super::scale::{self, Scale};
+use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file};
 
 pub(super) const NODES_MAX: u16 = 64;
 const NODES_DEFAULT: u16 = 3;
 /// Ports from one node's base port to the next.
 const PORTS_APART: u16 = 10;
+/// Held by the running `torc dev`, and names its base port.
+const LOCK: &str = "dev.lock";
 const MIB: u64 = 1 << 20;
 
 /// One node of the plan.
 #[derive(Clone, Debug)]
 pub struct NodePlan {
+    number: u16,
     /// `n1`, `n2`, …
     pub name: String,
     /// Its base port.
@@ -37,6 +42,11 @@ pub struct Plan {
     pub temporary: bool,
     /// The nodes.
     pub nodes: Vec<NodePlan>,
+    /// Node i has the base port that is 10·i above this.
+    pub base_port: u16,
+    is_in_memory: bool,
+    allows_faults: bool,
+    scale: Option<Scale>,
     /// Held while the cluster runs, so that no second one uses the directory.
     _lock: File,
 }
@@ -45,6 +55,11 @@ impl NodePlan {
     /// `127.0.0.1:port` of one of the node's ports.
     pub fn address(&self, port: u16) -> String {
         format!("127.0.0.1:{}", self.base_port + port)
+    }
+
+    /// True if its directory says that it is no member any more.
+    pub fn has_departed(&self) -> bool {
+        Departure::of(&self.dir).is_some()
     }
 
     /// Its configuration file.
@@ -76,39 +91,75 @@ impl Plan {
 
     fn make_in(args: &DevArgs, dir: &Path, temporary: bool) -> anyhow::Result<Self> {
         let lock = lock(dir)?;
-        let held = (1..=NODES_MAX)
-            .take_while(|i| dir.join(format!("n{i}/torc.toml")).exists())
-            .count() as u16;
-        let count = args.nodes.unwrap_or(if held > 0 { held } else { NODES_DEFAULT });
-        ensure!(
-            held == 0 || held == count,
-            "{} holds a cluster of {held} nodes, not {count}: nodes can't join or leave in this version; leave out --nodes or name another --dir",
-            dir.display()
-        );
-        let last = u32::from(args.base_port) + u32::from(PORTS_APART) * u32::from(count) + u32::from(PORTS_APART);
-        ensure!(
-            last <= 65_535,
-            "--base-port is {}: the ports of {count} nodes would end at {last}, above 65535",
-            args.base_port
-        );
-        let node = |i: u16| NodePlan {
-            name: format!("n{i}"),
-            base_port: args.base_port + PORTS_APART * i,
-            dir: dir.join(format!("n{i}")),
-        };
-        let plan = Self {
+        fs::write(dir.join(LOCK), args.base_port.to_string())?;
+        let mut plan = Self {
             dir: dir.to_owned(),
             temporary,
-            nodes: (1..=count).map(node).collect(),
+            nodes: Vec::new(),
+            base_port: args.base_port,
+            is_in_memory: args.memory,
+            allows_faults: args.allow_faults,
+            scale: args.scale,
             _lock: lock,
         };
-        plan.end_what_still_runs();
-        plan.check_ports()?;
-        let secret = plan.secret()?;
-        for node in &plan.nodes {
-            plan.write_config(node, args, &secret)?;
+        let mut numbers = held(dir);
+        if numbers.is_empty() {
+            let usual = args.scale.map_or(NODES_DEFAULT, |scale| scale.min);
+            numbers.extend(1..=args.nodes.unwrap_or(usual));
+        } else if args.nodes.is_some_and(|count| usize::from(count) != numbers.len()) {
+            eprintln!(
+                "torc dev: --nodes is ignored: {} holds a cluster of {}; `torc dev --add` and `torc cluster leave` change that",
+                dir.display(),
+                numbers.len()
+            );
         }
+        for number in numbers {
+            plan.nodes.push(plan.node(number)?);
+        }
+        plan.end_what_still_runs();
+        Self::check_ports(&plan.nodes)?;
+        plan.write_configs()?;
         Ok(plan)
+    }
+
+    /// Plans one more node. It may get the number of a node that has left, whose directory holds nothing of worth.
+    pub fn add(&mut self) -> anyhow::Result<NodePlan> {
+        let is_free = |number: &u16| {
+            let dir = self.dir.join(name(*number));
+            let is_planned = self.nodes.iter().any(|node| node.number == *number);
+            !is_planned && (!dir.exists() || Departure::of(&dir) == Some(Departure::Left))
+        };
+        let highest = self.nodes.iter().map(|node| node.number).max().unwrap_or(0);
+        let number = (highest + 1..=NODES_MAX).chain(1..highest).find(is_free);
+        let node = self.node(number.with_context(|| format!("`torc dev` runs at most {NODES_MAX} nodes"))?)?;
+        Self::check_ports(std::slice::from_ref(&node))?;
+        if node.dir.exists() {
+            fs::remove_dir_all(&node.dir).with_context(|| format!("cannot empty {}", node.dir.display()))?;
+        }
+        self.nodes.push(node.clone());
+        self.write_configs().inspect_err(|_| drop(self.nodes.pop()))?;
+        Ok(node)
+    }
+
+    /// Takes a node out of the plan. Its directory stays.
+    pub fn remove(&mut self, node: &NodePlan) -> anyhow::Result<()> {
+        self.nodes.retain(|other| other.number != node.number);
+        self.write_configs()
+    }
+
+    fn node(&self, number: u16) -> anyhow::Result<NodePlan> {
+        let name = name(number);
+        ensure!(
+            self.base_port.checked_add(PORTS_APART * (number + 1)).is_some(),
+            "--base-port is {}: the ports of {name} would end above 65535; choose a lower one",
+            self.base_port
+        );
+        Ok(NodePlan {
+            number,
+            base_port: self.base_port + PORTS_APART * number,
+            dir: self.dir.join(&name),
+            name,
+        })
     }
 
     /// This cluster's own nodes, left over from a `torc dev` that was killed or started by hand.
@@ -122,9 +173,9 @@ impl Plan {
     }
 
     /// Every port of every node has to be free before the first one starts.
-    fn check_ports(&self) -> anyhow::Result<()> {
+    fn check_ports(nodes: &[NodePlan]) -> anyhow::Result<()> {
         let mut busy = Vec::new();
-        for node in &self.nodes {
+        for node in nodes {
             for port in [PEER_PORT, HTTP_PORT, RESP_PORT] {
                 if let Err(error) = TcpListener::bind(node.address(port)) {
                     busy.push(format!("{} of {} ({error})", node.address(port), node.name));
@@ -154,56 +205,45 @@ impl Plan {
         Ok(Value::String(format!("{:032x}", u128::from_le_bytes(bytes))))
     }
 
-    /// Writes a node's file; what somebody changed by hand in an existing one stays, addresses and members aside.
-    fn write_config(&self, node: &NodePlan, args: &DevArgs, secret: &Value) -> anyhow::Result<()> {
+    fn write_configs(&self) -> anyhow::Result<()> {
+        let secret = self.secret()?;
+        self.nodes.iter().try_for_each(|node| self.write_config(node, &secret))
+    }
+
+    /// Writes a node's file; what somebody changed by hand in an existing one stays, addresses aside.
+    fn write_config(&self, node: &NodePlan, secret: &Value) -> anyhow::Result<()> {
         fs::create_dir_all(&node.dir)?;
         let path = node.config();
         let mut table: Table = match fs::read_to_string(&path) {
             Ok(text) => text
                 .parse()
                 .with_context(|| format!("{} can't be read as TOML", path.display()))?,
-            Err(_) => self.new_config(args),
+            Err(_) => self.new_config(),
         };
         let text = |text: &str| Value::String(text.to_owned());
         table.insert("name".into(), text(&node.name));
         table.insert("dir".into(), text(&node.dir.display().to_string()));
         table.insert("base_port".into(), Value::Integer(node.base_port.into()));
-        table.insert("allow_faults".into(), Value::Boolean(args.allow_faults));
+        table.insert("allow_faults".into(), Value::Boolean(self.allows_faults));
         table.entry("secret").or_insert_with(|| secret.clone());
-        let members = self.nodes.iter().map(|member| {
-            let fields = [
-                ("name", text(&member.name)),
-                ("base_port", Value::Integer(member.base_port.into())),
-            ];
-            Value::Table(
-                fields
-                    .into_iter()
-                    .map(|(name, value)| (name.to_owned(), value))
-                    .collect(),
-            )
-        });
-        table.insert("members".into(), Value::Array(members.collect()));
-        fs::write(&path, toml::to_string(&table)?).with_context(|| format!("cannot write {}", path.display()))
+        let join = self.nodes.iter().map(|member| text(&member.address(PEER_PORT)));
+        table.insert("join".into(), Value::Array(join.collect()));
+        scale::configure(&mut table, self.scale, self.base_port)?;
+        // By rename: the node may be reading the file right now.
+        let unfinished = path.with_extension("toml.new");
+        let written = fs::write(&unfinished, toml::to_string(&table)?).and_then(|()| fs::rename(unfinished, &path));
+        written.with_context(|| format!("cannot write {}", path.display()))
     }
 
-    fn new_config(&self, args: &DevArgs) -> Table {
+    fn new_config(&self) -> Table {
         let mut table = Table::new();
         table.insert("log".into(), Value::String("file".into()));
         table.insert(
             "memory_max".into(),
             Value::String(format!("{}MiB", self.memory_share_mib())),
         );
-        if args.memory {
-            let bucket = |name: &str| {
-                let fields = [("name", name), ("storage", "memory")];
-                Value::Table(
-                    fields
-                        .into_iter()
-                        .map(|(name, value)| (name.to_owned(), Value::String(value.into())))
-                        .collect(),
-                )
-            };
-            table.insert("buckets".into(), Value::Array(vec![bucket("default"), bucket("redis")]));
+        if self.is_in_memory {
+            table.insert("storage".into(), Value::String("memory".into()));
         }
         table
     }
@@ -223,8 +263,37 @@ impl Plan {
     }
 }
 
+fn name(number: u16) -> String {
+    format!("n{number}")
+}
+
+/// The numbers of the nodes that a directory holds. A node whose own directory was deleted is still one of them.
+fn held(dir: &Path) -> Vec<u16> {
+    let has_config = |number: u16| dir.join(name(number)).join("torc.toml").exists();
+    if !(1..=NODES_MAX).any(has_config) {
+        return Vec::new();
+    }
+    let listed = cluster_file::read(dir);
+    let is_held = |&number: &u16| {
+        let is_known = has_config(number) || listed.iter().any(|node| node.name == name(number));
+        is_known && Departure::of(&dir.join(name(number))).is_none()
+    };
+    (1..=NODES_MAX).filter(is_held).collect()
+}
+
+/// The base port of the `torc dev` that runs in a directory.
+///
+/// # Errors
+/// None runs there.
+pub fn running_base_port(dir: &Path) -> anyhow::Result<u16> {
+    let is_locked = |file: &File| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
+    let file = File::open(dir.join(LOCK)).ok().filter(is_locked);
+    let base_port = file.and_then(|file| std::io::read_to_string(file).ok()?.parse().ok());
+    base_port.with_context(|| format!("no `torc dev` runs in {}; start it first, without --add", dir.display()))
+}
+
 fn lock(dir: &Path) -> anyhow::Result<File> {
-    let path = dir.join("dev.lock");
+    let path = dir.join(LOCK);
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.with_context(|| format!("cannot write to {}", dir.display()))?;
     match file.try_lock() {

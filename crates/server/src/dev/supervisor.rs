@@ -1,44 +1,25 @@
-//! Starts the nodes, says when all of them serve, reports the dead, and stops everything at the end.
-//!
-//! Each node reads its standard input: when this process dies, however it dies, the pipe closes and the node stops.
+//! Starts the nodes, says when all of them serve, adds more, reports the dead, drops those that have left, and stops everything
+//! at the end.
 
-use std::fs::File;
-use std::process::{ExitCode, ExitStatus, Stdio};
+use std::process::{ExitCode, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use comfy_table::{Table, TableStyle};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::{Child, ChildStdin, Command};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{Signal as SignalStream, SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::cli::{CallError, Client, DEV_ADDRESS};
-use crate::config::{HTTP_PORT, RESP_PORT};
+use crate::cli::DEV_ADDRESS;
 
 use super::cluster_file::{self, Entry};
-use super::plan::{NodePlan, Plan};
-use super::{STOP_TIME_MAX, by_hand};
+use super::plan::Plan;
+use super::process::{Process, ended, first_death, last_words};
+use super::{STOP_TIME_MAX, by_hand, control, ready};
 
-const READY_TIME_MAX: Duration = Duration::from_secs(60);
-const READY_POLL: Duration = Duration::from_millis(40);
 const RESTART_AFTER: Duration = Duration::from_secs(1);
 /// How often it is looked whether somebody has started a dead node by hand.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-
-/// One node while the cluster runs.
-struct Process {
-    plan: NodePlan,
-    /// `None` once it is dead.
-    child: Option<Child>,
-    /// Somebody else started the node after its child had died.
-    by_hand: Option<Pid>,
-    /// Held open: the node stops when it closes.
-    _stdin: Option<ChildStdin>,
-    /// The last pid it ran under.
-    pid: u32,
-    restart_at: Option<Instant>,
-}
 
 /// Runs a plan.
 pub struct Supervisor {
@@ -64,12 +45,12 @@ impl Supervisor {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
-            started = self.start() => started.map(|()| true),
-            () = stopped(&mut interrupt, &mut terminate) => Ok(false),
+            started = self.start() => started.map(Some),
+            () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
-            Ok(true) => self.watch(&mut interrupt, &mut terminate).await,
-            Ok(false) => Ok(()),
+            Ok(Some(wishes)) => self.watch(&wishes, &mut interrupt, &mut terminate).await,
+            Ok(None) => Ok(()),
             Err(error) => {
                 self.crashed = true;
                 Err(error)
@@ -87,92 +68,83 @@ impl Supervisor {
         result.map(|()| ExitCode::SUCCESS)
     }
 
-    async fn start(&mut self) -> anyhow::Result<()> {
+    /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
+    async fn start(&mut self) -> anyhow::Result<UnixListener> {
+        let wishes = control::listen(self.plan.base_port)?;
         for node in self.plan.nodes.clone() {
-            let (child, stdin) = spawn(&node)?;
-            let pid = child.id().unwrap_or_default();
-            self.processes.push(Process {
-                plan: node,
-                child: Some(child),
-                by_hand: None,
-                _stdin: stdin,
-                pid,
-                restart_at: None,
-            });
+            self.processes.push(Process::start(node)?);
         }
-        let give_up = Instant::now() + READY_TIME_MAX;
-        for at in 0..self.processes.len() {
-            self.wait_until_ready(at, give_up).await?;
-        }
-        self.write_cluster_file()?;
-        self.print_table();
-        println!("ready");
-        Ok(())
-    }
-
-    async fn wait_until_ready(&mut self, at: usize, give_up: Instant) -> anyhow::Result<()> {
-        let address = self.processes[at].plan.address(HTTP_PORT);
-        loop {
-            for process in &mut self.processes {
-                let Some(child) = &mut process.child else { continue };
-                if let Some(status) = child.try_wait()? {
-                    process.child = None;
-                    bail!(
-                        "{} {} before it served:\n{}",
-                        process.plan.name,
-                        ended(status),
-                        last_words(&process.plan)
-                    );
-                }
-            }
-            let why = match Client::ask(&address, "/readyz").await {
-                Ok(answer) if answer.status == 200 => return Ok(()),
-                Ok(answer) => String::from_utf8_lossy(&answer.body).trim().to_owned(),
-                Err(CallError::NotSent(why) | CallError::Lost(why)) => why,
+        let give_up = Instant::now() + ready::TIME_MAX;
+        while !ready::is_ready(&self.entries(), give_up).await? {
+            let (at, status) = tokio::select! {
+                died = first_death(&mut self.processes) => died,
+                () = sleep(ready::POLL) => continue,
             };
-            if Instant::now() > give_up {
+            let Process { plan, child, .. } = &mut self.processes[at];
+            *child = None;
+            if !plan.has_departed() {
                 bail!(
-                    "{} is not ready after {} s: {why}",
-                    self.processes[at].plan.name,
-                    READY_TIME_MAX.as_secs()
+                    "{} {} before it served:\n{}",
+                    plan.name,
+                    ended(status?),
+                    last_words(&plan.dir)
                 );
             }
-            sleep(READY_POLL).await;
+            self.drop_node(at)?;
         }
+        self.write_cluster_file()?;
+        let entries = self.entries();
+        cluster_file::print(&entries);
+        if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
+            println!("torc finds it after: export TORC_ADDR={}", first.http);
+        }
+        println!("ready");
+        Ok(wishes)
+    }
+
+    /// Starts nodes until there are `count`, and gives them without waiting until they serve. It stops none: a node ends by
+    /// itself once it has left the cluster.
+    ///
+    /// # Errors
+    /// Why the next node could not be started. Those before it run.
+    pub fn have_nodes(&mut self, count: usize) -> anyhow::Result<Vec<Entry>> {
+        let mut started = Vec::new();
+        while self.processes.len() < count {
+            let node = self.plan.add()?;
+            let process = Process::start(node.clone()).inspect_err(|_| drop(self.plan.remove(&node)))?;
+            let entry = process.entry();
+            eprintln!(
+                "torc dev: {} joins (pid {}, HTTP {})",
+                entry.name, entry.pid, entry.http
+            );
+            started.push(entry);
+            self.processes.push(process);
+            self.write_cluster_file()?;
+        }
+        Ok(started)
+    }
+
+    fn drop_node(&mut self, at: usize) -> anyhow::Result<()> {
+        let process = self.processes.remove(at);
+        eprintln!("torc dev: {} is no member any more", process.plan.name);
+        self.plan.remove(&process.plan)?;
+        self.write_cluster_file()
+    }
+
+    fn entries(&self) -> Vec<Entry> {
+        self.processes.iter().map(Process::entry).collect()
     }
 
     fn write_cluster_file(&self) -> anyhow::Result<()> {
-        let entries: Vec<Entry> = self
-            .processes
-            .iter()
-            .map(|process| Entry::new(&process.plan, process.pid))
-            .collect();
-        cluster_file::write(&self.plan.dir, &entries).context("cannot write cluster.json")
+        cluster_file::write(&self.plan.dir, self.entries()).context("cannot write cluster.json")
     }
 
-    fn print_table(&self) {
-        let mut table = Table::new();
-        table
-            .load_style(TableStyle::new())
-            .set_header(["node", "pid", "HTTP", "Redis", "directory"]);
-        for process in &self.processes {
-            let plan = &process.plan;
-            table.add_row([
-                plan.name.clone(),
-                process.pid.to_string(),
-                plan.address(HTTP_PORT),
-                plan.address(RESP_PORT),
-                plan.dir.display().to_string(),
-            ]);
-        }
-        println!("{}", table.trim_fmt());
-        let first = self.plan.nodes[0].address(HTTP_PORT);
-        if first != DEV_ADDRESS {
-            println!("torc finds it after: export TORC_ADDR={first}");
-        }
-    }
-
-    async fn watch(&mut self, interrupt: &mut SignalStream, terminate: &mut SignalStream) -> anyhow::Result<()> {
+    async fn watch(
+        &mut self,
+        wishes: &UnixListener,
+        interrupt: &mut SignalStream,
+        terminate: &mut SignalStream,
+    ) -> anyhow::Result<()> {
         loop {
             let restart_at = self.processes.iter().filter_map(|process| process.restart_at).min();
             let restart = async {
@@ -192,16 +164,49 @@ impl Supervisor {
                 () = stopped(interrupt, terminate) => return Ok(()),
                 () = restart => None,
                 () = look => None,
+                Ok((stream, _)) = wishes.accept() => {
+                    self.on_wish(stream).await;
+                    None
+                }
                 died = first_death(&mut self.processes) => Some(died),
             };
             match died {
+                Some((at, _)) if self.processes[at].plan.has_departed() => self.drop_node(at)?,
                 Some((at, status)) => self.on_death(at, status),
                 None => {
                     self.restart_due()?;
                     self.look_for_others()?;
+                    self.drop_removed().await?;
                 }
             }
         }
+    }
+
+    async fn on_wish(&mut self, stream: UnixStream) {
+        let one_more = self.processes.len() + 1;
+        let answered = control::answer(stream, |count| self.have_nodes(count.map_or(one_more, usize::from)));
+        if let Err(error) = answered.await {
+            eprintln!("torc dev: a request to add nodes is not answered: {error:#}");
+        }
+    }
+
+    /// A dead node can't say that it was removed, so a living one is asked.
+    async fn drop_removed(&mut self) -> anyhow::Result<()> {
+        let is_dead = |process: &Process| !process.is_running() && process.restart_at.is_none();
+        if self.processes.iter().any(is_dead)
+            && let Some(living) = self.processes.iter().find(|process| process.is_running())
+            && let Ok(members) = ready::members(&living.entry()).await
+        {
+            let is_member = |process: &Process| members.iter().any(|row| row["name"] == process.plan.name);
+            while let Some(at) = self
+                .processes
+                .iter()
+                .position(|process| is_dead(process) && !is_member(process))
+            {
+                self.drop_node(at)?;
+            }
+        }
+        Ok(())
     }
 
     fn on_death(&mut self, at: usize, status: std::io::Result<ExitStatus>) {
@@ -224,7 +229,7 @@ impl Supervisor {
                 config.display()
             );
         }
-        let words = last_words(&process.plan);
+        let words = last_words(&process.plan.dir);
         if !words.is_empty() {
             eprintln!("{words}");
         }
@@ -257,11 +262,7 @@ impl Supervisor {
         let mut has_changed = false;
         for process in &mut self.processes {
             if process.restart_at.is_some_and(|at| at <= now) {
-                process.restart_at = None;
-                let (child, stdin) = spawn(&process.plan)?;
-                process.pid = child.id().unwrap_or_default();
-                process.child = Some(child);
-                process._stdin = stdin;
+                *process = Process::start(process.plan.clone())?;
                 eprintln!("torc dev: {} is back (pid {})", process.plan.name, process.pid);
                 has_changed = true;
             }
@@ -295,7 +296,7 @@ impl Supervisor {
                     eprintln!(
                         "torc dev: {} {how} while it stopped\n{}",
                         process.plan.name,
-                        last_words(&process.plan)
+                        last_words(&process.plan.dir)
                     );
                 }
                 Err(_) => {
@@ -312,73 +313,9 @@ impl Supervisor {
     }
 }
 
-/// A node's process, in a group of its own: Ctrl-C reaches this process, which stops the nodes in order.
-fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
-    let program = std::env::current_exe().context("cannot find this program's file")?;
-    let errors =
-        File::create(node.dir.join("stderr")).with_context(|| format!("cannot write to {}", node.dir.display()))?;
-    let mut command = Command::new(program);
-    for variable in ["NAME", "DIR", "HOST", "BASE_PORT", "DC", "RACK", "CAPACITY", "LOG"] {
-        // What belongs to one node must not reach all of them.
-        command.env_remove(format!("TORC_{variable}"));
-    }
-    let child = command
-        .arg("serve")
-        .arg("--config")
-        .arg(node.config())
-        .arg("--exit-with-parent")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(errors)
-        .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
-        .with_context(|| format!("cannot start {}", node.name));
-    let mut child = child?;
-    // Waiting for a child closes its standard input, unless somebody else holds it.
-    let stdin = child.stdin.take();
-    Ok((child, stdin))
-}
-
 async fn stopped(interrupt: &mut SignalStream, terminate: &mut SignalStream) {
     tokio::select! {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-}
-
-/// Waits for the first of the living to die.
-async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<ExitStatus>) {
-    let mut waits: Vec<_> = processes
-        .iter_mut()
-        .enumerate()
-        .filter_map(|(at, process)| process.child.as_mut().map(|child| (at, Box::pin(child.wait()))))
-        .collect();
-    std::future::poll_fn(|context| {
-        for (at, wait) in &mut waits {
-            if let std::task::Poll::Ready(status) = wait.as_mut().poll(context) {
-                return std::task::Poll::Ready((*at, status));
-            }
-        }
-        std::task::Poll::Pending
-    })
-    .await
-}
-
-fn ended(status: ExitStatus) -> String {
-    use std::os::unix::process::ExitStatusExt;
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("ended with exit code {code}"),
-        (None, Some(signal)) => format!("was killed by signal {signal}"),
-        (None, None) => "ended".to_owned(),
-    }
-}
-
-/// What a node last said on stderr.
-fn last_words(node: &NodePlan) -> String {
-    const LINES: usize = 20;
-    let text = std::fs::read(node.dir.join("stderr")).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LINES)..].join("\n")
 }

@@ -6,15 +6,15 @@ use http::Method;
 use torc_core::background::Work;
 use torc_core::id::BucketId;
 use torc_core::limits::{CONTEXT_ENTRIES_MAX, HINTS_BYTES_MAX, OPERATIONS_MAX};
-use torc_core::liveness::Liveness as CoreLiveness;
+use torc_core::liveness::Liveness;
 use torc_core::node::Node;
 use torc_core::reaping::Block;
 use torc_core::storage::Room;
 use torc_core::time::Wall;
 use torc_frontends::http::{
-    ActorView, AntiEntropyView, BlockView, BucketView, BucketsView, CacheView, ClockView, ClusterView, HintsForView,
-    HintsView, HotKey, HttpReply, Liveness, NodeRequest, NodeRow, PaceView, PeerQueue, Problem, QueuesView,
-    ReapingView, RingView, ScrubView, StatusView, StoreView, TransferView, WaitView, inspect_context,
+    ActorView, AntiEntropyView, BlockView, BucketView, BucketsView, CacheView, ClockView, ClusterView, GroupView,
+    HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
+    ReapingView, RingView, ScrubView, StatusView, StoreView, TransferView, WaitView, inspect_context, may_stop,
     percent_encode_into, rfc3339,
 };
 
@@ -24,15 +24,26 @@ use super::engine::Engine;
 use super::exposition::TEXT_TYPE;
 
 use super::notices::name;
-use super::{Shell, faults, metrics};
+use super::{Shell, faults, metrics, steering};
+use crate::config::split_address;
 
-/// The answer to a request that needs no other node.
-pub fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
+/// The answer to a request that is not about records. Only orders have to wait.
+pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
     let reply = match request {
-        NodeRequest::Buckets => HttpReply::document(&BucketsView::of(&shell.common.catalog, &shell.common.ring)),
-        NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring)),
-        NodeRequest::Cluster => HttpReply::document(&cluster(shell)),
-        NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring)),
+        NodeRequest::Buckets => {
+            HttpReply::document(&BucketsView::of(shell.common.ring().catalog(), &shell.common.ring()))
+        }
+        NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
+        NodeRequest::Cluster => {
+            let name = &shell.common.config.cluster;
+            HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node(), split_address))
+        }
+        NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
+        // Boxed, or every request of every client would carry this large future.
+        NodeRequest::Order(order) => Box::pin(steering::carry_out(shell, *order))
+            .await
+            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Ring { bucket, key } => HttpReply::document(&RingView::of(&bucket, &key, &shell.common.ring())),
         NodeRequest::Status => HttpReply::document(&status(shell)),
         NodeRequest::Healthz => HttpReply::healthy(),
         NodeRequest::Readyz => HttpReply::readiness(readiness(shell)),
@@ -43,7 +54,7 @@ pub fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply
             tracing::info!(work = work.name(), ?change, "an operator changes background work");
             pace(shell, work)
         }
-        NodeRequest::InspectContext(context) => inspect_context(&context, &*shell.common.ring),
+        NodeRequest::InspectContext(context) => inspect_context(&context, &*shell.common.ring()),
         NodeRequest::ShowFaults | NodeRequest::SetFaults(_) if !shell.common.config.allow_faults => {
             Problem::no_such_path().reply()
         }
@@ -82,7 +93,7 @@ fn scrub(engine: &Engine) -> ScrubView {
 fn hints(shell: &Shell, engine: &Engine) -> HintsView {
     let hints = engine.node().hints();
     let homes = hints.homes().map(|of_home| HintsForView {
-        home: name(&shell.common.ring, of_home.home),
+        home: name(&shell.common.ring(), of_home.home),
         records: of_home.records,
         oldest_at: rfc3339(of_home.oldest),
     });
@@ -115,7 +126,7 @@ fn reaping(shell: &Shell, engine: &Engine) -> ReapingView {
     let (progress, stats) = (node.reaping(), node.stats());
     let now = engine.now();
     let blocks = progress.blocks.into_iter().map(|(peer, block, since)| BlockView {
-        node: name(&shell.common.ring, peer),
+        node: name(&shell.common.ring(), peer),
         reason: match block {
             Block::Away => "away",
             Block::KeepsHints => "hints",
@@ -138,7 +149,8 @@ fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
     let name = |bucket| {
         shell
             .common
-            .catalog
+            .ring()
+            .catalog()
             .bucket(bucket)
             .map(|bucket| bucket.name.to_string())
     };
@@ -165,41 +177,6 @@ fn readiness(shell: &Shell) -> Result<(), String> {
     shell.engine.borrow().node().readiness()
 }
 
-fn cluster(shell: &Shell) -> ClusterView {
-    let engine = shell.engine.borrow();
-    let rows = shell.common.config.all_members().into_iter().map(|member| {
-        let id = torc_core::id::NodeId::of_name(&member.name);
-        let is_self = id == shell.common.id;
-        let copies = shell.common.catalog.iter().map(|bucket| bucket.n).max().unwrap_or(1);
-        NodeRow {
-            id,
-            name: member.name,
-            host: member.host,
-            base_port: member.base_port,
-            dc: member.dc,
-            rack: member.rack,
-            capacity: member.capacity,
-            liveness: match engine.node().liveness(id) {
-                CoreLiveness::Alive => Liveness::Alive,
-                CoreLiveness::Suspect => Liveness::Suspect,
-                CoreLiveness::Dead => Liveness::Dead,
-            },
-            virtual_nodes: shell.common.ring.partitions_of(id, copies).count() as u32,
-            bytes: if is_self {
-                Some(engine.store().stats().disk_bytes)
-            } else {
-                engine.node().load_of(id).map(|load| load.store_bytes)
-            },
-        }
-    });
-    ClusterView {
-        cluster: shell.common.config.cluster.clone(),
-        ring_epoch: shell.common.ring.epoch().number,
-        partitions: shell.common.ring.partitions().count(),
-        nodes: rows.collect(),
-    }
-}
-
 fn status(shell: &Shell) -> StatusView {
     let engine = shell.engine.borrow();
     let node = engine.node();
@@ -211,7 +188,8 @@ fn status(shell: &Shell) -> StatusView {
         kind: "rebuild",
         bucket: shell
             .common
-            .catalog
+            .ring()
+            .catalog()
             .bucket(bucket)
             .map_or_else(String::new, |bucket| bucket.name.to_string()),
         share_done,
@@ -219,7 +197,7 @@ fn status(shell: &Shell) -> StatusView {
     });
     let circuits: BTreeMap<_, _> = node.circuits().collect();
     let peers = engine.links.stats().map(|(peer, up, _, bytes)| PeerQueue {
-        node: name(&shell.common.ring, peer),
+        node: name(&shell.common.ring(), peer),
         up,
         bytes: bytes as u64,
         circuit: match circuits.get(&peer) {
@@ -237,7 +215,10 @@ fn status(shell: &Shell) -> StatusView {
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         reaping: reaping(shell, &engine),
+        scaling: super::scaling::view(shell),
         hot_keys: hot_keys(shell, &engine),
+        group: GroupView::of(node),
+        moves: MovesView::of(node),
         transfers: transfers.collect(),
         queues: QueuesView {
             operations: node.operations_in_flight() as u64,
@@ -281,7 +262,7 @@ fn status(shell: &Shell) -> StatusView {
 fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
     let lacking = node.rebuild_waits_for(bucket).into_iter();
     let views = lacking.map(|(peer, lack)| WaitView {
-        node: name(&shell.common.ring, peer),
+        node: name(&shell.common.ring(), peer),
         reason: lack.name(),
     });
     views.collect()
@@ -296,12 +277,12 @@ fn warnings(shell: &Shell) -> Vec<String> {
     }
     for (peer, is_up, ..) in engine.links.stats() {
         if !is_up {
-            warnings.push(format!("no connection to node '{}'", name(&shell.common.ring, peer)));
+            warnings.push(format!("no connection to node '{}'", name(&shell.common.ring(), peer)));
         }
         match engine.node().liveness(peer) {
-            CoreLiveness::Alive => {}
-            CoreLiveness::Suspect => warnings.push(format!("node '{}' is suspect", name(&shell.common.ring, peer))),
-            CoreLiveness::Dead => warnings.push(format!("node '{}' is dead", name(&shell.common.ring, peer))),
+            Liveness::Alive => {}
+            Liveness::Suspect => warnings.push(format!("node '{}' is suspect", name(&shell.common.ring(), peer))),
+            Liveness::Dead => warnings.push(format!("node '{}' is dead", name(&shell.common.ring(), peer))),
         }
     }
     let health = engine.health();
@@ -334,20 +315,20 @@ fn warnings(shell: &Shell) -> Vec<String> {
     }
     for (peer, circuit) in engine.node().circuits() {
         if circuit.says_slow {
-            let peer = name(&shell.common.ring, peer);
+            let peer = name(&shell.common.ring(), peer);
             warnings.push(format!(
                 "node '{peer}' says that its syncs are slow: reads and signing avoid it"
             ));
         } else if circuit.is_open {
             warnings.push(format!(
                 "node '{}' answers no reads: they avoid it while others are enough",
-                name(&shell.common.ring, peer)
+                name(&shell.common.ring(), peer)
             ));
         }
     }
-    let copies = shell.common.catalog.iter().map(|bucket| bucket.n).max().unwrap_or(1);
-    let effective = shell.common.ring.effective_n(copies);
-    if effective < copies {
+    let ring = shell.common.ring();
+    let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));
+    if let Some((copies, effective)) = copies.filter(|(wanted, copies)| copies < wanted).max() {
         warnings.push(format!(
             "fewer nodes than copies: buckets ask for {copies} copies of a record, and there is room for {effective}"
         ));
@@ -364,7 +345,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
     if let Some(long) = engine.node().long_context() {
         let mut key = String::new();
         percent_encode_into(&long.key.partition_key(), &mut key);
-        let bucket = shell.common.catalog.bucket(long.key.bucket());
+        let bucket = ring.catalog().bucket(long.key.bucket());
         warnings.push(format!(
             "the context of key '{key}' of bucket '{}' had {} entries, more than {CONTEXT_ENTRIES_MAX}: the oldest are dropped, \
              and what they had replaced may come back",

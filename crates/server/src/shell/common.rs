@@ -1,12 +1,11 @@
-//! What all threads of a node share. Nothing of it changes but counters, the list of clients, and how far the node has come in
-//! stopping.
+//! What all threads of a node share. Nothing of it changes but the ring, counters, the list of clients, and how far the node
+//! has come in stopping.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 use tokio::sync::watch;
-use torc_core::bucket::Catalog;
 use torc_core::id::NodeId;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
@@ -42,10 +41,6 @@ pub struct Common {
     pub id: NodeId,
     /// As read at the start.
     pub config: Config,
-    /// The ring.
-    pub ring: Arc<Ring>,
-    /// The buckets.
-    pub catalog: Arc<Catalog>,
     /// What contexts and cursors are sealed with.
     pub seals: Seals,
     /// The clocks.
@@ -60,27 +55,42 @@ pub struct Common {
     pub requests: AtomicU64,
     /// Bytes on disk, as the node's thread told last.
     pub disk_bytes: AtomicU64,
+    ring: watch::Sender<Arc<Ring>>,
     stage: watch::Sender<Stage>,
 }
 
 impl Common {
     /// Of a node that is about to serve.
-    pub fn new(config: Config, ring: Arc<Ring>, catalog: Arc<Catalog>, clock: Clock, facts: StartFacts) -> Self {
+    pub fn new(id: NodeId, config: Config, ring: Arc<Ring>, clock: Clock, facts: StartFacts) -> Self {
         let shards = usize::from(config.shards);
         Self {
-            id: NodeId::of_name(&config.name),
+            id,
             seals: config.seals(),
             clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits)),
             local_name: facts.is_local.then(|| config.host.clone()),
             config,
-            ring,
-            catalog,
+            ring: watch::Sender::new(ring),
             clock,
             started: Instant::now(),
             requests: AtomicU64::new(0),
             disk_bytes: AtomicU64::new(0),
             stage: watch::Sender::new(Stage::Serving),
         }
+    }
+
+    /// The ring that the node acts on. This takes a lock, so clients' commands ask their shard instead.
+    pub fn ring(&self) -> Arc<Ring> {
+        Arc::clone(&self.ring.borrow())
+    }
+
+    /// Tells of each ring after the present one.
+    pub fn rings(&self) -> watch::Receiver<Arc<Ring>> {
+        self.ring.subscribe()
+    }
+
+    /// The node acts on another ring.
+    pub fn set_ring(&self, ring: Arc<Ring>) {
+        self.ring.send_replace(ring);
     }
 
     /// The node goes on with stopping.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use torc_core::id::Token;
 use torc_core::storage::{StoreHealth, StoreReply};
+use torc_store::Store;
 
 use super::handover::Handover;
 use super::{Shell, TURN_INPUTS_MAX};
@@ -28,6 +29,22 @@ impl torc_store::Completions for Completions {
 }
 
 impl Completions {
+    /// Waits for the answer to an operation that was submitted before there is an engine.
+    pub async fn answer(&self, store: &mut Store, token: Token) -> StoreReply {
+        let mut replies = Vec::new();
+        loop {
+            self.replies.take(&mut replies).await;
+            for (token, reply) in &replies {
+                drop(store.answered(*token, reply));
+            }
+            if let Some((_, reply)) = replies.drain(..).find(|answered| answered.0 == token) {
+                // News of the store's health may have come meanwhile, and are for the engine.
+                self.replies.wake();
+                return reply;
+            }
+        }
+    }
+
     /// Hands what arrives to the engine, for ever.
     pub async fn deliver(self: Arc<Self>, shell: Rc<Shell>) {
         let mut replies = Vec::new();

@@ -8,12 +8,15 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 use torc_core::admission::AdmissionLimits;
 use torc_core::background::{PaceChange, Work};
+use torc_core::cluster::{self, Page};
 use torc_core::command::{Command, Options, Request};
 use torc_core::effect::{Effect, Input, Notice, Outbox};
+use torc_core::gossip::member::Usage;
 use torc_core::id::{BucketId, NodeId, OpId, RequestId, Token};
 use torc_core::message::{Envelope, ForwardReply, Message};
 use torc_core::node::Node;
 use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::ring::Ring;
 use torc_core::storage::{CleanMarker, StoreError, StoreHealth, StoreReply};
 use torc_core::time::{Now, Time};
 use torc_store::Store;
@@ -26,10 +29,12 @@ use super::hot_keys::HotKeys;
 use super::links::{Links, Postponed, Resumed};
 use super::measures::{Measures, Operation};
 use super::notices;
+use super::steering::Decisions;
 use super::waiters::{Slots, Subject, Waiter, Waiting};
 
 /// A node's core with its store, its peers and its clients.
 pub struct Engine {
+    common: Arc<Common>,
     node: Node,
     store: Store,
     /// The connections to the other nodes.
@@ -38,6 +43,8 @@ pub struct Engine {
     pub measures: Measures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
+    /// What requests wait for of the cluster group.
+    pub decisions: Decisions,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Messages that found too long a queue, for whoever waits for them.
@@ -56,14 +63,16 @@ pub struct Engine {
 impl Engine {
     /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer than
     /// `slow_ms` are logged; 0 logs none.
-    pub fn new(node: Node, store: Store, links: Links, common: &Common, out: Outbox) -> Self {
+    pub fn new(node: Node, store: Store, links: Links, common: &Arc<Common>, out: Outbox) -> Self {
         let clock = common.clock;
         let mut engine = Self {
+            common: Arc::clone(common),
             node,
             store,
             links,
             measures: Measures::default(),
             hot_keys: HotKeys::default(),
+            decisions: Decisions::default(),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),
@@ -76,6 +85,7 @@ impl Engine {
             rearm: Rc::default(),
             health: StoreHealth::default(),
         };
+        engine.on_ring(common.ring());
         engine.run_effects();
         engine
     }
@@ -197,6 +207,29 @@ impl Engine {
         }
     }
 
+    /// Asks the cluster group for a decision. The proposal may get lost.
+    pub fn propose(&mut self, command: cluster::Command) {
+        self.begin_turn();
+        self.step(Input::Propose(Box::new(command)));
+    }
+
+    /// A node that was called has given a newer page.
+    pub fn page(&mut self, page: Box<Page>) {
+        self.begin_turn();
+        self.step(Input::Page(page));
+    }
+
+    /// An operator wants the cluster group founded anew without these members.
+    pub fn rescue(&mut self, lost: Vec<NodeId>) {
+        self.begin_turn();
+        self.step(Input::Rescue(lost));
+    }
+
+    /// What this node has measured of itself.
+    pub fn set_usage(&mut self, usage: Usage) {
+        self.node.set_usage(usage);
+    }
+
     /// An operator changes how background work goes.
     pub fn control(&mut self, work: Work, change: PaceChange) {
         self.step(Input::Control { work, change });
@@ -311,8 +344,7 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    // The ring of a running cluster never has a goal yet.
-                    Effect::Propose { .. } => {}
+                    Effect::Ring(ring) => self.on_ring(ring),
                 }
             }
             let input = if let Some((token, reply)) = self.answered_at_once.pop_front() {
@@ -324,6 +356,12 @@ impl Engine {
             };
             self.node.step(self.now, input, &mut self.out);
         }
+    }
+
+    fn on_ring(&mut self, ring: Arc<Ring>) {
+        let members = ring.members().iter().map(|member| member.id);
+        self.links.set_peers(members.filter(|id| *id != self.common.id));
+        self.common.set_ring(ring);
     }
 
     /// Queues a message. Whoever waits for one that finds too long a queue is told, here or at the peer.
@@ -366,6 +404,9 @@ impl Engine {
     }
 
     fn notice(&mut self, notice: &Notice) {
+        if let Notice::Decided { command, result, .. } = notice {
+            self.decisions.on_decided(command, *result);
+        }
         self.measures.noticed(notice);
         notices::log(notice, self.node.ring());
     }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use torc_core::admission::AdmissionLimits;
-use torc_core::id::NodeId;
 use torc_core::reaping::AGE_MS as REAP_AGE_MS;
 use torc_frontends::http::{FaultSet, FsyncFault, Problem};
 use torc_store::FsyncFault as StoreFault;
@@ -16,14 +15,12 @@ use super::links::LinkFaults;
 /// # Errors
 /// Names that are no peers; the old set stays in force.
 pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
-    let is_peer = |name: &str| {
-        let node = NodeId::of_name(name);
-        node != shell.common.id && shell.common.ring.member(node).is_some()
-    };
-    faults.check_names(is_peer)?;
+    let ring = shell.common.ring();
+    let peer = |name: &str| ring.cluster().named(name).filter(|node| *node != shell.common.id);
+    faults.check_names(|name| peer(name).is_some())?;
     let [least, most] = faults.delay_ms;
     let links = LinkFaults {
-        cut: faults.cut.iter().map(|name| NodeId::of_name(name)).collect(),
+        cut: faults.cut.iter().filter_map(|name| peer(name)).collect(),
         one_way: faults.one_way,
         drop: faults.drop,
         delay_ms: (most > 0).then_some((u64::from(least), u64::from(most))),

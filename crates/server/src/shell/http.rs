@@ -109,7 +109,7 @@ async fn answer(shard: &Shard, client: &Rc<Client>, request: Request<Incoming>) 
 
 async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
     let target = head.uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
-    let limit = frontend::limits_of(&head.method, target, shard.catalog());
+    let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
     let length = body.size_hint().exact();
     let Unread { why, rest, is_begun } = match read(client, body, limit).await {
         Ok(body) => {
@@ -119,7 +119,7 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
         Err(unread) => unread,
     };
     let reply = match why {
-        Why::TooLarge => frontend::too_large(&head.method, target, shard.catalog(), length),
+        Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
         Why::NoRoom => {
             shard.common.clients.room.refuse();
             busy(
@@ -137,7 +137,8 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
 
 async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, body: Bytes) -> HttpReply {
     let now = shard.begin_turn();
-    let (catalog, seals) = (shard.catalog(), &shard.common.seals);
+    let ring = shard.ring();
+    let (catalog, seals) = (ring.catalog(), &shard.common.seals);
     match frontend::route(&head.method, target, &head.headers, body, catalog, seals, now.wall) {
         Route::Answer(reply) => reply,
         Route::Node(request) => shard.document(request, &head.method).await,
@@ -145,7 +146,7 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
             let may_change = may_change(&command);
             // A connection has one request at a time: its number says nothing.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
-            let reply = rendering.reply(client.outcome().await, &*shard.common.ring);
+            let reply = rendering.reply(client.outcome().await, &*shard.ring());
             if reply.body.len() <= client.may_hold() {
                 return reply;
             }
@@ -274,7 +275,8 @@ async fn has_room(client: &Client, bytes: usize) -> bool {
     false
 }
 
-fn respond(reply: HttpReply) -> Response<Full<Bytes>> {
+/// A reply as hyper sends it.
+pub fn respond(reply: HttpReply) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(reply.body));
     *response.status_mut() = reply.status;
     for (name, value) in reply.headers {

@@ -226,6 +226,7 @@ impl Measures {
 
 fn notice_name(notice: &Notice) -> &'static str {
     match notice {
+        Notice::Decided { .. } => "decided",
         Notice::RingConflict { .. } => "ring_conflict",
         Notice::NewLife { .. } => "new_life",
         Notice::Regressed => "regressed",

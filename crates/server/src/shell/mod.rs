@@ -16,12 +16,15 @@ mod hot_keys;
 mod http;
 mod links;
 mod measures;
+mod membership;
 mod metrics;
 mod notices;
 mod outgoing;
 mod peers;
 mod resp;
+mod scaling;
 mod shards;
+mod steering;
 mod stop;
 mod waiters;
 
@@ -37,10 +40,8 @@ use anyhow::Context;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
-use torc_core::bucket::Catalog;
 use torc_core::effect::Outbox;
-use torc_core::id::NodeId;
-use torc_core::node::{Node, NodeConfig};
+use torc_core::node::Node;
 use torc_core::random::Random;
 use torc_core::ring::Ring;
 use torc_frontends::http::FaultSet;
@@ -54,6 +55,8 @@ use common::{Common, StartFacts};
 use completions::Completions;
 use engine::Engine;
 use links::Links;
+pub use membership::Departure;
+use membership::Membership;
 use shards::{Protocol, Shards};
 
 /// How often the store's size is measured for the other nodes.
@@ -64,11 +67,19 @@ const BACKLOG: i32 = 4_096;
 /// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds' work.
 const TURN_INPUTS_MAX: usize = 256;
 
+/// Where a node listens.
+struct Ports {
+    peers: TcpListener,
+    http: TcpListener,
+    redis: TcpListener,
+}
+
 /// Everything that the tasks of the node's thread share.
 struct Shell {
     common: Arc<Common>,
     engine: RefCell<Engine>,
     faults: RefCell<FaultSet>,
+    scaling: RefCell<scaling::Scaling>,
 }
 
 impl Shell {
@@ -97,29 +108,39 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 }
 
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
-    let stop = stop::Stop::listen(ends_with_parent)?;
-    let connections_max = clients::connections_max(&config)?;
+    let mut stop = stop::Stop::listen(ends_with_parent)?;
+    clients::raise_files_limit();
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
-    let catalog = config.catalog();
-    let ring = config.ring(&catalog);
-    let id = NodeId::of_name(&config.name);
     // Addresses first: a port that is taken must not cost a life.
-    let peers = bind(&config, PEER_PORT)?;
-    let http = bind(&config, HTTP_PORT)?;
-    let redis = bind(&config, RESP_PORT)?;
-    let completions = Arc::new(Completions::default());
-    let Opened { store, boot } = open(&config, &ring, &completions, rebuild)?;
-    let clock = Clock::new(config.clock.offset_ms);
-    let seed = seed();
-    let node_config = NodeConfig {
-        id,
-        ring: Arc::clone(&ring),
-        catalog: Arc::clone(&catalog),
-        seed,
-        in_group: false,
+    let ports = Ports {
+        peers: bind(&config, PEER_PORT)?,
+        http: bind(&config, HTTP_PORT)?,
+        redis: bind(&config, RESP_PORT)?,
     };
+    let completions = Arc::new(Completions::default());
+    let mut opened = open(&config, &completions, rebuild)?;
+    let departure = tokio::select! {
+        biased;
+        entered = membership::enter(&config, &ports, &mut opened, &completions) => entered?,
+        (reason, _) = stop.asked() => {
+            tracing::info!(reason, "the node stops before it has a cluster");
+            return Ok(ExitCode::SUCCESS);
+        }
+    };
+    if let Some(departure) = departure {
+        return departure.tell(&config);
+    }
+    let shell = assemble(config, opened, &ports)?;
+    tokio::task::spawn_local(completions.deliver(Rc::clone(&shell)));
+    serve_until_stopped(&shell, ports, stop).await
+}
+
+/// Makes the core of a disk that knows its cluster, and all that drives it.
+fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> anyhow::Result<Rc<Shell>> {
+    let clock = Clock::new(config.clock.offset_ms);
     let mut out = Outbox::new();
-    let mut node = Node::new(node_config, boot, clock.now(), &mut out);
+    let mut node = Node::new(seed(), boot, clock.now(), &mut out);
+    let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
     tracing::info!(
         node = config.name,
@@ -127,42 +148,35 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
         dir = %config.dir.display(),
         "the node starts"
     );
-    warn_about_copies(&catalog, &ring);
+    warn_about_copies(&ring);
     if config.secret.is_empty() {
         tracing::info!(
             "`secret` is not set: clients can make their own contexts, which are judged by their bounds alone"
         );
     }
-    let others = ring
-        .members()
-        .iter()
-        .map(|member| member.id)
-        .filter(|&other| other != id);
-    let links = Links::new(others, config.limits.peer_queue_bytes_max.0 as usize, seed ^ 1);
+    let links = Links::new(config.limits.peer_queue_bytes_max.0 as usize, seed());
     let facts = StartFacts {
-        connections_max,
-        is_local: http.local_addr()?.ip().is_loopback(),
+        connections_max: clients::connections_max(&config, ring.members().len())?,
+        is_local: ports.http.local_addr()?.ip().is_loopback(),
     };
-    let common = Arc::new(Common::new(config, ring, catalog, clock, facts));
+    let common = Arc::new(Common::new(node.id(), config, ring, clock, facts));
     let engine = Engine::new(node, store, links, &common, out);
-    let shell = Rc::new(Shell {
+    Ok(Rc::new(Shell {
         common,
         engine: RefCell::new(engine),
         faults: RefCell::default(),
-    });
+        scaling: RefCell::default(),
+    }))
+}
+
+async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::Stop) -> anyhow::Result<ExitCode> {
+    let Ports { peers, http, redis } = ports;
     let config = &shell.common.config;
-    let shards = Rc::new(Shards::start(&shell, Random::new(seed ^ 2))?);
-    tokio::task::spawn_local(completions.deliver(Rc::clone(&shell)));
-    tokio::task::spawn_local(keep_time(Rc::clone(&shell)));
-    tokio::task::spawn_local(measure_store(Rc::clone(&shell)));
-    tokio::task::spawn_local(peers::accept(Rc::clone(&shell), peers));
-    for member in config.all_members() {
-        let peer = NodeId::of_name(&member.name);
-        if peer > id {
-            let address = member.address(PEER_PORT);
-            tokio::task::spawn_local(peers::dial(Rc::clone(&shell), peer, member.name, address));
-        }
-    }
+    let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
+    tokio::task::spawn_local(keep_time(Rc::clone(shell)));
+    tokio::task::spawn_local(measure_store(Rc::clone(shell)));
+    steering::start(shell);
+    let membership = Membership::start(shell, peers);
     let accepting = [
         tokio::task::spawn_local(Rc::clone(&shards).accept(http, Protocol::Http)),
         tokio::task::spawn_local(Rc::clone(&shards).accept(redis, Protocol::Resp)),
@@ -173,13 +187,19 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
         shards = config.shards,
         "the node serves"
     );
-    let (reason, time_max) = stop.asked().await;
+    let (reason, time_max) = tokio::select! {
+        asked = stop.asked() => asked,
+        () = membership.ended() => ("it is no member any more", stop::DRAIN_TIME_MAX),
+    };
     tracing::info!(reason, "the node stops");
     for task in accepting {
         task.abort();
     }
-    stop::drain(&shell, &shards, time_max).await;
-    Ok(stop::finish(&shell, &shards))
+    stop::drain(shell, &shards, time_max).await;
+    let code = stop::finish(shell, &shards);
+    membership
+        .departure()
+        .map_or(Ok(code), |departure| departure.tell(config))
 }
 
 /// Gives the core its time.
@@ -209,13 +229,8 @@ async fn measure_store(shell: Rc<Shell>) {
     }
 }
 
-fn open(
-    config: &Config,
-    ring: &Ring,
-    completions: &Arc<Completions>,
-    rebuild: Option<Rebuild>,
-) -> anyhow::Result<Opened> {
-    let options = config.store_options(ring);
+fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {
+    let options = config.store_options();
     let open = || Store::open(options.clone(), Arc::<Completions>::clone(completions));
     let why = match (open(), rebuild) {
         (Ok(opened), Some(Rebuild::Always)) if !opened.boot.is_rebuilding() => {
@@ -231,7 +246,7 @@ fn open(
         (Err(error), Some(_)) if error.is_damage() => error.to_string(),
         (Err(error), _) => anyhow::bail!("{}", why_not_opened(&error)),
     };
-    if ring.members().len() == 1 {
+    if !membership::knows_others(config) {
         anyhow::bail!(
             "{why}; but there is no other node to rebuild from: restore {} from a copy",
             config.dir.display()
@@ -265,9 +280,9 @@ fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
 }
 
 /// On fewer nodes than copies, the copies are what there is: said, because it surprises.
-fn warn_about_copies(catalog: &Catalog, ring: &Ring) {
-    for bucket in catalog.iter() {
-        let copies = ring.effective_n(bucket.n);
+fn warn_about_copies(ring: &Ring) {
+    for bucket in ring.catalog().iter() {
+        let copies = ring.copies(bucket.id);
         if copies < bucket.n {
             tracing::warn!(
                 bucket = %bucket.name,

@@ -13,15 +13,19 @@ use torc_core::storage::{Room, StoreHealth};
 use torc_frontends::resp::Scope;
 
 use super::measures::Verdict;
+use super::steering;
 use super::waiters::Waiting;
 
 /// Logs an event of the core.
 pub fn log(notice: &Notice, ring: &Ring) {
     match notice {
+        Notice::Decided { index, command, result } => match result {
+            Ok(_) => steering::log(*index, command, ring),
+            Err(why) => tracing::debug!(entry = index, %why, "the cluster group refuses a command"),
+        },
         Notice::RingConflict { node } => tracing::error!(
             peer = name(ring, *node),
-            "the peer's members, racks, capacities or buckets differ from ours: its messages are refused; give both nodes the \
-             same [[members]] and [[buckets]]"
+            "the peer belongs to another cluster: its messages are refused"
         ),
         Notice::NewLife { reason } => tracing::info!(reason, "this node signs under a new actor"),
         Notice::Regressed => {

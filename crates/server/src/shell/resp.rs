@@ -14,6 +14,7 @@ use torc_core::bucket::Catalog;
 use torc_core::command::{Command, Options};
 use torc_core::id::BucketId;
 use torc_core::outcome::Outcome;
+use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
 use torc_frontends::resp::{Connection, Host, Scope, ServerFacts, Ticket};
@@ -219,6 +220,7 @@ impl Talk {
         self.client.swap_outcomes(&mut outcomes);
         let mut host = TalkHost {
             shard: &self.shard,
+            ring: self.shard.ring(),
             client: &self.client,
         };
         for (ticket, outcome) in outcomes.drain(..) {
@@ -276,6 +278,7 @@ impl Talk {
         let before = self.input.len();
         let mut host = TalkHost {
             shard: &self.shard,
+            ring: self.shard.ring(),
             client: &self.client,
         };
         self.connection.receive(&mut self.input, &mut host);
@@ -289,6 +292,8 @@ impl Talk {
 
 struct TalkHost<'a> {
     shard: &'a Shard,
+    /// One for all commands of a turn.
+    ring: Arc<Ring>,
     client: &'a Rc<Client>,
 }
 
@@ -313,7 +318,7 @@ impl Host for TalkHost<'_> {
     }
 
     fn catalog(&self) -> &Arc<Catalog> {
-        self.shard.catalog()
+        self.ring.catalog()
     }
 
     fn seals(&self) -> &Seals {
@@ -332,7 +337,7 @@ impl Host for TalkHost<'_> {
         let took_ms = self.shard.now().wall.0.saturating_sub(scope.since.0);
         let slow_ms = self.shard.common.config.slow_ms;
         if slow_ms > 0 && took_ms >= slow_ms {
-            notices::slow_in_parts(scope, self.client.address(), took_ms, self.shard.catalog());
+            notices::slow_in_parts(scope, self.client.address(), took_ms, self.ring.catalog());
         }
     }
 

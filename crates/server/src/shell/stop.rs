@@ -13,7 +13,7 @@ use super::common::Stage;
 use super::shards::Shards;
 
 /// How long a node may take to end.
-const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
+pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);
 /// The same once the process that started the node is gone: whoever killed it counts on the nodes to be gone in two seconds.
 const ORPHAN_DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
 const DRAIN_POLL: Duration = Duration::from_millis(5);
@@ -57,7 +57,7 @@ impl Stop {
     }
 
     /// Waits for the first of them; says which it was, and how long the node may take to end.
-    pub async fn asked(mut self) -> (&'static str, Duration) {
+    pub async fn asked(&mut self) -> (&'static str, Duration) {
         tokio::select! {
             _ = self.terminate.recv() => ("SIGTERM", DRAIN_TIME_MAX),
             _ = self.interrupt.recv() => ("SIGINT", DRAIN_TIME_MAX),

@@ -141,7 +141,7 @@ fn listed(cluster: &Cluster, target: &str, field: impl Fn(&Value) -> Value) -> V
 fn ten_thousand_sort_keys_under_one_key_are_listed_in_byte_order_each_once() {
     const COUNT: usize = 10_000;
     let cluster = Cluster::start(&Settings {
-        tables: "[[buckets]]\nname = \"loose\"\ndurability = \"buffered\"\n",
+        buckets: &[("loose", r#"{"durability":"buffered"}"#)],
         ..Settings::default()
     });
     let addresses = [cluster[0].http_address(), cluster[1].http_address()];

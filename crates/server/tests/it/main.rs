@@ -28,6 +28,7 @@ mod reaping;
 mod redis_clients;
 mod restarts;
 mod retries;
+mod scaling;
 mod shards;
 mod time_to_live;
 mod tour;

@@ -34,7 +34,7 @@ fn data_five_times_the_memory_budget_is_all_there_also_after_a_restart() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
         top: "memory_max = \"32MiB\"",
-        tables: "[[buckets]]\nname = \"loose\"\ndurability = \"buffered\"\n",
+        buckets: &[("loose", r#"{"durability":"buffered"}"#)],
         ..Settings::default()
     });
     let address = cluster[0].http_address();

@@ -16,7 +16,7 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
     }
     let held = |home: usize| {
         let disk = &world.hosts[home].disk;
-        disk.is_damaged(&key.name) || history.holds(id, world.believed(home, &key.name).map(AsRef::as_ref))
+        disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(home, &key.name).map(AsRef::as_ref))
     };
     // What was replaced and pruned before its client heard of it does not show any more.
     if history.was_pruned(id) {

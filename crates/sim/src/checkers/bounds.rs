@@ -2,6 +2,7 @@
 
 use crate::checkers::Violation;
 use crate::world::World;
+use crate::world::membership::Standing;
 
 /// How late an answer may be, in microseconds: a deadline's slot, and a clock that drifts.
 const SLACK_US: u64 = 200_000;
@@ -21,8 +22,8 @@ pub fn check_time(host: usize, sent_us: u64, timeout_ms: u64, world: &World) -> 
 
 /// Judges a cluster that has come to rest.
 pub fn check_rest(world: &World) -> Result<(), Violation> {
-    for (index, host) in world.hosts.iter().enumerate() {
-        let Some(node) = &host.node else {
+    for index in world.standing(Standing::Wanted) {
+        let Some(node) = &world.hosts[index].node else {
             return Violation::new("bounds", format!("host {index} is down after the faults have stopped"));
         };
         if node.in_flight() > 0 {

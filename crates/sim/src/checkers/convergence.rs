@@ -1,6 +1,7 @@
-//! Homes that are at rest hold the same bytes; after every key was read at all homes, nothing is damaged.
+//! At rest each record is on exactly its homes, as the same bytes; after every key was read at all homes, nothing is damaged.
 
-use torc_core::bucket::Conflict;
+use std::collections::BTreeSet;
+
 use torc_core::causality::codec;
 use torc_core::key::RecordKey;
 
@@ -20,22 +21,16 @@ pub fn check_mended(history: &History, world: &World) -> Result<(), Violation> {
             return Violation::new("convergence", words);
         }
     }
-    check(history, world)
+    check(world)
 }
 
 /// Judges a cluster that has come to rest.
-pub fn check(history: &History, world: &World) -> Result<(), Violation> {
-    for key in &history.keys {
-        are_equal(&key.name, &key.homes, world)?;
-    }
-    // What clears a partition is a record as well.
-    for bucket in world.catalog.iter().filter(|bucket| bucket.conflict == Conflict::Lww) {
-        let partitions = world.ring.partitions();
-        for partition in partitions.all() {
-            let homes = world.ring.homes(partition, bucket.n);
-            let homes: Vec<usize> = homes.iter().map(|home| world.index_of(home.node)).collect();
-            are_equal(&partitions.head((partition, bucket.id)), &homes, world)?;
-        }
+pub fn check(world: &World) -> Result<(), Violation> {
+    let names: BTreeSet<RecordKey> = world.hosts.iter().flat_map(|host| host.disk.all_names()).collect();
+    for name in names {
+        let homes = world.ring.homes(world.ring.partitions().place_of(&name));
+        let homes: Vec<usize> = homes.iter().map(|home| world.index_of(home.node)).collect();
+        are_equal(&name, &homes, world)?;
     }
     Ok(())
 }

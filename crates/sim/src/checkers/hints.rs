@@ -6,7 +6,7 @@ use torc_core::causality::Record;
 use torc_core::storage::HintMemory;
 
 use crate::checkers::Violation;
-use crate::history::History;
+use crate::history::{History, answers_of};
 use crate::world::World;
 
 /// Judges a host that keeps a hint no longer.
@@ -17,7 +17,7 @@ pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world:
     let key = &history.keys[key];
     // What a home has lost since it confirmed it, or forgot when its context was pruned, it cannot show.
     // A host on an older disk drops what it finds there: it may long have been delivered, deleted and forgotten.
-    if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk {
+    if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
         return Ok(());
     }
     let holds = |home: usize| {
@@ -31,16 +31,16 @@ pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world:
     let holders = key.homes.iter().filter(|&&home| holds(home)).count();
     // A home that has left since is not waited for.
     let is_served = holds(home) || !key.homes.contains(&home);
-    if is_served && holders >= usize::from(key.w) {
+    let w = answers_of(key.bucket.w, key.homes.len() as u8);
+    if is_served && holders >= usize::from(w) {
         return Ok(());
     }
     Violation::new(
         "hints",
         format!(
-            "host {host} dropped its hint of {:?} for host {home}, which {} it; {holders} homes do, w={}",
+            "host {host} dropped its hint of {:?} for host {home}, which {} it; {holders} homes do, w={w}",
             key.name,
-            if holds(home) { "holds" } else { "does not hold" },
-            key.w
+            if holds(home) { "holds" } else { "does not hold" }
         ),
     )
 }

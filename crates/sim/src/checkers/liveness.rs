@@ -12,7 +12,7 @@ use crate::world::World;
 pub fn check_rest(world: &World) -> Result<(), Violation> {
     for (at, host) in world.hosts.iter().enumerate() {
         let Some(node) = &host.node else { continue };
-        for (of, other) in world.hosts.iter().enumerate() {
+        for (of, other) in world.hosts.iter().enumerate().filter(|other| other.1.node.is_some()) {
             let liveness = node.liveness(other.id);
             if liveness != Liveness::Alive || !node.is_reachable(other.id) {
                 let reachable = if node.is_reachable(other.id) {

@@ -1,39 +1,51 @@
-//! Homes change, and what was acknowledged does not: as soon as reads ask other homes, w of these hold it.
+//! Homes change, and what was acknowledged does not: as soon as reads ask other homes, w of these hold it. In the end every
+//! change is over.
 
 use crate::checkers::Violation;
-use crate::history::{Fate, History};
+use crate::history::{Fate, History, KeyId};
+use crate::places;
 use crate::world::World;
+use crate::world::membership::Standing;
 
-/// The ring has changed: a key's homes are those that reads ask. Whatever was acknowledged before is there by now.
-pub fn follow(history: &mut History, world: &World) {
-    for key in &mut history.keys {
-        let list = world
-            .ring
-            .preference_list(world.ring.partitions().of(&key.name), key.bucket.n);
-        key.homes = list.homes.iter().map(|home| world.index_of(home.node)).collect();
-        key.stand_ins = list.fallbacks.iter().map(|&node| world.index_of(node)).collect();
-    }
-}
-
-/// Judges a ring that has just changed, in a run in which nothing else goes wrong.
-pub fn check(history: &History, world: &World) -> Result<(), Violation> {
-    if !world.scenario.is_about_the_ring() {
-        return Ok(());
-    }
-    for (id, put) in history.puts.iter().enumerate() {
-        let key = &history.keys[put.key];
-        let is_promised = put.fate == Fate::Acknowledged && !put.is_void && !put.may_have_expired(world.now_us);
-        if !is_promised || history.was_pruned(id) {
+/// Judges a key whose homes have just changed.
+pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violation> {
+    let key = &history.keys[key];
+    for &id in &key.puts {
+        let put = &history.puts[id];
+        let is_at_homes = put.strict || world.scenario.is_about_the_ring();
+        let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
+        if put.fate != Fate::Acknowledged || !is_at_homes || !is_unharmed || history.was_pruned(id) {
             continue;
         }
         let holders = history.holders(id, world).len();
-        if holders < usize::from(put.w) {
+        if holders < usize::from(places::least(put.size, &key.homes, world.scenario.dcs)) {
             let words = format!(
                 "put {id} of {:?} was acknowledged at w={}, and of its homes {:?} only {holders} hold it",
-                key.name, put.w, key.homes
+                key.name,
+                put.size.as_text(),
+                key.homes
             );
             return Violation::new("moving", words);
         }
     }
     Ok(())
+}
+
+/// What keeps the ring from being at rest, in words.
+#[must_use]
+pub fn unrest(world: &World) -> Option<String> {
+    let cluster = world.ring.cluster();
+    let mut parts = world
+        .ring
+        .places()
+        .filter_map(|place| Some((place, world.ring.part(place)?)));
+    if let Some((place, part)) = parts.find(|(_, part)| !part.is_at_rest()) {
+        return Some(format!("{place:?} is {part:?}"));
+    }
+    if world.scenario.has_steward() && !cluster.is_settled() {
+        return Some(format!("the change is {:?}", cluster.phase()));
+    }
+    let mut hosts = world.hosts.iter();
+    let odd = hosts.position(|host| (host.standing == Standing::Wanted) != world.ring.member(host.id).is_some());
+    odd.map(|host| format!("host {host} has yet to join or to be removed"))
 }

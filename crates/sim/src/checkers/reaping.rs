@@ -42,14 +42,15 @@ pub fn check_removed(
     if key.lost_at_us.is_some() || key.is_pruned() {
         return Ok(());
     }
-    for &home in &key.homes {
+    // Also a node that copies the partition, or has yet to clear it out.
+    for home in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
         if let Some(held) = world.current(home, name)
             && !world.hosts[home].disk.is_damaged(name)
             && would_revive(held, record)
         {
             return Violation::new(
                 "reaping",
-                format!("host {host} forgets {name:?}, of which home {home} still holds {held:?}"),
+                format!("host {host} forgets {name:?}, of which host {home} still holds {held:?}"),
             );
         }
     }

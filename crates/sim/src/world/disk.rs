@@ -11,10 +11,11 @@ use std::sync::Arc;
 
 use torc_core::bucket::{Durability, StorageClass};
 use torc_core::causality::Record;
-use torc_core::id::{NodeId, Token};
+use torc_core::id::{NodeId, Place, Token};
 use torc_core::key::RecordKey;
 use torc_core::storage::{
-    AtHand, CleanMarker, HintMemory, Meta, Page, Range, Room, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply, Write,
+    AtHand, CleanMarker, HintMemory, Holding, LogChange, Meta, Page, Range, Room, Scrubbed, Spoiled, StoreError,
+    StoreOp, StoreReply, Write,
 };
 
 use crate::chance::Chance;
@@ -427,6 +428,23 @@ impl Disk {
     #[must_use]
     pub fn all_names(&self) -> Vec<RecordKey> {
         self.applied.keys().chain(self.memory.keys()).cloned().collect()
+    }
+
+    /// The cluster group's log begins, before the node starts.
+    pub fn begin_log(&mut self, change: LogChange) {
+        self.durable.apply(&Entry::Log(Box::new(change)));
+    }
+
+    /// True if it knows a cluster.
+    #[must_use]
+    pub fn has_log(&self) -> bool {
+        !self.durable.logs.is_empty()
+    }
+
+    /// True if it says that a place is being cleared out.
+    #[must_use]
+    pub fn is_clearing(&self, place: Place) -> bool {
+        self.durable.holdings.get(&place) == Some(&Holding::Clearing)
     }
 
     /// What the next boot finds. Its number is durable, and the marker gone, before the node starts.

@@ -1,23 +1,23 @@
 //! How hosts start, stop, die, stand still and hear of one another.
 
-use std::sync::Arc;
-
 use torc_core::admission::AdmissionLimits;
 use torc_core::background::{PaceChange, Work};
-use torc_core::bucket::{Bucket, Catalog, Durability};
 use torc_core::effect::{Input, Outbox};
 use torc_core::key::RecordKey;
-use torc_core::node::{Node, NodeConfig};
-use torc_core::ring::Ring;
+use torc_core::node::Node;
 use torc_core::storage::{BootState, Spoiled, StoreError, StoreHealth, StoreReply};
 
 use crate::world::disk::SyncMode;
 use crate::world::image::{Hints, Image, Records};
+use crate::world::membership::Standing;
 use crate::world::network::End;
 use crate::world::{Event, Happening, Loss, World};
 
 /// How often a stopping host looks whether it is drained before it gives up.
 const DRAIN_TIMES_MAX: u32 = 40;
+
+/// How soon a host with an empty disk asks again to be let in, in microseconds.
+const JOIN_AGAIN_US: u64 = 50_000;
 
 /// How a process ends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,22 +35,19 @@ pub enum Death {
 impl World {
     /// Starts a host that is down.
     pub(super) fn boot(&mut self, host: usize) {
-        if self.hosts[host].node.is_some() {
+        if self.hosts[host].node.is_some() || self.hosts[host].standing == Standing::Gone {
             return;
         }
-        let is_misconfigured = std::mem::take(&mut self.hosts[host].is_misconfigured);
+        if !self.hosts[host].disk.has_log() && !self.join(host) {
+            return self.schedule_boot(host, JOIN_AGAIN_US);
+        }
         let origin_us = self.chance.between(1_000_000, 1_000_000_000_000);
         let seed = self.chance.draw();
         let now_us = self.now_us;
-        let (ring, catalog) = if is_misconfigured {
-            other_configuration(self)
-        } else {
-            (Arc::clone(&self.hosts[host].ring), Arc::clone(&self.catalog))
-        };
         let this = &mut self.hosts[host];
         this.boot += 1;
         this.is_paused = false;
-        this.is_closed = is_misconfigured;
+        this.is_closed = false;
         this.inbox.clear();
         this.tick_at_us = u64::MAX;
         this.undisturbed_since_us = now_us;
@@ -59,15 +56,8 @@ impl World {
         // Different for every boot of every host; drawn from no chance, so that it moves nothing else.
         let nonce = twox_hash::XxHash3_64::oneshot_with_seed(now_us, &[host as u8]) | 1;
         let image = this.disk.boot(nonce);
-        let config = NodeConfig {
-            id: this.id,
-            ring,
-            catalog,
-            seed,
-            in_group: true,
-        };
         let mut out = Outbox::new();
-        let mut node = Node::new(config, boot_state(&image, nonce), this.clock.now(now_us), &mut out);
+        let mut node = Node::new(seed, boot_state(&image, nonce), this.clock.now(now_us), &mut out);
         node.set_admission(AdmissionLimits {
             running_max: self.scenario.running_max,
             ..AdmissionLimits::default()
@@ -79,6 +69,7 @@ impl World {
         let boot = this.boot;
         self.last_boot_us[host] = now_us;
         self.trace.event(now_us, host, || format!("starts (boot {boot})"));
+        self.follow(host);
         self.perform(host, out);
         self.schedule_tick(host, deadline);
         let at = now_us + self.scenario.disk.interval_us;
@@ -93,9 +84,20 @@ impl World {
 
     /// Ends a host's process, and starts it again after `down_us`.
     pub fn kill(&mut self, host: usize, death: Death, down_us: u64) {
-        if self.hosts[host].node.is_none() {
-            return;
+        if self.hosts[host].node.is_some() {
+            self.end(host, death);
+            self.schedule_boot(host, down_us);
         }
+    }
+
+    /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
+    pub fn restore(&mut self, host: usize, down_us: u64) {
+        if self.scenario.ring.is_none() || self.is_ring_known_beside(host) {
+            self.kill(host, Death::Restore, down_us);
+        }
+    }
+
+    pub(super) fn end(&mut self, host: usize, death: Death) {
         self.trace.event(self.now_us, host, || format!("dies ({death:?})"));
         let before = self.all_believed(host);
         let hints = self.hosts[host].disk.believed_hints().clone();
@@ -125,7 +127,6 @@ impl World {
             loss,
         });
         self.leave(host);
-        self.schedule_boot(host, down_us);
     }
 
     /// Stops a host in order: no more clients, then wait for what is in flight, then the marker.
@@ -309,7 +310,12 @@ impl World {
             return;
         }
         let is_current = self.hosts[peer].boot == peer_boot && self.hosts[peer].node.is_some();
-        if !is_current || self.network.is_severed(host, peer) || end.generation >= generation {
+        if !is_current
+            || !self.knows(host, peer)
+            || !self.knows(peer, host)
+            || self.network.is_severed(host, peer)
+            || end.generation >= generation
+        {
             return;
         }
         if end.is_up {
@@ -366,7 +372,7 @@ impl World {
 
     /// Everything that a host is believed to hold, damaged records with what they held: a disk that is replaced ends the
     /// damage, and whoever read around it goes on without knowing what is gone.
-    fn all_believed(&self, host: usize) -> Records {
+    pub(super) fn all_believed(&self, host: usize) -> Records {
         let disk = &self.hosts[host].disk;
         let believed = disk.all_names().into_iter().filter_map(|key| {
             let record = if disk.is_damaged(&key) {
@@ -410,17 +416,4 @@ fn boot_state(image: &Image, nonce: u64) -> BootState {
             .filter_map(|(key, record)| Some((key.clone(), record.as_lww()?.cleared_at)))
             .collect(),
     }
-}
-
-/// The same members, but buckets that acknowledge earlier: their ring has the same number and another hash.
-fn other_configuration(world: &World) -> (Arc<Ring>, Arc<Catalog>) {
-    let buckets = world.scenario.buckets.iter().cloned().map(|bucket| Bucket {
-        durability: Durability::Buffered,
-        ttl_seconds: Some(1),
-        ..bucket
-    });
-    let catalog = Arc::new(Catalog::new(buckets));
-    let members = world.ring.members().to_vec();
-    let ring = Arc::new(Ring::new(members, world.scenario.partitions, &catalog));
-    (ring, catalog)
 }

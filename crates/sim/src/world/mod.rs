@@ -5,8 +5,9 @@ pub mod clock;
 pub mod disk;
 pub mod image;
 pub mod lifecycle;
+pub mod membership;
 pub mod network;
-pub mod register;
+pub mod sending;
 mod storing;
 pub mod trace;
 
@@ -14,37 +15,35 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
 use torc_core::bucket::{Catalog, Durability, StorageClass};
 use torc_core::causality::Record;
-use torc_core::cluster;
 use torc_core::command::{Command, Request};
 use torc_core::effect::{Effect, Input, Notice, Outbox};
 use torc_core::id::{NodeId, RequestId, Token};
 use torc_core::key::RecordKey;
-use torc_core::message::Envelope;
 use torc_core::node::Node;
 use torc_core::outcome::Outcome;
-use torc_core::ring::{Member, Ring};
+use torc_core::ring::Ring;
 use torc_core::storage::{HintMemory, StoreError, StoreOp, StoreReply};
 use torc_core::time::Time;
-use torc_core::wire::{Frame, FrameDecoder, encode_frame};
 
 use crate::chance::Chance;
-use crate::places::dc_of;
 use crate::scenario::Scenario;
 use crate::world::clock::Clock;
 use crate::world::disk::{Changed, Disk};
 use crate::world::image::{Image, Records};
+use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
-use crate::world::register::Register;
+use crate::world::sending::Parcel;
 use crate::world::trace::Trace;
 
 /// One machine.
 #[derive(Debug)]
 pub struct Host {
-    /// Of its node.
+    /// Of its node; 0 until it has joined.
     pub id: NodeId,
+    /// What it is to its operator.
+    pub standing: Standing,
     /// The running node.
     pub node: Option<Node>,
     /// Outlives the node.
@@ -55,25 +54,22 @@ pub struct Host {
     pub boot: u32,
     /// The process stands still; what comes in waits.
     pub is_paused: bool,
-    /// No client is let in: it is being stopped, or nobody but its peers should speak to it.
+    /// No client is let in: it is being stopped.
     pub is_closed: bool,
-    /// The next start is with another configuration.
-    pub is_misconfigured: bool,
+    /// A node of another cluster gets the writes that are sent to it.
+    pub has_stranger: bool,
+    /// The cluster group's messages reach it so much later, in microseconds.
+    pub hears_late_us: u64,
     /// When the process stood still last, or started.
     pub undisturbed_since_us: u64,
     /// Its disk was replaced by an older copy, or lied.
     pub has_old_disk: bool,
     /// An old copy of its disk.
     pub copy: Option<Image>,
-    /// The newest ring that it has heard of.
-    ring: Arc<Ring>,
     inbox: VecDeque<Input>,
     tick_at_us: u64,
     requests: BTreeSet<RequestId>,
 }
-
-/// How soon a host that was down hears of a change of the ring, in microseconds.
-const RING_AGAIN_US: u64 = 200_000;
 
 /// What a host knows of what it has lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -138,10 +134,8 @@ pub enum Event {
     Background(usize, u32),
     /// One end of a connection hears of it: host, its boot, peer, the peer's boot, generation, up.
     Link(usize, u32, usize, u32, u32, bool),
-    /// A host hears of a change of the ring.
-    Ring(usize, Arc<Ring>),
-    /// A node's wish reaches the register.
-    Proposed(cluster::Command),
+    /// A node ends, because it knows that it was removed.
+    Dismissed(usize),
     /// A host starts.
     Boot(usize, u32),
     /// A paused host goes on.
@@ -167,19 +161,12 @@ pub enum Alarm {
     Reap,
     /// The ring changes.
     Ring,
+    /// The operator and the stewards look at the cluster.
+    Tend,
     /// The next fault begins.
     Fault,
     /// A fault ends; which one.
     Mend(usize),
-}
-
-/// A message on its way, as it is or as bytes.
-#[derive(Clone, Debug)]
-pub enum Parcel {
-    /// As it is.
-    Envelope(Box<Envelope>),
-    /// As a frame.
-    Frame(Bytes),
 }
 
 #[derive(Debug)]
@@ -222,13 +209,12 @@ pub struct World {
     pub trace: Trace,
     /// For the driver to look at after each event.
     pub happenings: Vec<Happening>,
-    /// The buckets.
+    /// The buckets that stay, as they were founded.
     pub catalog: Arc<Catalog>,
     /// Where keys live, after the last change.
     pub ring: Arc<Ring>,
     /// The true time, in microseconds.
     pub now_us: u64,
-    register: Register,
     index_of: BTreeMap<NodeId, usize>,
     queue: BinaryHeap<Reverse<Queued>>,
     order: u64,
@@ -245,33 +231,33 @@ pub struct World {
 impl World {
     /// Hosts that are all about to start.
     #[must_use]
-    pub fn new(scenario: Scenario, keeps_words: bool) -> Self {
+    pub fn new(scenario: Scenario, steps_kept: usize) -> Self {
         let mut chance = Chance::new(scenario.seed, 3);
         let read_chance = Chance::new(scenario.seed, 16);
         let catalog = Arc::new(Catalog::new(scenario.buckets.iter().cloned()));
-        let members: Vec<Member> = (1..=scenario.nodes)
-            .map(|number| member(number, scenario.dcs))
-            .collect();
-        let ring = Ring::new(members.clone(), scenario.partitions, &catalog);
-        let late_us_max = scenario.ring.as_ref().map_or(0, |plan| plan.late_us_max);
-        let register = Register::new(&ring, &catalog, scenario.seed, late_us_max);
-        let ring = Arc::new(register.ring(&ring));
-        let hosts: Vec<Host> = members
-            .iter()
-            .map(|member| host(member.id, &ring, &scenario, &mut chance))
-            .collect();
-        let index_of = hosts.iter().enumerate().map(|(index, host)| (host.id, index)).collect();
+        let page = founding(&scenario);
+        let ring = Arc::new(Ring::of(Arc::new(page.cluster.clone())));
+        let mut hosts: Vec<Host> = (0..scenario.hosts()).map(|_| host(&scenario, &mut chance)).collect();
+        for (host, member) in hosts.iter_mut().zip(ring.members()) {
+            (host.id, host.standing) = (member.id, Standing::Wanted);
+            let is_founder = member.id == NodeId(1);
+            host.disk.begin_log(if is_founder {
+                page.log_of_founder()
+            } else {
+                page.log_of(member.id, scenario.seed)
+            });
+        }
+        let index_of = ring.members().iter().map(|member| member.id).zip(0..).collect();
         let count = hosts.len();
         let mut world = Self {
             network: Network::new(count, scenario.network.clone(), scenario.seed),
-            trace: Trace::new(count, keeps_words),
+            trace: Trace::new(count, steps_kept),
             scenario,
             hosts,
             happenings: Vec::new(),
             catalog,
             ring,
             now_us: 0,
-            register,
             index_of,
             queue: BinaryHeap::new(),
             order: 0,
@@ -282,7 +268,7 @@ impl World {
             last_boot_us: vec![0; count],
             has_lost_disk: false,
         };
-        for index in 0..count {
+        for index in 0..world.scenario.nodes {
             let at = world.chance.between(0, 200_000);
             world.schedule(at, Event::Boot(index, 0));
         }
@@ -359,9 +345,15 @@ impl World {
     }
 
     /// What a host's answers so far let others believe that it holds of a record: what it said was durable; in buffered
-    /// and memory buckets what it applied.
+    /// and memory buckets what it applied. Nobody counts on a host that was removed.
     #[must_use]
     pub fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
+        self.vouched_for(host, key).filter(|_| !self.is_removed(host))
+    }
+
+    /// The same, be it removed or not.
+    #[must_use]
+    pub fn vouched_for(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
         let disk = &self.hosts[host].disk;
         let bucket = self.catalog.bucket(key.bucket());
         let is_synced = bucket
@@ -381,16 +373,17 @@ impl World {
     /// The same, with the home that it is kept for.
     pub fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
-        let of_key = hints.iter().filter(move |hint| hint.0.1 == *key);
+        let of_key = hints
+            .iter()
+            .filter(move |hint| hint.0.1 == *key && !self.is_removed(host));
         of_key.map(|hint| (self.index_of(hint.0.0), &**hint.1))
     }
 
     /// True if a host is a home of a record, or the one that comes or goes.
     #[must_use]
     pub fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
-        let partition = self.ring.partitions().of(key);
-        let bucket = self.catalog.bucket(key.bucket());
-        bucket.is_some_and(|bucket| self.ring.is_home(self.hosts[host].id, partition, bucket.n))
+        self.ring
+            .is_home(self.hosts[host].id, self.ring.partitions().place_of(key))
     }
 
     /// Where a record's bucket lives.
@@ -404,7 +397,7 @@ impl World {
         match event {
             Event::Deliver(to, from, parcel) => {
                 if self.hosts[to].node.is_some() {
-                    let envelope = open(parcel);
+                    let envelope = parcel.open();
                     self.step(to, Input::Message { from, envelope });
                 }
             }
@@ -449,8 +442,7 @@ impl World {
             Event::Link(host, boot, peer, peer_boot, generation, up) => {
                 self.on_link(host, boot, peer, peer_boot, generation, up);
             }
-            Event::Ring(host, ring) => self.hear(host, ring),
-            Event::Proposed(command) => self.decide(command),
+            Event::Dismissed(host) => self.destroy(host),
             Event::Boot(host, boot) => {
                 if self.is_boot(host, boot) {
                     self.boot(host);
@@ -463,19 +455,6 @@ impl World {
             }
             Event::Drain(host, boot, times) => self.drain(host, boot, times),
             Event::Outside(_) => {}
-        }
-    }
-
-    fn hear(&mut self, host: usize, ring: Arc<Ring>) {
-        let this = &mut self.hosts[host];
-        if this.node.is_none() {
-            self.schedule(self.now_us + RING_AGAIN_US, Event::Ring(host, ring));
-        } else if ring.epoch().number > this.ring.epoch().number {
-            this.ring = Arc::clone(&ring);
-            let number = ring.epoch().number;
-            self.trace
-                .event(self.now_us, host, || format!("hears of ring {number}"));
-            self.step(host, Input::Ring(ring));
         }
     }
 
@@ -504,6 +483,7 @@ impl World {
             input => node.step(now, input, &mut out),
         }
         let deadline = node.next_deadline();
+        self.follow(host);
         self.perform(host, out);
         self.schedule_tick(host, deadline);
     }
@@ -530,12 +510,7 @@ impl World {
         while let Some(effect) = out.pop() {
             self.trace.effect(self.now_us, host, &effect);
             match effect {
-                Effect::Send { to, envelope } => {
-                    let parcel = self.pack(envelope);
-                    for node in to {
-                        self.send(host, node, &parcel);
-                    }
-                }
+                Effect::Send { to, envelope } => self.send(host, &to, envelope),
                 Effect::Store { token, op } => self.store(host, token, op),
                 Effect::Reply { request, outcome } => {
                     assert!(
@@ -550,62 +525,18 @@ impl World {
                     self.connect(host, peer);
                 }
                 Effect::Notice(notice) => self.happenings.push(Happening::Noticed(host, notice)),
-                Effect::Propose { place, expected, step } => self.propose(place, expected, step),
-            }
-        }
-    }
-
-    fn pack(&self, envelope: Box<Envelope>) -> Parcel {
-        if !self.scenario.network.is_encoded {
-            return Parcel::Envelope(envelope);
-        }
-        let mut bytes = BytesMut::new();
-        encode_frame(&envelope, &mut bytes).expect("what a node sends can be encoded");
-        Parcel::Frame(bytes.freeze())
-    }
-
-    fn send(&mut self, from: usize, to: NodeId, parcel: &Parcel) {
-        let to = self.index_of[&to];
-        let sender = self.hosts[from].id;
-        for delay_us in self.network.arrivals(from, to) {
-            let at = self.now_us + delay_us;
-            self.schedule(at, Event::Deliver(to, sender, parcel.clone()));
-        }
-    }
-}
-
-fn open(parcel: Parcel) -> Box<Envelope> {
-    match parcel {
-        Parcel::Envelope(envelope) => envelope,
-        Parcel::Frame(bytes) => {
-            let mut buffer = BytesMut::from(&bytes[..]);
-            match FrameDecoder::new().next_frame(&mut buffer) {
-                Ok(Some(Frame::Envelope(envelope))) => envelope,
-                other => panic!("a frame that a node sent is read as {other:?}"),
+                Effect::Ring(ring) => self.on_ring(host, &ring),
             }
         }
     }
 }
 
-fn member(number: usize, dcs: usize) -> Member {
-    let name = format!("n{number}");
-    Member {
-        id: NodeId(number as u32),
-        name: name.as_str().into(),
-        dc: format!("dc{}", dc_of(number - 1, dcs) + 1).as_str().into(),
-        // Neighbours stand in different racks, also those of one data centre.
-        rack: format!("r{}", if dcs == 1 { number % 3 } else { number / dcs % 3 })
-            .as_str()
-            .into(),
-        capacity: 1,
-    }
-}
-
-fn host(id: NodeId, ring: &Arc<Ring>, scenario: &Scenario, chance: &mut Chance) -> Host {
+fn host(scenario: &Scenario, chance: &mut Chance) -> Host {
     let skew = chance.below(scenario.skew_ms_max + 1) as i64;
     let drift = chance.below(2 * scenario.drift_ppm_max + 1) as i64 - scenario.drift_ppm_max as i64;
     Host {
-        id,
+        id: NodeId(0),
+        standing: Standing::Spare,
         node: None,
         disk: Disk::default(),
         clock: Clock {
@@ -617,11 +548,11 @@ fn host(id: NodeId, ring: &Arc<Ring>, scenario: &Scenario, chance: &mut Chance) 
         boot: 0,
         is_paused: false,
         is_closed: false,
-        is_misconfigured: false,
+        has_stranger: false,
+        hears_late_us: 0,
         undisturbed_since_us: 0,
         has_old_disk: false,
         copy: None,
-        ring: Arc::clone(ring),
         inbox: VecDeque::new(),
         tick_at_us: u64::MAX,
         requests: BTreeSet::new(),

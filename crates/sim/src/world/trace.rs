@@ -5,9 +5,6 @@ use std::collections::VecDeque;
 use torc_core::effect::{Effect, Input};
 use torc_core::message::Message;
 
-/// Steps kept of each node.
-const STEPS_KEPT: usize = 60;
-
 /// See the module.
 #[derive(Debug)]
 pub struct Trace {
@@ -15,17 +12,19 @@ pub struct Trace {
     steps: u64,
     kept: Option<Vec<VecDeque<String>>>,
     befell: Vec<String>,
+    steps_kept: usize,
 }
 
 impl Trace {
-    /// Keeps words only if asked to.
+    /// Keeps so many steps of each node in words; with 0 no words at all.
     #[must_use]
-    pub fn new(hosts: usize, keeps_words: bool) -> Self {
+    pub fn new(hosts: usize, steps_kept: usize) -> Self {
         Self {
             hash: 0xcbf2_9ce4_8422_2325,
             steps: 0,
-            kept: keeps_words.then(|| vec![VecDeque::new(); hosts]),
+            kept: (steps_kept > 0).then(|| vec![VecDeque::new(); hosts]),
             befell: Vec::new(),
+            steps_kept,
         }
     }
 
@@ -99,7 +98,7 @@ impl Trace {
     fn say(&mut self, at_us: u64, host: usize, words: impl FnOnce() -> String) {
         if let Some(kept) = &mut self.kept {
             let kept = &mut kept[host];
-            if kept.len() == STEPS_KEPT {
+            if kept.len() == self.steps_kept {
                 kept.pop_front();
             }
             kept.push_back(format!("{:>12.6} {}", at_us as f64 / 1e6, words()));
@@ -126,7 +125,8 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::Control { work, change } => 7 ^ ((*work as u64) << 8) ^ (u64::from(change.run_now) << 16),
         Input::Leave => 10,
         Input::Propose(_) => 13,
-        Input::Ring(ring) => 12 ^ (ring.epoch().number << 8),
+        Input::Page(page) => 12 ^ (page.cluster.epoch() << 8),
+        Input::Rescue(_) => 14,
         Input::Tick => 6,
     }
 }
@@ -142,7 +142,7 @@ fn digest_of_effect(effect: &Effect) -> u64 {
         Effect::Store { token, .. } => 12 ^ (token.0 << 8),
         Effect::Reply { request, .. } => 13 ^ (request.0 << 8),
         Effect::Notice(_) => 14,
-        Effect::Propose { expected, .. } => 16 ^ (expected << 8),
+        Effect::Ring(ring) => 16 ^ (ring.epoch().number << 8),
         Effect::Reconnect { node } => 15 ^ (u64::from(node.0) << 8),
     }
 }

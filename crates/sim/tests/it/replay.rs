@@ -20,7 +20,7 @@ fn one_seed_gives_one_trace_in_two_processes() {
         assert_eq!(first, hash_in_another_process(seed), "seed {seed}");
         assert_eq!(
             first,
-            format!("{:016x}", run(seed, false).hash),
+            format!("{:016x}", run(seed, 0).hash),
             "seed {seed}, and in this process"
         );
     }
@@ -29,13 +29,13 @@ fn one_seed_gives_one_trace_in_two_processes() {
 #[test]
 fn keeping_words_changes_nothing() {
     for seed in [3, 12] {
-        assert_eq!(run(seed, true).hash, run(seed, false).hash, "seed {seed}");
+        assert_eq!(run(seed, 60).hash, run(seed, 0).hash, "seed {seed}");
     }
 }
 
 #[test]
 fn another_seed_gives_another_trace() {
-    assert_ne!(run(1, false).hash, run(2, false).hash);
+    assert_ne!(run(1, 0).hash, run(2, 0).hash);
 }
 
 /// It had long ended in a panic that nobody saw, since trees were counted.

@@ -4,7 +4,7 @@
 use torc_sim::run::run;
 
 fn is_clean(seed: u64) {
-    let violation = run(seed, false).violation;
+    let violation = run(seed, 0).violation;
     assert_eq!(violation, None, "cargo xtask repro {seed}");
 }
 

@@ -12,7 +12,6 @@ use torc_core::bucket::{Durability, StorageClass};
 use torc_core::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::id::{BucketId, Life, Token};
 use torc_core::key::RecordKey;
-use torc_core::message::RingEpoch;
 use torc_core::storage::{BootState, CleanMarker, Page, Range, StoreError, StoreHealth, StoreOp, StoreReply, Write};
 use torc_core::time::Hlc;
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
@@ -59,8 +58,6 @@ pub fn options(dir: &Path) -> StoreOptions {
         dir: dir.to_owned(),
         cluster: "test".into(),
         node: "n1".into(),
-        epoch: RingEpoch { number: 1, hash: 7 },
-        ring_description: "1 node\n256 partitions".into(),
         memory_bytes_max: 64 * MIB,
         sync_interval: Duration::from_millis(20),
         free_space_bytes_min: 0,

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use torc_core::message::RingEpoch;
 use torc_core::storage::StoreReply;
 use torc_store::{OpenError, StoreOptions, check};
 
@@ -51,20 +50,6 @@ fn a_flipped_bit_anywhere_in_the_identity_is_noticed() {
 }
 
 #[test]
-fn another_ring_is_refused_and_both_are_told() {
-    for epoch in [RingEpoch { number: 1, hash: 8 }, RingEpoch { number: 2, hash: 7 }] {
-        let error = refusal(|options| {
-            options.epoch = epoch;
-            options.ring_description = "2 nodes".into();
-        });
-        let OpenError::OtherRing { found, expected, .. } = error else {
-            panic!("{error}")
-        };
-        assert_eq!((&*found, &*expected), ("1 node\n256 partitions", "2 nodes"));
-    }
-}
-
-#[test]
 fn a_directory_can_be_checked_while_it_is_open_and_before_it_is_there() {
     let dir = directory();
     let missing = dir.path().join("not/there/yet");
@@ -73,8 +58,8 @@ fn a_directory_can_be_checked_while_it_is_open_and_before_it_is_there() {
     let tested = open(dir.path());
     assert!(check(&options(dir.path())).is_ok());
     let mut changed = options(dir.path());
-    changed.epoch.hash = 8;
-    assert!(matches!(check(&changed), Err(OpenError::OtherRing { .. })));
+    changed.node = "other".into();
+    assert!(matches!(check(&changed), Err(OpenError::NotOurs { .. })));
     drop(tested);
     let file = dir.path().join("identity");
     assert!(check(&options(&file)).is_err(), "a file is no directory");

@@ -35,14 +35,10 @@ pub(in crate::wire) struct Raft {
 pub(in crate::wire) struct Cluster {
     #[prost(uint32, tag = "1")]
     pub(in crate::wire) talk_code: u32,
-    #[prost(fixed64, tag = "2")]
-    pub(in crate::wire) nonce: u64,
     #[prost(uint64, tag = "3")]
     pub(in crate::wire) after: u64,
     #[prost(bytes = "bytes", tag = "4")]
     pub(in crate::wire) entry_list: Bytes,
-    #[prost(bytes = "bytes", tag = "5")]
-    pub(in crate::wire) start: Bytes,
     #[prost(bytes = "bytes", tag = "6")]
     pub(in crate::wire) data: Bytes,
 }

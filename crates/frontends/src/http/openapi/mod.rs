@@ -1,5 +1,6 @@
 //! The OpenAPI 3.1 document, written from the table of routes. Made once and kept.
 
+mod cluster;
 mod schemas;
 
 use std::sync::OnceLock;
@@ -209,6 +210,8 @@ fn request_header(header: RequestHeader) -> (&'static str, &'static str) {
         ),
         RequestHeader::ContentType => ("Content-Type", "Kept and returned; at most 256 bytes."),
         RequestHeader::Accept => ("Accept", "Exactly application/json for the JSON form."),
+        RequestHeader::IfExists => ("If-Match", "`*`: change the bucket, and never create it."),
+        RequestHeader::IfNew => ("If-None-Match", "`*`: create the bucket, and never change it."),
         RequestHeader::IfMatch => ("If-Match", "Consistent buckets only: 409 wrong_mode on available ones."),
         RequestHeader::IfNoneMatch => (
             "If-None-Match",

@@ -55,8 +55,6 @@ pub(crate) fn all() -> Map<String, Value> {
         ("ContextParts", context_parts()),
         ("Clock", object(&[("at", moment()), ("count", whole())], &[])),
         ("Buckets", object(&[("buckets", list(&reference("Bucket")))], &[])),
-        ("Bucket", bucket()),
-        ("Cluster", cluster()),
         ("Ring", ring()),
         ("Status", status()),
         ("Faults", faults()),
@@ -83,11 +81,12 @@ pub(crate) fn all() -> Map<String, Value> {
     ];
     named
         .into_iter()
+        .chain(super::cluster::all())
         .map(|(name, schema)| (name.to_owned(), schema))
         .collect()
 }
 
-fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
+pub(super) fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
     let properties: Map<String, Value> = required
         .iter()
         .chain(optional)
@@ -97,15 +96,15 @@ fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
     json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
 }
 
-fn list(item: &Value) -> Value {
+pub(super) fn list(item: &Value) -> Value {
     json!({ "type": "array", "items": item })
 }
 
-fn text() -> Value {
+pub(super) fn text() -> Value {
     json!({ "type": "string" })
 }
 
-fn text_or_null() -> Value {
+pub(super) fn text_or_null() -> Value {
     json!({ "type": ["string", "null"] })
 }
 
@@ -117,19 +116,19 @@ fn moment_or_null() -> Value {
     json!({ "type": ["string", "null"], "format": "date-time" })
 }
 
-fn whole() -> Value {
+pub(super) fn whole() -> Value {
     json!({ "type": "integer" })
 }
 
-fn whole_or_null() -> Value {
+pub(super) fn whole_or_null() -> Value {
     json!({ "type": ["integer", "null"] })
 }
 
-fn truth() -> Value {
+pub(super) fn truth() -> Value {
     json!({ "type": "boolean" })
 }
 
-fn one_of(texts: &[&str]) -> Value {
+pub(super) fn one_of(texts: &[&str]) -> Value {
     json!({ "type": "string", "enum": texts })
 }
 
@@ -295,54 +294,6 @@ fn context_parts() -> Value {
     )
 }
 
-fn bucket() -> Value {
-    object(
-        &[
-            ("name", text()),
-            ("mode", one_of(&["available", "consistent"])),
-            ("n", whole()),
-            ("n_wanted", whole()),
-            ("r", text()),
-            ("w", text()),
-            ("conflict", one_of(&["siblings", "lww"])),
-            ("durability", one_of(&["synced", "buffered"])),
-            ("storage", one_of(&["disk", "memory"])),
-            ("ttl", whole_or_null()),
-            ("value_bytes_max", whole()),
-            ("siblings_max", whole()),
-            ("placement", text()),
-        ],
-        &[],
-    )
-}
-
-fn cluster() -> Value {
-    let node = object(
-        &[
-            ("id", text()),
-            ("name", text()),
-            ("host", text()),
-            ("base_port", whole()),
-            ("dc", text()),
-            ("rack", text()),
-            ("capacity", whole()),
-            ("liveness", one_of(&["alive", "suspect", "dead", "left"])),
-            ("virtual_nodes", whole()),
-            ("bytes", whole_or_null()),
-        ],
-        &[],
-    );
-    object(
-        &[
-            ("cluster", text()),
-            ("ring_epoch", whole()),
-            ("partitions", whole()),
-            ("nodes", list(&node)),
-        ],
-        &[],
-    )
-}
-
 fn ring() -> Value {
     object(
         &[
@@ -424,16 +375,30 @@ fn status() -> Value {
             ("anti_entropy", object(&anti_entropy, &[])),
             ("scrub", scrub()),
             ("reaping", object(&reaping, &[])),
+            ("group", reference("Group")),
+            ("moves", reference("Moves")),
             ("transfers", list(&transfer)),
             ("queues", object(&queues, &[])),
             ("store", object(&store, &[])),
             ("actor", object(&[("life", text()), ("incarnation", whole())], &[])),
             ("clock", object(&[("skew_ms", whole()), ("sound", truth())], &[])),
+            ("scaling", nullable(scaling())),
             ("hot_keys", list(&hot_key)),
             ("warnings", list(&text())),
         ],
         &[],
     )
+}
+
+fn scaling() -> Value {
+    let state = one_of(&["following", "waiting", "changing", "watching", "hot", "proposing"]);
+    let fields = [
+        ("state", state),
+        ("message", text()),
+        ("nodes_wanted", whole_or_null()),
+        ("failure", text_or_null()),
+    ];
+    object(&fields, &[])
 }
 
 fn scrub() -> Value {

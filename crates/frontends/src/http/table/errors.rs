@@ -67,4 +67,22 @@ pub const DELETE_ERRORS: &[Code] = &[
     Code::Deadline,
     Code::DiskFull,
 ];
-pub const BUCKET_CHANGE_ERRORS: &[Code] = &[Code::BadRequest, Code::NotInThisVersion];
+pub const PUT_BUCKET_ERRORS: &[Code] = &[
+    Code::BadRequest,
+    Code::NoSuchBucket,
+    Code::RingChanged,
+    Code::ChangeRefused,
+    Code::PreconditionFailed,
+    Code::BodyTooLarge,
+    Code::NotInThisVersion,
+    Code::Unavailable,
+];
+pub const DROP_BUCKET_ERRORS: &[Code] = &[Code::BadRequest, Code::NotFound, Code::NoSuchBucket, Code::Unavailable];
+pub const CHANGE_ERRORS: &[Code] = &[
+    Code::BadRequest,
+    Code::NotFound,
+    Code::RingChanged,
+    Code::ChangeRefused,
+    Code::BodyTooLarge,
+    Code::Unavailable,
+];

@@ -1,6 +1,7 @@
 //! The one table of what can be asked: paths, methods, parameters, headers, answers and errors. Requests are matched
 //! against it and the OpenAPI document is written from it, so that the two can't disagree.
 
+mod cluster;
 mod errors;
 mod resources;
 
@@ -41,12 +42,24 @@ pub enum Endpoint {
     ListBuckets,
     /// One bucket.
     ShowBucket,
-    /// Not in this version.
+    /// Creates or changes a bucket.
     PutBucket,
-    /// Not in this version.
+    /// Deletes a bucket.
     DropBucket,
     /// The members.
     Cluster,
+    /// What a change would move.
+    Plan,
+    /// A change of the members.
+    Change,
+    /// Calls it off.
+    Abort,
+    /// What a rescue would remove.
+    PlanRescue,
+    /// Founds the cluster group anew.
+    Rescue,
+    /// Whether this node may stop.
+    MayStop,
     /// Where a key lives.
     Ring,
     /// This node.
@@ -92,16 +105,24 @@ impl Endpoint {
             Self::PutBucket => "putBucket",
             Self::DropBucket => "dropBucket",
             Self::Cluster => "cluster",
+            Self::Plan => "planChange",
+            Self::Change => "beginChange",
+            Self::Abort => "abortChange",
+            Self::PlanRescue => "planRescue",
+            Self::Rescue => "rescue",
+            Self::MayStop => "mayStop",
             Self::Ring => "ring",
             Self::Status => "status",
             Self::ShowPace(Work::Hints) => "showHintsPace",
             Self::ShowPace(Work::AntiEntropy) => "showAntiEntropyPace",
             Self::ShowPace(Work::Scrub) => "showScrubPace",
             Self::ShowPace(Work::Reaping) => "showReapingPace",
+            Self::ShowPace(Work::Transfers) => "showTransfersPace",
             Self::SetPace(Work::Hints) => "setHintsPace",
             Self::SetPace(Work::AntiEntropy) => "setAntiEntropyPace",
             Self::SetPace(Work::Scrub) => "setScrubPace",
             Self::SetPace(Work::Reaping) => "setReapingPace",
+            Self::SetPace(Work::Transfers) => "setTransfersPace",
             Self::ShowFaults => "showFaults",
             Self::SetFaults => "setFaults",
             Self::Healthz => "healthz",
@@ -150,6 +171,10 @@ pub enum RequestHeader {
     IfMatch,
     /// Consistent buckets only.
     IfNoneMatch,
+    /// Only change a bucket.
+    IfExists,
+    /// Only create a bucket.
+    IfNew,
 }
 
 /// A header that an answer may carry.

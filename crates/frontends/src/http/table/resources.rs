@@ -5,10 +5,8 @@ use torc_core::background::Work;
 
 use crate::http::problem::Code;
 use crate::http::query::Parameter as P;
-use crate::http::table::errors::{
-    BUCKET_CHANGE_ERRORS, DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS,
-};
-use crate::http::table::{Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail};
+use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
+use crate::http::table::{Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster};
 
 const WRITTEN: &[Answer] = &[Answer {
     status: 204,
@@ -31,7 +29,7 @@ const FOUND_HEADERS: &[ReplyHeader] = &[
 const LIST_HEADERS: &[ReplyHeader] = &[ReplyHeader::Answered, ReplyHeader::Sloppy];
 
 /// A GET that takes no parameters and answers with one JSON document.
-const fn show(
+pub(super) const fn show(
     endpoint: Endpoint,
     summary: &'static str,
     answers: &'static [Answer],
@@ -49,7 +47,7 @@ const fn show(
     }
 }
 
-const fn ok(about: &'static str, headers: &'static [ReplyHeader], content: Content) -> Answer {
+pub(super) const fn ok(about: &'static str, headers: &'static [ReplyHeader], content: Content) -> Answer {
     Answer {
         status: 200,
         about,
@@ -259,38 +257,7 @@ pub static RESOURCES: &[Resource] = &[
             &[Code::BadRequest],
         )],
     },
-    Resource {
-        prefix: "/v1/buckets/",
-        tail: Tail::Bucket,
-        operations: &[
-            show(
-                Endpoint::ShowBucket,
-                "One bucket.",
-                &[ok("Its settings.", &[], Content::Json("Bucket"))],
-                &[Code::BadRequest, Code::NoSuchBucket],
-            ),
-            Operation {
-                method: Method::PUT,
-                endpoint: Endpoint::PutBucket,
-                summary: "Not in this version: buckets come from the configuration.",
-                parameters: &[],
-                headers: &[],
-                body: Content::Nothing,
-                answers: &[],
-                errors: BUCKET_CHANGE_ERRORS,
-            },
-            Operation {
-                method: Method::DELETE,
-                endpoint: Endpoint::DropBucket,
-                summary: "Not in this version: buckets come from the configuration.",
-                parameters: &[],
-                headers: &[],
-                body: Content::Nothing,
-                answers: &[],
-                errors: BUCKET_CHANGE_ERRORS,
-            },
-        ],
-    },
+    cluster::BUCKET,
     Resource {
         prefix: "/v1/cluster",
         tail: Tail::Nothing,
@@ -301,6 +268,10 @@ pub static RESOURCES: &[Resource] = &[
             &[Code::BadRequest],
         )],
     },
+    cluster::PLAN,
+    cluster::CHANGES,
+    cluster::RESCUE,
+    cluster::MAY_STOP,
     Resource {
         prefix: "/v1/ring",
         tail: Tail::Nothing,
@@ -359,6 +330,15 @@ pub static RESOURCES: &[Resource] = &[
             Work::Reaping,
             "How the forgetting of deleted records goes at this node.",
             "Pauses the forgetting of deleted records at this node, bounds the rate at which they are looked for, or looks at once.",
+        ),
+    },
+    Resource {
+        prefix: "/v1/admin/transfers",
+        tail: Tail::Nothing,
+        operations: &pace(
+            Work::Transfers,
+            "How fast this node copies partitions from others.",
+            "Pauses moves to this node, or bounds the rate at which it copies partitions for moves and rebuilds.",
         ),
     },
     Resource {

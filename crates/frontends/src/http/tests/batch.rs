@@ -204,7 +204,7 @@ fn quorums_of_a_batch_hold_for_its_operations() {
 fn values_past_the_bound_of_an_answer_are_left_out_and_their_results_say_so() {
     let server = Server::new();
     let actor = ActorId {
-        node: NodeId::of_name("n1"),
+        node: NodeId(1),
         life: Life(1),
         birth: 1,
     };

@@ -11,11 +11,11 @@ use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
 use crate::http::{
     AntiEntropyView, BlockView, BucketView, BucketsView, ClusterView, FaultSet, FsyncFault, HintsView, HotKey,
-    HttpReply, Liveness, NodeRequest, NodeRow, PaceView, PeerQueue, ReapingView, RingView, Route, StatusView,
-    TransferView, WaitView, inspect_context,
+    HttpReply, NodeRequest, PaceView, PeerQueue, ReapingView, RingView, Route, StatusView, TransferView, WaitView,
+    inspect_context,
 };
 
-fn held(document: &impl Serialize, name: &str) -> Value {
+pub(super) fn held(document: &impl Serialize, name: &str) -> Value {
     let body = body_of(&HttpReply::document(document));
     let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
     schema::check(&body, &schema).expect("as documented");
@@ -83,27 +83,11 @@ fn the_ring_names_homes_then_stand_ins() {
 
 #[test]
 fn the_shells_documents_are_as_documented() {
-    let cluster = ClusterView {
-        cluster: "torc".into(),
-        ring_epoch: 1,
-        partitions: 256,
-        nodes: vec![NodeRow {
-            id: NodeId(0x0a),
-            name: "n1".into(),
-            host: "127.0.0.1".into(),
-            base_port: 7_010,
-            dc: "dc1".into(),
-            rack: "r1".into(),
-            capacity: 1,
-            liveness: Liveness::Alive,
-            virtual_nodes: 256,
-            bytes: None,
-        }],
-    };
+    let cluster = ClusterView::of("torc", &Server::new().node, |host| Some((host, 7_010)));
     let body = held(&cluster, "Cluster");
     assert_eq!(
         (&body["nodes"][0]["id"], &body["nodes"][0]["liveness"]),
-        (&"0000000a".into(), &"alive".into())
+        (&"00000001".into(), &"alive".into())
     );
     let body = held(&StatusView::default(), "Status");
     for work in Work::ALL {
@@ -267,7 +251,7 @@ fn homes_that_are_silent_or_damaged_are_shown_so() {
         panic!("a command")
     };
     let homes = [("n1", HoldingState::Damaged), ("n9", HoldingState::Silent)].map(|(name, state)| Holding {
-        node: NodeId::of_name(name),
+        node: server.ring.cluster().named(name).unwrap_or(NodeId(9)),
         state,
     });
     let outcome = Outcome::Inspected(Inspected {
@@ -279,7 +263,7 @@ fn homes_that_are_silent_or_damaged_are_shown_so() {
         (&body["homes"][0]["node"], &body["homes"][0]["state"]),
         (&"n1".into(), &"damaged".into())
     );
-    let unknown = NodeId::of_name("n9").to_string();
+    let unknown = NodeId(9).to_string();
     assert_eq!(
         (&body["homes"][1]["node"], &body["homes"][1]["state"]),
         (&unknown.into(), &"silent".into())

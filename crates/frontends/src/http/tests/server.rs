@@ -9,13 +9,14 @@ use http::{HeaderMap, Method};
 use serde_json::Value;
 use torc_core::bucket::{Bucket, Catalog, Conflict};
 use torc_core::causality::Record;
+use torc_core::cluster::{self, Cluster, Member};
 use torc_core::command::Request;
 use torc_core::effect::{Effect, Input, Outbox};
 use torc_core::id::{BucketId, NodeId, RequestId};
 use torc_core::key::RecordKey;
-use torc_core::node::{Node, NodeConfig};
+use torc_core::node::Node;
 use torc_core::outcome::Outcome;
-use torc_core::ring::{Member, Ring};
+use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::storage::{BootState, Page, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
@@ -39,14 +40,9 @@ pub(crate) fn catalog() -> Arc<Catalog> {
 }
 
 pub(crate) fn ring(count: usize, catalog: &Catalog) -> Ring {
-    let members = (1..=count).map(|i| Member {
-        id: NodeId::of_name(&format!("n{i}")),
-        name: format!("n{i}").into(),
-        dc: "dc1".into(),
-        rack: "r1".into(),
-        capacity: 1,
-    });
-    Ring::new(members.collect(), 16, catalog)
+    let members = (1..=count).map(|i| Member::named(&format!("n{i}")));
+    let buckets = catalog.iter().map(|bucket| Bucket::clone(bucket));
+    Ring::of(Arc::new(Cluster::found(1, 16, members.collect(), buckets.collect())))
 }
 
 pub(crate) fn headers(pairs: &[(&str, &str)]) -> HeaderMap {
@@ -64,7 +60,7 @@ pub(crate) struct Server {
     pub(crate) ring: Arc<Ring>,
     pub(crate) seals: Seals,
     pub(crate) now: Now,
-    node: Node,
+    pub(crate) node: Node,
     records: BTreeMap<RecordKey, Arc<Record>>,
     outcome: Option<Outcome>,
 }
@@ -77,19 +73,13 @@ impl Server {
             time: Time(1_000_000),
             wall: Wall(1_700_000_000_000),
         };
-        let config = NodeConfig {
-            id: NodeId::of_name("n1"),
-            ring: Arc::clone(&ring),
-            catalog: Arc::clone(&catalog),
-            seed: 7,
-            in_group: false,
-        };
-        let boot = BootState {
+        let mut boot = BootState {
             incarnation: 1,
             ..BootState::default()
         };
+        boot.change_log(&cluster::Page::founding(Cluster::clone(ring.cluster()), NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
-        let node = Node::new(config, boot, now, &mut out);
+        let node = Node::new(7, boot, now, &mut out);
         let mut server = Self {
             catalog,
             ring,
@@ -188,7 +178,7 @@ impl Server {
                     self.step(Input::Stored { token, reply });
                 }
                 Effect::Reply { outcome, .. } => self.outcome = Some(outcome),
-                Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Propose { .. } => {}
+                Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Ring(_) => {}
             }
         }
     }

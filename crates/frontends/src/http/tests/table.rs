@@ -80,6 +80,7 @@ fn needed(operation: &Operation, except: &str) -> String {
 fn body_of(operation: &Operation) -> Vec<u8> {
     match operation.endpoint {
         Endpoint::ImportRecord => codec::encode(&Record::Siblings(SiblingsRecord::default())),
+        Endpoint::PutBucket | Endpoint::Plan | Endpoint::Change | Endpoint::Rescue => b"{}".to_vec(),
         _ => b"{\"operations\":[]}".to_vec(),
     }
 }
@@ -113,7 +114,7 @@ fn every_row_is_routed_to_what_it_says() {
             let route = server.route(&operation.method, &target, &context, &body_of(operation));
             let is_planned = matches!(route, Route::Command(_) | Route::Node(_));
             match operation.endpoint {
-                Endpoint::PutBucket | Endpoint::DropBucket | Endpoint::Console => {
+                Endpoint::Console => {
                     let Route::Answer(reply) = route else {
                         panic!("{route:?}")
                     };
@@ -140,7 +141,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (33, 33),
+        (41, 41),
         "each endpoint stands in the table once"
     );
 }

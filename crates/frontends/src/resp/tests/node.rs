@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use torc_core::bucket::{Bucket, Catalog, StorageClass};
 use torc_core::causality::Record;
+use torc_core::cluster::{self, Cluster, Member};
 use torc_core::command::{Command, Options, Request};
 use torc_core::effect::{Effect, Input, Outbox};
 use torc_core::id::{BucketId, NodeId, RequestId};
 use torc_core::key::RecordKey;
-use torc_core::node::{Node, NodeConfig};
+use torc_core::node::Node;
 use torc_core::outcome::Outcome;
-use torc_core::ring::{Member, Ring};
 use torc_core::seal::Seals;
 use torc_core::storage::{AtHand, BootState, Page, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
@@ -45,33 +45,19 @@ impl World {
 
     /// A node with these buckets.
     pub fn of(buckets: Vec<Bucket>) -> Self {
-        let catalog = Arc::new(Catalog::new(buckets));
-        let id = NodeId::of_name("n1");
-        let member = Member {
-            id,
-            name: "n1".into(),
-            dc: "dc1".into(),
-            rack: "r1".into(),
-            capacity: 1,
-        };
-        let ring = Arc::new(Ring::new(vec![member], 4, &catalog));
+        let catalog = Arc::new(Catalog::new(buckets.clone()));
+        let cluster = Cluster::found(1, 4, vec![Member::named("n1")], buckets);
         let now = Now {
             time: Time(1_000_000),
             wall: Wall(1_700_000_000_000),
         };
-        let config = NodeConfig {
-            id,
-            ring,
-            catalog: Arc::clone(&catalog),
-            seed: 1,
-            in_group: false,
-        };
-        let boot = BootState {
+        let mut boot = BootState {
             incarnation: 1,
             ..BootState::default()
         };
+        boot.change_log(&cluster::Page::founding(cluster, NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
-        let node = Node::new(config, boot, now, &mut out);
+        let node = Node::new(1, boot, now, &mut out);
         let mut world = Self {
             node,
             catalog,
@@ -112,7 +98,7 @@ impl World {
         loop {
             while let Some(effect) = out.pop() {
                 match effect {
-                    Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Propose { .. } => {}
+                    Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Ring(_) => {}
                     Effect::Store { token, op } => {
                         let reply = self.store(op);
                         answers.push_back(Input::Stored { token, reply });

@@ -4,7 +4,7 @@
 use anyhow::ensure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::super::peers::STRANGERS_MAX;
+use super::super::membership::STRANGERS_MAX;
 use crate::config::Config;
 
 /// Listeners, the log, signals, the runtime and what libraries open.
@@ -15,25 +15,29 @@ const FILES_OF_A_PEER: usize = 4;
 /// Fewer clients than that are no service.
 const CONNECTIONS_MIN: usize = 16;
 
-/// Raises the limit of open files and says how many clients may connect: as many as configured, if there are files for them.
-///
-/// # Errors
-/// There are not even enough for the store and the peers.
-pub fn connections_max(config: &Config) -> anyhow::Result<usize> {
+/// Raises the limit of open files as far as the system allows.
+pub fn raise_files_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    let current = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
-        Err(_) => limit.current,
-    };
-    let files = current.map_or(usize::MAX, |files| files as usize);
+    // If that is refused, the old limit counts.
+    let _ = setrlimit(Resource::Nofile, raised);
+}
+
+/// How many clients may connect to a node of so many members: as many as configured, if there are files for them.
+///
+/// # Errors
+/// There are not even enough for the store and the peers.
+pub fn connections_max(config: &Config, members: usize) -> anyhow::Result<usize> {
+    let files = getrlimit(Resource::Nofile)
+        .current
+        .map_or(usize::MAX, |files| files as usize);
     let kept = torc_store::OPEN_FILES_MAX
         + NODE_FILES
         + FILES_OF_A_SHARD * usize::from(config.shards)
-        + FILES_OF_A_PEER * config.all_members().len()
+        + FILES_OF_A_PEER * members
         + STRANGERS_MAX;
     let left = files.saturating_sub(kept);
     ensure!(

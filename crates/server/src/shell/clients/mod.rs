@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub use client::{Client, Ending, State};
-pub use files::connections_max;
+pub use files::{connections_max, raise_files_limit};
 pub use patience::{Patience, ROUND};
 pub use room::{LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, Room, Share};
 pub use stream::Watched;
@@ -22,7 +22,7 @@ use crate::config::LimitsConfig;
 /// All client connections.
 #[derive(Debug)]
 pub struct Clients {
-    max: usize,
+    max: AtomicUsize,
     /// The memory that all of them may hold.
     pub room: Room,
     /// How long each may take.
@@ -59,7 +59,7 @@ impl Clients {
     /// None yet; at most `max` on `shards` shards, of which there is at least one.
     pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
         Self {
-            max,
+            max: AtomicUsize::new(max),
             room: Room::new(limits.in_flight_bytes_max.0 as usize),
             patience: Patience::new(limits),
             next_id: AtomicU64::new(1),
@@ -71,9 +71,14 @@ impl Clients {
         }
     }
 
+    /// Changes how many there may be. Connections that are open stay.
+    pub fn set_max(&self, max: usize) {
+        self.max.store(max, Ordering::Relaxed);
+    }
+
     /// Numbers a new connection and says who serves it; `None` if there are too many. One thread alone lets clients in.
     pub fn admit(self: &Arc<Self>) -> Option<Admitted> {
-        if self.open() >= self.max {
+        if self.open() >= self.max.load(Ordering::Relaxed) {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         }

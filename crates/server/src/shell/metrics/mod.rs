@@ -1,5 +1,6 @@
 //! What `/metrics` says, gathered when it is scraped.
 
+mod cluster;
 mod peers;
 mod store;
 
@@ -16,11 +17,13 @@ pub fn text(shell: &Shell) -> String {
     let engine = shell.engine.borrow();
     requests(&engine.measures, &mut exposition);
     core(shell, &mut exposition);
+    cluster::cluster(engine.node(), &mut exposition);
     peers::overload(shell, &mut exposition);
     peers::peers(shell, &mut exposition);
     clients(shell, &mut exposition);
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
+    super::scaling::expose(shell, &mut exposition);
     process(shell, &mut exposition);
     exposition.text()
 }
@@ -261,7 +264,8 @@ fn core(shell: &Shell, exposition: &mut Exposition) {
     let rebuilding = node.rebuilding().into_iter().map(|(bucket, share)| {
         let bucket = shell
             .common
-            .catalog
+            .ring()
+            .catalog()
             .bucket(bucket)
             .map_or_else(String::new, |bucket| bucket.name.to_string());
         (vec![("bucket", bucket)], share)

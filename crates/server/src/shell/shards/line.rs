@@ -149,11 +149,19 @@ pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
                     shell.engine.borrow_mut().answer_or_request(command, waiter, since);
                 }
                 Ask::Document(request, method, sender) => {
-                    // The client hung up: nobody is left to tell.
-                    drop(sender.send(answers::answer(&shell, request, &method)));
+                    tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, sender));
                 }
             }
         }
         shell.publish();
+    }
+}
+
+/// Writes a document, unless the client hangs up first.
+async fn answer(shell: Rc<Shell>, request: NodeRequest, method: Method, mut sender: oneshot::Sender<HttpReply>) {
+    tokio::select! {
+        biased;
+        reply = answers::answer(&shell, request, &method) => drop(sender.send(reply)),
+        () = sender.closed() => {}
     }
 }

@@ -9,11 +9,12 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use http::Method;
-use torc_core::bucket::Catalog;
+use tokio::sync::watch;
 use torc_core::command::{Command, Options};
 use torc_core::id::BucketId;
 use torc_core::outcome::Outcome;
 use torc_core::random::Random;
+use torc_core::ring::Ring;
 use torc_core::time::Now;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
 use torc_frontends::resp::ServerFacts;
@@ -38,6 +39,8 @@ pub struct Shard {
     /// What all threads of the node share.
     pub common: Arc<Common>,
     way: Way,
+    /// The ring that it saw last, and what tells of the next one.
+    ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
     random: RefCell<Random>,
     /// The connections that it serves, by number.
     clients: RefCell<BTreeMap<u64, Rc<Client>>>,
@@ -46,7 +49,9 @@ pub struct Shard {
 impl Shard {
     /// A shard without clients.
     pub fn new(common: Arc<Common>, way: Way, seed: u64) -> Self {
+        let rings = common.rings();
         Self {
+            ring: RefCell::new((common.ring(), rings)),
             common,
             way,
             random: RefCell::new(Random::new(seed)),
@@ -71,9 +76,13 @@ impl Shard {
         }
     }
 
-    /// The buckets.
-    pub fn catalog(&self) -> &Arc<Catalog> {
-        &self.common.catalog
+    /// The ring that the node acts on. This takes a lock only if the ring has changed.
+    pub fn ring(&self) -> Arc<Ring> {
+        let (ring, rings) = &mut *self.ring.borrow_mut();
+        if rings.has_changed().unwrap_or(false) {
+            *ring = Arc::clone(&rings.borrow_and_update());
+        }
+        Arc::clone(ring)
     }
 
     /// 64 random bits.
@@ -114,7 +123,7 @@ impl Shard {
     /// What the node answers by itself.
     pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
         match &self.way {
-            Way::Here(shell) => answers::answer(shell, request, method),
+            Way::Here(shell) => answers::answer(shell, request, method).await,
             Way::Across(near) => {
                 let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
                 near.document(request, method.clone()).await.unwrap_or_else(gone)

@@ -1,11 +1,12 @@
 //! Nodes that know one another, in a directory of their own.
 
-use std::fmt::Write;
 use std::ops::{Index, IndexMut};
 use std::path::Path;
+use std::time::Duration;
 
 use tempfile::TempDir;
 
+use super::eventually;
 use super::node::Node;
 use super::small_disk::usual;
 use super::turn::Turn;
@@ -15,8 +16,10 @@ pub struct Settings<'a> {
     pub nodes: u16,
     /// Lines of `torc.toml` before its tables.
     pub top: &'a str,
-    /// Tables of `torc.toml`: `[[buckets]]`, `[limits]`.
+    /// Tables of `torc.toml`: `[clock]`, `[limits]`.
     pub tables: &'a str,
+    /// Buckets that are made once it serves: the name, and the settings in JSON.
+    pub buckets: &'a [(&'a str, &'a str)],
     /// Where its directory is made.
     pub below: &'a Path,
     /// The most files that a node may ever have open; what the test itself may, if there is none.
@@ -29,6 +32,7 @@ impl Default for Settings<'_> {
             nodes: 3,
             top: "",
             tables: "",
+            buckets: &[],
             below: usual(),
             open_files_max: None,
         }
@@ -39,7 +43,9 @@ impl Default for Settings<'_> {
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub dir: TempDir,
-    _turn: Turn,
+    /// What the files of all nodes have in common.
+    common: String,
+    turn: Turn,
 }
 
 impl Cluster {
@@ -50,57 +56,68 @@ impl Cluster {
 
     /// Starts a cluster and waits until all of it is ready.
     pub fn start(settings: &Settings<'_>) -> Self {
+        let mut cluster = Self::configure(settings);
+        cluster.start_all();
+        for (name, bucket) in settings.buckets {
+            cluster.make_bucket(name, bucket);
+        }
+        cluster
+    }
+
+    /// Writes the files of nodes that will found a cluster together; starts none.
+    pub fn configure(settings: &Settings<'_>) -> Self {
         let turn = Turn::take();
         let dir = tempfile::Builder::new()
             .prefix("it-")
             .tempdir_in(settings.below)
             .expect("a directory of its own");
-        let base = turn.base_port();
-        let nodes = (1..=settings.nodes).map(|i| {
-            let mut node = Node::new(&format!("n{i}"), base + 10 * (i - 1), dir.path());
-            node.open_files_max = settings.open_files_max;
-            node
-        });
-        let mut cluster = Self {
-            nodes: nodes.collect(),
-            dir,
-            _turn: turn,
-        };
-        cluster.write_configurations(settings);
-        cluster.start_all();
-        cluster
-    }
-
-    fn write_configurations(&self, settings: &Settings<'_>) {
-        let mut members = String::new();
-        for node in &self.nodes {
-            let _ = write!(
-                members,
-                "[[members]]\nname = \"{}\"\nbase_port = {}\n",
-                node.name, node.base_port
-            );
-        }
         let Settings { top, tables, .. } = settings;
         let memory = if top.contains("memory_max") {
             ""
         } else {
             "memory_max = \"96MiB\""
         };
-        for (at, node) in self.nodes.iter().enumerate() {
-            // Nodes of one, two and three threads: nothing that others see depends on their number.
-            let shards = if top.contains("shards") {
-                String::new()
-            } else {
-                format!("shards = {}", at % 3 + 1)
-            };
-            let text = format!(
-                "name = \"{}\"\ndir = \"{}\"\nbase_port = {}\nallow_faults = true\n{shards}\n{memory}\n{top}\n{tables}\n{members}",
-                node.name,
-                node.dir.display(),
-                node.base_port
-            );
-            std::fs::write(&node.config, text).expect("a configuration file");
+        let peer = |at| format!("127.0.0.1:{}", turn.base_port() + 10 * at + 1);
+        let join: Vec<String> = (0..settings.nodes).map(peer).collect();
+        let common = format!("allow_faults = true\njoin = {join:?}\n{memory}\n{top}\n{tables}\n");
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            dir,
+            common,
+            turn,
+        };
+        for _ in 0..settings.nodes {
+            cluster.add().open_files_max = settings.open_files_max;
         }
+        cluster
+    }
+
+    /// Writes the file of one more node, which joins the first ones when it is started.
+    pub fn add(&mut self) -> &mut Node {
+        let at = self.nodes.len();
+        let base_port = self.turn.base_port() + 10 * at as u16;
+        let node = Node::new(&format!("n{}", at + 1), base_port, self.dir.path());
+        let (name, dir, common) = (&node.name, node.dir.display(), &self.common);
+        // Nodes of one, two and three threads: nothing that others see depends on their number.
+        let shards = if common.contains("shards") {
+            String::new()
+        } else {
+            format!("shards = {}", at % 3 + 1)
+        };
+        let text = format!("name = \"{name}\"\ndir = \"{dir}\"\nbase_port = {base_port}\n{shards}\n{common}");
+        std::fs::write(&node.config, text).expect("a configuration file");
+        self.nodes.push(node);
+        &mut self.nodes[at]
+    }
+
+    /// Makes a bucket, and waits until every node knows it.
+    pub fn make_bucket(&self, name: &str, settings: &str) {
+        let path = format!("/v1/buckets/{name}");
+        let made = self[0].ask("PUT", &path, &[], settings.as_bytes());
+        assert!(made.status < 300, "{}", made.text());
+        eventually("all know the bucket", Duration::from_secs(20), || {
+            self.nodes.iter().all(|node| node.get(&path).status == 200)
+        });
     }
 
     /// Starts every node that is down, and waits for all of them.

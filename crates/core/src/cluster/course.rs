@@ -1,0 +1,155 @@
+//! How far the cluster is with what was asked of it. The log holds this, so every node can tell it, and a new leader goes on
+//! where the last one stopped.
+//!
+//! ```text
+//!  any phase ──a wish──▶ Wished ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
+//!  any phase but Settled ──CallOff──▶ Aborted
+//! ```
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{Answer, Cluster, Member, Obstacle, Part, Refusal};
+use crate::id::NodeId;
+
+/// See the module. A wish is any change of the members, of their capacities, or of a bucket's copies.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Phase {
+    /// Every partition is where it should be.
+    #[default]
+    Settled,
+    /// A wish has no plan yet.
+    Wished {
+        /// The plan waits until so many nodes can hold data.
+        awaited: u32,
+    },
+    /// Partitions move. More plans may follow.
+    Planned,
+    /// There is more to do, and no plan for it.
+    Blocked(Obstacle),
+    /// An operator has called the change off. Nothing is planned until the next wish.
+    Aborted,
+}
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct Course {
+    pub(super) phase: Phase,
+    /// The highest id of a member when the cluster was last settled.
+    pub(super) last_settled_node: u32,
+    /// The capacities that wishes have changed since. An abort brings them back.
+    pub(super) capacities_before: BTreeMap<NodeId, u32>,
+}
+
+impl Member {
+    /// Whether it hands over all that it has, and is then removed.
+    #[must_use]
+    pub fn is_leaving(&self) -> bool {
+        self.capacity == 0 && !self.is_gone
+    }
+}
+
+impl Cluster {
+    /// See [`Phase`].
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        self.course.phase
+    }
+
+    /// True if nothing moves and nothing is left to plan.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.course.phase == Phase::Settled
+    }
+
+    /// True if the member has joined since the cluster was last settled, and is to stay.
+    #[must_use]
+    pub fn is_joining(&self, node: NodeId) -> bool {
+        node.0 > self.course.last_settled_node && self.member(node).is_some_and(Member::may_hold)
+    }
+
+    /// How many more nodes the next plan waits for.
+    #[must_use]
+    pub fn nodes_awaited(&self) -> u32 {
+        let Phase::Wished { awaited } = self.course.phase else {
+            return 0;
+        };
+        awaited.saturating_sub(self.holder_count())
+    }
+
+    pub(super) fn holder_count(&self) -> u32 {
+        self.members.values().filter(|member| member.may_hold()).count() as u32
+    }
+
+    /// Something has changed that needs a plan.
+    pub(super) fn want_plan(&mut self) {
+        if !matches!(self.course.phase, Phase::Wished { .. }) {
+            self.course.phase = Phase::Wished { awaited: 0 };
+        }
+    }
+
+    pub(super) fn wish(
+        &mut self,
+        index: u64,
+        capacities: &[(NodeId, u32)],
+        removed: &[NodeId],
+        awaited: u32,
+    ) -> Result<Answer, Refusal> {
+        for &(id, capacity) in capacities {
+            self.set_capacity(id, capacity)?;
+        }
+        for &id in removed {
+            self.remove(index, id)?;
+        }
+        if self.holder_count() == 0 {
+            return Err(Refusal::TooFewNodes);
+        }
+        self.course.phase = Phase::Wished { awaited };
+        Ok(Answer::Done)
+    }
+
+    pub(super) fn set_capacity(&mut self, id: NodeId, capacity: u32) -> Result<(), Refusal> {
+        let member = self.members.get_mut(&id).filter(|member| !member.is_gone);
+        let before = std::mem::replace(&mut member.ok_or(Refusal::Unknown)?.capacity, capacity);
+        if before != capacity {
+            self.course.capacities_before.entry(id).or_insert(before);
+            self.want_plan();
+        }
+        Ok(())
+    }
+
+    pub(super) fn call_off(&mut self, index: u64) {
+        if self.is_settled() {
+            return;
+        }
+        self.change_parts(index, Part::call_off);
+        for (id, capacity) in std::mem::take(&mut self.course.capacities_before) {
+            self.members.entry(id).and_modify(|member| member.capacity = capacity);
+        }
+        self.course.phase = Phase::Aborted;
+    }
+
+    /// Calls off the goals of the partitions that this node was to take.
+    pub(super) fn spare(&mut self, index: u64, node: NodeId) {
+        self.change_parts(index, |part| {
+            if part.takers().any(|taker| taker == node) {
+                part.call_off();
+            }
+        });
+    }
+
+    pub(super) fn conclude(&mut self, obstacle: Option<Obstacle>) -> Result<Answer, Refusal> {
+        match obstacle {
+            Some(obstacle) => self.course.phase = Phase::Blocked(obstacle),
+            None if self.is_at_rest() => self.mark_settled(),
+            None => return Err(Refusal::Moving),
+        }
+        Ok(Answer::Done)
+    }
+
+    pub(super) fn mark_settled(&mut self) {
+        self.course = Course {
+            last_settled_node: self.last_node,
+            ..Course::default()
+        };
+    }
+}

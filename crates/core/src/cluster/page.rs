@@ -1,0 +1,103 @@
+//! A page: the whole cluster as one entry of the log left it. A node begins its log with a page when it founds or joins a
+//! cluster, and when it lacks too many entries.
+
+use bytes::Bytes;
+
+use crate::cluster::ledger::beginning;
+use crate::cluster::{Cluster, Part};
+use crate::cursor::{Cursor, push_bytes};
+use crate::id::NodeId;
+use crate::limits::{CLUSTER_MEMBERS_MAX, PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX};
+use crate::raft::{Position, Seat, Start};
+use crate::storage::LogChange;
+
+/// No honest log comes this far, and sums of such numbers don't overflow.
+const INDEX_MAX: u64 = 1 << 49;
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Page {
+    /// The entry, and who voted then.
+    pub start: Start,
+    /// What all entries up to it have led to.
+    pub cluster: Cluster,
+}
+
+impl Page {
+    /// The first page of a group. The founder is its only voter, and adds the others.
+    #[must_use]
+    pub fn founding(cluster: Cluster, founder: NodeId, seed: u64) -> Self {
+        let (term, index) = (1, cluster.epoch);
+        let (at, voters) = (Position { term, index }, vec![seat(founder, seed | 1)]);
+        let start = Start { at, voters };
+        Self { start, cluster }
+    }
+
+    /// What the founder's disk must hold of a founding page before the node starts.
+    #[must_use]
+    pub fn log_of_founder(&self) -> LogChange {
+        beginning(self.start.voters[0], self)
+    }
+
+    /// The same for any other disk. It gets a seat that has promised nothing; `seed` is drawn at random.
+    #[must_use]
+    pub fn log_of(&self, node: NodeId, seed: u64) -> LogChange {
+        // Even, so it is never a founder's. 0 stands for a seat that is not known.
+        beginning(seat(node, (seed << 1).max(2)), self)
+    }
+
+    /// Its bytes.
+    #[must_use]
+    pub fn to_bytes(&self) -> Bytes {
+        let mut out = Vec::new();
+        push_bytes(&mut out, &self.start.to_bytes());
+        out.extend_from_slice(&self.cluster.to_bytes());
+        out.into()
+    }
+
+    /// Reads what [`Page::to_bytes`] gave; `None` if it is malformed, or no cluster that a node could serve.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let mut cursor = Cursor::new(bytes);
+        let length = cursor.count(1).ok()?;
+        let start = Start::from_bytes(cursor.take(length).ok()?)?;
+        let cluster = Cluster::from_bytes(&bytes[cursor.at()..])?;
+        let is_in_log = cluster.epoch <= start.at.index && start.at.index.max(start.at.term) < INDEX_MAX;
+        (is_in_log && cluster.is_sound()).then_some(Self { start, cluster })
+    }
+}
+
+fn seat(node: NodeId, number: u64) -> Seat {
+    Seat { node, number }
+}
+
+impl Cluster {
+    /// Whether it has the shape that commands keep.
+    fn is_sound(&self) -> bool {
+        let is_placed = |parts: &[Part]| {
+            parts.len() == usize::from(self.partitions) && parts.iter().all(|part| self.is_sound_part(part))
+        };
+        let mut buckets = self.buckets.iter();
+        (PARTITIONS_MIN..=PARTITIONS_MAX).contains(&u32::from(self.partitions))
+            && self.members.len() <= CLUSTER_MEMBERS_MAX
+            && self.last_node.max(self.last_bucket).max(self.last_placement) < u32::MAX / 2
+            && self
+                .members()
+                .all(|(id, member)| id.0 <= self.last_node && self.dcs.contains(&member.dc))
+            && self
+                .placements()
+                .all(|(_, placement)| placement.wanted.is_sound() && is_placed(&placement.parts))
+            && buckets.all(|(id, (bucket, placement))| bucket.id == *id && self.placements.contains_key(placement))
+    }
+
+    fn is_sound_part(&self, part: &Part) -> bool {
+        let are_members = |nodes: &[NodeId]| {
+            let is_once = |(at, node)| self.members.contains_key(node) && !nodes[..at].contains(node);
+            nodes.len() <= usize::from(REPLICAS_MAX) && nodes.iter().enumerate().all(is_once)
+        };
+        let sides = [&part.homes, &part.next_homes(), &part.wanted()];
+        part.epoch <= self.epoch
+            && are_members(&part.stand_ins)
+            && sides.iter().all(|homes| !homes.is_empty() && are_members(homes))
+    }
+}

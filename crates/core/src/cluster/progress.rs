@@ -1,0 +1,125 @@
+//! How far the moves are, node by node, and which nodes they wait for.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{Cluster, Homes, Part, Place, Stage, Survey};
+use crate::id::{NodeId, PartitionId};
+
+/// What a node has and is to have, in copies of partitions. Each placement counts by itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Share {
+    /// Copies that reads ask it for.
+    pub holds: u32,
+    /// Copies that it has yet to take.
+    pub to_take: u32,
+    /// Copies that it has yet to give.
+    pub to_give: u32,
+    /// Partitions that it has yet to clear out.
+    pub to_clear: u32,
+}
+
+/// What a partition needs of a node that can't do it now.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Duty {
+    /// It is to give its copy, and is away.
+    Give,
+    /// It is to take a copy, and is away.
+    Take,
+    /// It is to take a copy, and its disk is full.
+    MakeRoom,
+    /// It stays a home, and is away. A change needs those that stay unless one living node hands over to another.
+    Stay,
+    /// It is to clear out, and is away.
+    Clear,
+}
+
+impl Part {
+    /// The nodes of the goal that reads don't ask yet.
+    pub(super) fn takers(&self) -> impl Iterator<Item = NodeId> {
+        let readers: Homes = self.readers();
+        self.goal
+            .iter()
+            .flatten()
+            .copied()
+            .filter(move |node| !readers.contains(node))
+    }
+}
+
+impl Cluster {
+    /// All partitions of all placements.
+    pub fn parts(&self) -> impl Iterator<Item = &Part> {
+        self.placements.values().flat_map(|placement| &placement.parts)
+    }
+
+    /// The share of each member.
+    #[must_use]
+    pub fn shares(&self) -> BTreeMap<NodeId, Share> {
+        let mut shares: BTreeMap<NodeId, Share> = self.members().map(|(id, _)| (id, Share::default())).collect();
+        for part in self.parts() {
+            let wanted = part.wanted();
+            for node in part.readers() {
+                let share = shares.entry(node).or_default();
+                share.holds += 1;
+                share.to_give += u32::from(!wanted.contains(&node));
+            }
+            for node in part.takers() {
+                shares.entry(node).or_default().to_take += 1;
+            }
+            for node in &part.former {
+                shares.entry(*node).or_default().to_clear += 1;
+            }
+        }
+        shares
+    }
+
+    /// How many partitions wait for each node, and for what.
+    #[must_use]
+    pub fn waits(&self, survey: &Survey) -> BTreeMap<(NodeId, Duty), u32> {
+        let mut waits = BTreeMap::new();
+        for wait in self
+            .restless()
+            .filter_map(|(place, part)| self.wait_of(place, part, survey))
+        {
+            *waits.entry(wait).or_default() += 1;
+        }
+        waits
+    }
+
+    /// True if some partition can take its next step.
+    #[must_use]
+    pub fn is_moving(&self, survey: &Survey) -> bool {
+        self.restless()
+            .any(|(place, part)| self.wait_of(place, part, survey).is_none())
+    }
+
+    /// The partitions that are not at rest.
+    pub fn restless(&self) -> impl Iterator<Item = (Place, &Part)> {
+        let all = self.placements().flat_map(|(placement, of)| {
+            let places = (0..)
+                .map(PartitionId)
+                .map(move |partition| Place { placement, partition });
+            places.zip(&of.parts)
+        });
+        all.filter(|(_, part)| !part.is_at_rest())
+    }
+
+    fn wait_of(&self, place: Place, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
+        let is_away = |node: &NodeId| survey.away.contains(node);
+        let changing = part.change.map(|change| (change.gives, change.takes));
+        let next = changing.or_else(|| self.moves(place).first().map(|next| (next.gives, next.takes)));
+        let Some((gives, takes)) = next else {
+            let first = part.former.first().filter(|_| part.former.iter().all(is_away));
+            return first.map(|node| (*node, Duty::Clear));
+        };
+        let copies = takes.filter(|_| part.change.is_none_or(|change| change.stage == Stage::Joining));
+        let is_handed_over = takes.is_some() && gives.is_some_and(|node| !self.was_removed(node));
+        let stays = part.next_homes().into_iter().find(is_away).filter(|_| !is_handed_over);
+        let duties = [
+            (copies.filter(is_away), Duty::Take),
+            (gives.filter(is_away), Duty::Give),
+            (copies.filter(|node| survey.full.contains(node)), Duty::MakeRoom),
+            (stays, Duty::Stay),
+        ];
+        duties.into_iter().find_map(|(node, duty)| Some((node?, duty)))
+    }
+}

@@ -1,0 +1,50 @@
+//! Rescue: a survivor founds the group anew when a majority of its voters is lost for good.
+//!
+//! The rescue starts from the newest ring in reach, and removes every member that is out of reach. So no member has acted on a
+//! ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log begins a new *era*:
+//! its entries have higher numbers than any that the old group could have written.
+
+use crate::cluster::Cluster;
+use crate::id::NodeId;
+
+/// The low bits of an entry's number count within its era.
+const ERA_SHIFT: u32 = 32;
+/// The lost voters may have given out ids that no survivor knows. So many are skipped.
+const IDS_SKIPPED: u32 = 1_000;
+
+/// Why there is no rescue.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NoRescue {
+    /// The group works.
+    #[error(
+        "the cluster group has a leader, or had one a few seconds ago: remove a lost node with `torc cluster remove`, or ask again in ten seconds"
+    )]
+    HasLeader,
+    /// This node can't vouch for the ring yet.
+    #[error("this node is still catching up with the others: ask again in a few seconds")]
+    Behind,
+}
+
+/// The era of an entry.
+pub(super) fn era_of(index: u64) -> u64 {
+    index >> ERA_SHIFT
+}
+
+impl Cluster {
+    /// The cluster after `rescuer` has rescued it without the `lost`.
+    pub(super) fn rescued(&self, rescuer: NodeId, lost: &[NodeId]) -> Self {
+        // Survivors that rescue at the same moment begin different eras, and all follow the highest.
+        let rank = self.members.keys().filter(|id| **id <= rescuer).count() as u64;
+        let index = (era_of(self.epoch) + rank) << ERA_SHIFT;
+        let mut next = self.clone();
+        for &node in lost {
+            next.mark_gone(index, node);
+        }
+        next.forget_gone(index);
+        next.change_parts(index, |part| part.epoch = index);
+        next.last_node += IDS_SKIPPED;
+        next.last_bucket += IDS_SKIPPED;
+        (next.epoch, next.decided) = (index, index);
+        next
+    }
+}

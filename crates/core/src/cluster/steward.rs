@@ -1,0 +1,214 @@
+//! The steward turns wishes into plans, until every partition is where it should be. It runs at the leader of the cluster
+//! group, and keeps nothing but timers: the rest is in the log (`course.rs`). Its commands name the epoch that it saw, so a
+//! lost, late or repeated one does no harm, and neither does a second steward.
+//!
+//! Only a wish changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.
+//! So plans don't chase one another.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::cluster::{Cluster, Command, Conditions, Obstacle, Part, Phase, Plan, Survey};
+use crate::id::NodeId;
+use crate::time::Time;
+
+/// A plan waits so long after a join, in milliseconds: nodes that are started together move less under one goal.
+const QUIET_MS: u64 = 5_000;
+/// The same in a cluster with less than [`FEW_BYTES`], where a move too many costs little.
+const QUIET_MS_FEW: u64 = 1_000;
+const FEW_BYTES: u64 = 256 << 20;
+/// A plan waits so long for nodes that were announced, in milliseconds: the time to start a machine.
+const AWAITED_MS_MAX: u64 = 300_000;
+/// A plan waits so long for a node that has just gone silent or joined, in milliseconds: others would get its share.
+const SILENT_MS_MAX: u64 = 10_000;
+/// Moves to a node that is away for so long are called off, in milliseconds. After a restart it goes on copying.
+const TAKER_AWAY_MS_MAX: u64 = 300_000;
+/// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second number.
+const AGAIN_MS: u64 = 1_000;
+const AGAIN_MS_MAX: u64 = 16_000;
+
+/// See the module. A node that becomes the leader starts with a new one.
+#[derive(Debug, Default)]
+pub struct Steward {
+    away_since: BTreeMap<NodeId, Time>,
+    /// The newest member's id, and when it was first seen.
+    joined: Option<(u32, Time)>,
+    /// Since when a plan waits for nodes that were announced.
+    awaits_since: Option<Time>,
+    /// Since when a plan is due.
+    due_since: Option<Time>,
+    last: Option<Attempt>,
+}
+
+/// The last chore.
+#[derive(Debug)]
+struct Attempt {
+    decided: u64,
+    away: BTreeSet<NodeId>,
+    at: Time,
+    pause_ms: u64,
+}
+
+/// What the steward wants done.
+#[derive(Debug)]
+pub enum Chore {
+    /// Propose this.
+    Propose(Command),
+    /// Make a plan.
+    Plan(Arc<Cluster>, Conditions),
+}
+
+impl Steward {
+    /// What is to be done now. Call it several times a second, but not while a chore is being worked.
+    pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
+        self.note(now, cluster, survey);
+        if matches!(cluster.phase(), Phase::Settled | Phase::Aborted) {
+            self.due_since = None;
+            return None;
+        }
+        let is_same = |last: &&Attempt| last.decided == cluster.decided && last.away == survey.away;
+        let pause_ms = match self.last.as_ref().filter(is_same) {
+            Some(last) if now < last.at.plus_ms(last.pause_ms) => return None,
+            Some(last) => (last.pause_ms * 2).min(AGAIN_MS_MAX),
+            None => AGAIN_MS,
+        };
+        let chore = self.choose(now, cluster, survey)?;
+        self.due_since = None;
+        self.last = Some(Attempt {
+            decided: cluster.decided,
+            away: survey.away.clone(),
+            at: now,
+            pause_ms,
+        });
+        Some(chore)
+    }
+
+    fn note(&mut self, now: Time, cluster: &Cluster, survey: &Survey) {
+        self.away_since.retain(|node, _| survey.away.contains(node));
+        for node in &survey.away {
+            self.away_since.entry(*node).or_insert(now);
+        }
+        if self.joined.is_none_or(|(newest, _)| newest != cluster.last_node) {
+            self.joined = Some((cluster.last_node, now));
+        }
+        self.awaits_since = (cluster.nodes_awaited() > 0).then(|| self.awaits_since.unwrap_or(now));
+    }
+
+    fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
+        let expected = cluster.epoch;
+        let takers: BTreeSet<NodeId> = cluster.parts().flat_map(Part::takers).collect();
+        let is_lost = |node: &&NodeId| {
+            let since = self.away_since.get(node);
+            since.is_some_and(|since| since.plus_ms(TAKER_AWAY_MS_MAX) <= now)
+        };
+        if let Some(&node) = takers.iter().find(is_lost) {
+            return Some(Chore::Propose(Command::Spare { expected, node }));
+        }
+        if matches!(cluster.phase(), Phase::Wished { .. }) {
+            if self.waits_for_joins(now, cluster, survey) {
+                return None;
+            }
+        } else if cluster.is_moving(survey) {
+            return None;
+        } else if let Some(command) = dismissal(cluster, survey) {
+            return Some(Chore::Propose(command));
+        }
+        let is_recent = |since: &Time| now < since.plus_ms(SILENT_MS_MAX);
+        if is_recent(self.due_since.get_or_insert(now)) && self.away_since.values().any(is_recent) {
+            return None;
+        }
+        let mut conditions = survey.conditions(cluster);
+        // A taker keeps its goals until it is spared.
+        conditions.away.retain(|node| !takers.contains(node));
+        Some(Chore::Plan(Arc::clone(cluster), conditions))
+    }
+
+    fn waits_for_joins(&self, now: Time, cluster: &Cluster, survey: &Survey) -> bool {
+        let quiet_ms = if survey.data_bytes() < FEW_BYTES {
+            QUIET_MS_FEW
+        } else {
+            QUIET_MS
+        };
+        let is_fresh = |(newest, at): (u32, Time)| {
+            // Without its usage a plan could fill its disk.
+            let is_unmeasured = !survey.usage.is_empty() && !survey.usage.contains_key(&NodeId(newest));
+            let wait_ms = if is_unmeasured { SILENT_MS_MAX } else { quiet_ms };
+            cluster.is_joining(NodeId(newest)) && now < at.plus_ms(wait_ms)
+        };
+        self.joined.is_some_and(is_fresh)
+            || self
+                .awaits_since
+                .is_some_and(|since| now < since.plus_ms(AWAITED_MS_MAX))
+    }
+}
+
+/// Removes the leavers that neither a partition nor the group needs any more.
+fn dismissal(cluster: &Cluster, survey: &Survey) -> Option<Command> {
+    let leavers = cluster.members().filter(|(_, member)| member.is_leaving());
+    let is_free = |node: &NodeId| !survey.voters.contains(node) && !cluster.parts().any(|part| part.names(*node));
+    let removed: Vec<NodeId> = leavers.map(|(id, _)| id).filter(is_free).collect();
+    (!removed.is_empty()).then_some(Command::Wish {
+        expected: cluster.epoch,
+        capacities: Vec::new(),
+        removed,
+        awaited: 0,
+    })
+}
+
+impl Chore {
+    /// The command to propose, if there is one. A plan for a thousand nodes takes seconds: keep this off the node's thread.
+    #[must_use]
+    pub fn work(self) -> Option<Command> {
+        match self {
+            Self::Propose(command) => Some(command),
+            Self::Plan(cluster, conditions) => plan(&cluster, &conditions),
+        }
+    }
+}
+
+fn plan(cluster: &Cluster, conditions: &Conditions) -> Option<Command> {
+    let expected = cluster.epoch;
+    let mut goals = match Plan::new(cluster, conditions) {
+        Ok(plan) => plan.goals,
+        Err(obstacle) => return blocked(cluster, obstacle),
+    };
+    let is_wished = matches!(cluster.phase(), Phase::Wished { .. });
+    goals.retain(|(place, _)| is_wished || cluster.part(*place).is_some_and(|part| part.goal.is_none()));
+    if is_wished || !goals.is_empty() {
+        return Some(Command::Plan { expected, goals });
+    }
+    if !cluster.is_at_rest() {
+        return None;
+    }
+    if let Some(node) = missed(cluster, &conditions.away) {
+        return blocked(cluster, Obstacle::Away { node });
+    }
+    let has_leaver = cluster.members().any(|(_, member)| member.is_leaving());
+    let obstacle = None;
+    (!has_leaver).then_some(Command::Conclude { expected, obstacle })
+}
+
+/// One of the nodes that are away, if it would get copies were it there.
+fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
+    if away.is_empty() {
+        return None;
+    }
+    let ideal = Plan::new(cluster, &Conditions::default()).ok()?;
+    ideal
+        .moves
+        .iter()
+        .filter_map(|next| next.takes)
+        .find(|node| away.contains(node))
+}
+
+/// Records an obstacle, unless the log has it already. The room on a disk changes all the time, and is no news.
+fn blocked(cluster: &Cluster, obstacle: Obstacle) -> Option<Command> {
+    let is_known = match (cluster.phase(), obstacle) {
+        (Phase::Blocked(Obstacle::Full { node: known, .. }), Obstacle::Full { node, .. }) => known == node,
+        (phase, _) => phase == Phase::Blocked(obstacle),
+    };
+    (!is_known).then_some(Command::Conclude {
+        expected: cluster.epoch,
+        obstacle: Some(obstacle),
+    })
+}

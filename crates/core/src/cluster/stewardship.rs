@@ -1,0 +1,302 @@
+//! Stories of the steward, with nodes that take their steps at random.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::bucket::Bucket;
+use crate::cluster::histories::next_steps;
+use crate::cluster::tests::{Group, member};
+use crate::cluster::{
+    Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Step, Steward, Survey, Wish,
+};
+use crate::gossip::member::Usage;
+use crate::id::{BucketId, NodeId};
+use crate::random::Random;
+use crate::ring::{Ring, Wanted};
+use crate::time::Time;
+
+const TICK_MS: u64 = 250;
+
+struct World {
+    group: Group,
+    steward: Steward,
+    survey: Survey,
+    now: Time,
+    random: Random,
+    /// Of ten proposals of the steward, so many are lost.
+    lost_of_ten: u64,
+    /// Copies that were made.
+    copied: u32,
+}
+
+impl World {
+    fn new(nodes: u32, seed: u64) -> Self {
+        let cluster = Cluster::found(7, 16, (1..=nodes).map(member).collect(), Bucket::initial());
+        Self {
+            group: Group { cluster, index: 1 },
+            steward: Steward::default(),
+            survey: Survey::default(),
+            now: Time(0),
+            random: Random::new(seed),
+            lost_of_ten: 0,
+            copied: 0,
+        }
+    }
+
+    fn join_in(&mut self, rack: &str) {
+        let (number, rack) = (self.group.cluster.last_node + 1, rack.into());
+        let join = Command::Join(NodeId(number), Member { rack, ..member(number) });
+        self.group.apply(join).expect("it is new");
+    }
+
+    fn join(&mut self) {
+        self.join_in("rack1");
+    }
+
+    fn wish(&mut self, fill: impl FnOnce(&mut Wish)) -> Result<(), Objection> {
+        let mut wish = Wish::default();
+        fill(&mut wish);
+        let preview = wish.preview(&self.group.cluster, &self.survey)?;
+        self.group.apply(preview.command).expect("it was tried");
+        Ok(())
+    }
+
+    /// Steps are taken between each plan and its entry.
+    fn pass_ms(&mut self, ms: u64) {
+        for _ in 0..ms / TICK_MS {
+            self.now = self.now.plus_ms(TICK_MS);
+            let cluster = Arc::new(self.group.cluster.clone());
+            let chore = self.steward.look(self.now, &cluster, &self.survey);
+            self.survey.voters = cluster.voters(&self.survey.voters, |_| false);
+            (0..4).for_each(|_| self.step());
+            if let Some(command) = chore.and_then(|chore| chore.work())
+                && self.random.below(10) >= self.lost_of_ten
+            {
+                let _ = self
+                    .group
+                    .apply(Command::from_bytes(&command.to_bytes()).expect("it can be read"));
+            }
+        }
+    }
+
+    fn step(&mut self) {
+        let steps = next_steps(&self.group.cluster);
+        let Some(Command::Steps(drawn)) = steps.get(self.random.below(steps.len() as u64) as usize) else {
+            return;
+        };
+        let (place, _, step) = drawn[0];
+        let change = self.group.cluster.part(place).and_then(|part| part.change);
+        let (gives, takes) = change.map_or((None, None), |change| (change.gives, change.takes));
+        let needed = match step {
+            Step::Join { gives, takes } => [gives, takes],
+            Step::Switch => [gives, takes],
+            Step::Finish => [gives, None],
+            Step::Clear(node) | Step::Ready(node) => [Some(node), None],
+        };
+        if !needed.iter().flatten().any(|node| self.survey.away.contains(node)) {
+            self.group.apply(Command::Steps(drawn.clone())).expect("it is next");
+            self.copied += u32::from(step == Step::Switch && takes.is_some());
+        }
+    }
+
+    /// Gives back how many copies each member holds.
+    fn settle(&mut self) -> Vec<u32> {
+        let end = self.now.plus_ms(200_000);
+        while !self.group.cluster.is_settled() {
+            assert!(self.now < end, "it does not settle: {:?}", self.group.cluster);
+            self.pass_ms(TICK_MS);
+        }
+        let cluster = &self.group.cluster;
+        assert_eq!(
+            Plan::new(cluster, &Conditions::default()).map(|plan| plan.goals),
+            Ok(Vec::new())
+        );
+        cluster.shares().values().map(|share| share.holds).collect()
+    }
+
+    fn measure(&mut self, node: u32, data_bytes: u64, room_bytes: u64) {
+        let usage = Usage {
+            data_bytes,
+            room_bytes,
+            is_ready: true,
+            ..Usage::default()
+        };
+        self.survey.usage.insert(NodeId(node), usage);
+    }
+}
+
+fn names(numbers: &[u32]) -> Vec<String> {
+    numbers.iter().map(|number| format!("n{number}")).collect()
+}
+
+#[test]
+fn joins_close_together_make_one_goal_and_leavers_are_removed_when_drained() {
+    let mut world = World::new(3, 1);
+    for _ in 0..3 {
+        world.join();
+        world.pass_ms(750);
+        assert!(world.group.cluster.is_at_rest());
+    }
+    assert_eq!((world.settle(), world.copied), (vec![8; 6], 24));
+    world.wish(|wish| wish.leave = names(&[1, 2, 5])).expect("three stay");
+    assert_eq!((world.settle(), world.copied), (vec![16; 3], 48));
+}
+
+#[test]
+fn copies_rise_to_what_buckets_want_as_nodes_join() {
+    let mut world = World::new(1, 1);
+    for holds in [vec![16; 2], vec![16; 3], vec![12; 4]] {
+        world.join();
+        assert_eq!(world.settle(), holds);
+    }
+}
+
+#[test]
+fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
+    let mut world = World::new(3, 1);
+    world.wish(|wish| wish.expect_nodes = 6).expect("nothing is in the way");
+    world.join();
+    world.pass_ms(290_000);
+    assert_eq!((world.copied, world.group.cluster.nodes_awaited()), (0, 2));
+    assert_eq!(world.settle(), [12; 4]);
+}
+
+#[test]
+fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
+    let mut world = World::new(4, 1);
+    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    while world.copied < 3 {
+        world.pass_ms(TICK_MS);
+    }
+    world.group.call_off().expect("it always may be");
+    let copied = world.copied;
+    world.steward = Steward::default();
+    world.group.cluster = Cluster::from_bytes(&world.group.cluster.to_bytes()).expect("it can be read");
+    world.pass_ms(60_000);
+    assert_eq!((world.group.cluster.phase(), world.copied), (Phase::Aborted, copied));
+    world.wish(|_| ()).expect("nothing is in the way");
+    assert_eq!(world.settle(), [12; 4]);
+}
+
+#[test]
+fn moves_to_a_dead_taker_are_called_off_after_five_minutes_and_planned_again_when_it_returns() {
+    let (mut world, taker) = (World::new(3, 1), NodeId(4));
+    world.join();
+    world.pass_ms(1_500);
+    world.survey.away.insert(taker);
+    let duties = |world: &World| Vec::from_iter(world.group.cluster.waits(&world.survey).into_keys());
+    world.pass_ms(290_000);
+    assert_eq!(duties(&world), [(taker, Duty::Take)]);
+    world.pass_ms(40_000);
+    assert_eq!(duties(&world), [(taker, Duty::Clear)]);
+    world.survey.away.clear();
+    assert_eq!(world.settle(), [12; 4]);
+}
+
+#[test]
+fn a_replaced_node_hands_its_share_to_its_successor_alone() {
+    let mut world = World::new(4, 1);
+    assert_eq!(
+        world.wish(|wish| wish.remove = names(&[2])),
+        Err(Objection::Running("n2".into()))
+    );
+    world.survey.away.insert(NodeId(2));
+    assert_eq!(
+        world.wish(|wish| wish.leave = names(&[2])),
+        Err(Objection::Away("n2".into()))
+    );
+    world
+        .wish(|wish| wish.replace = BTreeMap::from([("n2".into(), None)]))
+        .expect("it is a member");
+    world.survey.away.clear();
+    world.pass_ms(60_000);
+    world.join();
+    assert_eq!((world.settle(), world.copied), (vec![12; 4], 12));
+}
+
+#[test]
+fn a_join_that_would_fill_a_disk_is_blocked_until_there_is_room() {
+    let mut world = World::new(3, 1);
+    world.join();
+    (1..=3).for_each(|node| world.measure(node, 1_600, 0));
+    world.pass_ms(3_000);
+    world.measure(4, 0, 1_199);
+    world.pass_ms(3_000);
+    let full = Obstacle::Full {
+        node: NodeId(4),
+        bytes: 1_200,
+        room: 1_199,
+    };
+    assert_eq!(world.group.cluster.phase(), Phase::Blocked(full));
+    assert_eq!(world.wish(|_| ()), Err(Objection::Obstacle(full)));
+    world.measure(4, 0, 1_200);
+    assert_eq!(world.settle(), [12; 4]);
+}
+
+#[test]
+fn a_node_may_stop_only_if_the_others_make_every_quorum() {
+    let mut world = World::new(3, 1);
+    let ring = Ring::of(Arc::new(world.group.cluster.clone()));
+    let verdict = |world: &World, node| {
+        world
+            .survey
+            .may_stop(NodeId(node), &ring)
+            .map_err(|needed| needed.unfit)
+    };
+    (1..=2).for_each(|node| world.measure(node, 0, 0));
+    assert_eq!((verdict(&world, 1), verdict(&world, 3)), (Err(vec![NodeId(3)]), Ok(())));
+    world.measure(3, 0, 0);
+    assert_eq!(verdict(&world, 1), Ok(()));
+    world.survey.away.insert(NodeId(2));
+    assert_eq!(verdict(&world, 1), Err(vec![NodeId(2)]));
+}
+
+#[test]
+fn any_wishes_come_to_rest_while_nodes_are_away_and_settle_when_all_are_back() {
+    for seed in 0..40 {
+        let mut world = World::new(4, seed);
+        world.lost_of_ten = 2;
+        for _ in 0..12 {
+            disturb(&mut world);
+            let ms = world.random.below(6_000);
+            world.pass_ms(ms);
+        }
+        let mut epochs = vec![0];
+        while epochs.last() != Some(&world.group.cluster.epoch()) {
+            assert!(epochs.len() < 20, "seed {seed}: plans chase one another: {epochs:?}");
+            epochs.push(world.group.cluster.epoch());
+            world.pass_ms(20_000);
+        }
+        world.survey.away.clear();
+        // Removals may have left too few for a leaver's copies.
+        (0..3).for_each(|_| world.join());
+        world.settle();
+        assert!(
+            world.group.cluster.members().all(|(_, member)| member.may_hold()),
+            "seed {seed}"
+        );
+    }
+}
+
+fn disturb(world: &mut World) {
+    let node = 1 + world.random.below(world.group.cluster.last_node.into()) as u32;
+    let number = 1 + world.random.below(4) as u8;
+    match world.random.below(10) {
+        0..3 => world.join_in(&format!("rack{number}")),
+        3 => drop(world.wish(|wish| wish.leave = names(&[node]))),
+        4 => drop(world.wish(|wish| wish.capacity = BTreeMap::from([(format!("n{node}"), number.into())]))),
+        5 => {
+            world.survey.away.insert(NodeId(node));
+            drop(world.wish(|wish| wish.remove = names(&[node])));
+        }
+        6 => world.survey.away = [NodeId(node)].into(),
+        7 => {
+            let resize = world.group.cluster.to_resize(BucketId(1), Wanted::Copies(number));
+            let _ = world.group.apply(resize.expect("it is a bucket"));
+        }
+        8 => assert!(world.group.call_off().is_ok()),
+        _ => world.steward = Steward::default(),
+    }
+    let cluster = &world.group.cluster;
+    world.survey.away.retain(|node| !cluster.was_removed(*node));
+}

@@ -1,0 +1,112 @@
+//! What one node sees of the members, and no log says: which of them answer, and how full they are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::bucket::{Bucket, Mode};
+use crate::cluster::{Cluster, Conditions};
+use crate::gossip::member::Usage;
+use crate::id::NodeId;
+use crate::quorum::{Home, Need, QuorumSize};
+use crate::ring::Ring;
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Survey {
+    /// Members that this node can't reach.
+    pub away: BTreeSet<NodeId>,
+    /// Members whose disks take no more values.
+    pub full: BTreeSet<NodeId>,
+    /// What each member said last, this node included.
+    pub usage: BTreeMap<NodeId, Usage>,
+    /// The voters of the cluster group.
+    pub voters: Vec<NodeId>,
+}
+
+/// Why requests would fail without a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Needed<'a> {
+    /// A bucket whose own r or w could not be met.
+    pub bucket: &'a Bucket,
+    /// Other homes that are away, full or not ready. If there are none, the bucket's quorums always need the node.
+    pub unfit: Vec<NodeId>,
+}
+
+impl Survey {
+    /// The voters that are out of reach, if the others are no majority.
+    #[must_use]
+    pub fn missing_majority(&self) -> Option<Vec<NodeId>> {
+        let voters = self.voters.iter().copied();
+        let missing: Vec<NodeId> = voters.filter(|voter| self.away.contains(voter)).collect();
+        (missing.len() * 2 >= self.voters.len()).then_some(missing)
+    }
+
+    /// The bytes of all members together.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        self.usage
+            .values()
+            .map(|usage| usage.data_bytes)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// The bytes of one copy of a partition, on average. Nodes don't say how large each bucket is.
+    #[must_use]
+    pub fn partition_bytes(&self, cluster: &Cluster) -> u64 {
+        let homes = cluster.parts().flat_map(|part| &part.homes);
+        let copies = homes.filter(|home| self.usage.contains_key(home)).count();
+        self.data_bytes().checked_div(copies as u64).unwrap_or(0)
+    }
+
+    /// What a plan has to know.
+    #[must_use]
+    pub fn conditions(&self, cluster: &Cluster) -> Conditions {
+        let bytes = self.partition_bytes(cluster);
+        Conditions {
+            away: self.away.clone(),
+            room: self.usage.iter().map(|(id, usage)| (*id, usage.room_bytes)).collect(),
+            partition_bytes: cluster.placements().map(|(id, _)| (id, bytes)).collect(),
+        }
+    }
+
+    /// Whether every strict request with its bucket's r or w finds enough homes without this node.
+    ///
+    /// # Errors
+    /// The first bucket for which that is not so.
+    pub fn may_stop<'a>(&self, node: NodeId, ring: &'a Ring) -> Result<(), Needed<'a>> {
+        let counts = |home: NodeId| home != node && self.is_fit(home);
+        for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
+            for partition in ring.partitions_of(node, bucket.id) {
+                let homes = ring.homes((partition, bucket.id));
+                let asked = [
+                    (bucket.r, &homes[..]),
+                    (bucket.w, &homes[..]),
+                    (bucket.w, homes.others()),
+                ];
+                if !asked.iter().all(|(size, side)| is_met(*size, side, counts)) {
+                    let others = homes.writers().map(|home| home.node).filter(|home| *home != node);
+                    let unfit = others.filter(|home| !self.is_fit(*home)).collect();
+                    return Err(Needed { bucket, unfit });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_fit(&self, node: NodeId) -> bool {
+        let is_ready = self.usage.get(&node).is_some_and(|usage| usage.is_ready);
+        is_ready && !self.away.contains(&node) && !self.full.contains(&node)
+    }
+}
+
+/// Whether the homes that count make this quorum, for clients in each of their data centres.
+fn is_met(size: QuorumSize, homes: &[Home], counts: impl Fn(NodeId) -> bool) -> bool {
+    let counting = || homes.iter().filter(|home| counts(home.node));
+    homes.iter().all(|asked| match size.need(homes, asked.dc) {
+        Ok(Need::Any(count)) => counting().count() >= usize::from(count),
+        Ok(Need::PerDc(needs)) => needs
+            .iter()
+            .all(|(dc, count)| counting().filter(|home| home.dc == *dc).count() >= usize::from(*count)),
+        // Such requests fail with the node too.
+        Err(_) => true,
+    })
+}

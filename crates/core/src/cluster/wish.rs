@@ -1,0 +1,181 @@
+//! What an operator asks of the members, by name. A wish is tried on a copy of the cluster: that shows what it would move and
+//! what it could lose, before anything is proposed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Plan, Refusal, Survey};
+use crate::id::NodeId;
+
+/// See the module. An empty wish asks for a plan of what is left to do.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Wish {
+    /// Running nodes that hand over their copies and go.
+    pub leave: Vec<String>,
+    /// Lost nodes that go at once.
+    pub remove: Vec<String>,
+    /// Nodes that leave or, if they are away, are removed. A successor that is named gets the node's capacity. Otherwise the
+    /// successor is a node that is joining, or the next one that joins.
+    pub replace: BTreeMap<String, Option<String>>,
+    /// New capacities.
+    pub capacity: BTreeMap<String, u32>,
+    /// Nothing is planned until there are so many nodes.
+    pub expect_nodes: u32,
+}
+
+/// What would come of a wish.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Preview {
+    /// The command that makes it.
+    pub command: Command,
+    /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
+    pub after: Cluster,
+    /// How many partitions wait for a later plan.
+    pub waiting: usize,
+    /// How many nodes have to join first.
+    pub awaited: u32,
+    /// The members that it removes at once.
+    pub removed: Vec<NodeId>,
+}
+
+/// Why a wish is not proposed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Objection {
+    /// No member has this name.
+    NoMember(String),
+    /// The wish says two things of this member.
+    NamedTwice(String),
+    /// It is to be removed, but it answers, and could hand over its copies.
+    Running(String),
+    /// It is to leave or to succeed another, but it does not answer.
+    Away(String),
+    /// There would be no plan.
+    Obstacle(Obstacle),
+    /// The group would refuse it.
+    Refused(Refusal),
+}
+
+/// What a bucket loses with nodes that are removed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Loss {
+    /// Its name.
+    pub bucket: Arc<str>,
+    /// The most copies that one partition loses. A write with no higher w may have had no others.
+    pub copies_max: usize,
+    /// Partitions that lose all their copies.
+    pub partitions_lost: usize,
+}
+
+/// A wish by ids.
+#[derive(Default)]
+struct Resolved {
+    capacities: Vec<(NodeId, u32)>,
+    removed: Vec<NodeId>,
+    /// Replaced members whose successors have yet to join.
+    vacant: Vec<NodeId>,
+}
+
+impl Wish {
+    /// Tries the wish. This makes a plan: keep it off the node's thread.
+    ///
+    /// # Errors
+    /// Why it should not be proposed.
+    pub fn preview(&self, cluster: &Cluster, survey: &Survey) -> Result<Preview, Objection> {
+        let Resolved {
+            capacities,
+            removed,
+            vacant,
+        } = self.resolve(cluster, survey)?;
+        let (expected, mut after) = (cluster.epoch, cluster.clone());
+        after
+            .wish(expected, &capacities, &removed, 0)
+            .map_err(Objection::Refused)?;
+        let present = after.holder_count();
+        for old in vacant.iter().filter_map(|id| cluster.member(*id)) {
+            after.add_member(Member {
+                name: format!("(successor of {})", old.name).into(),
+                capacity: old.capacity.max(1),
+                ..old.clone()
+            });
+        }
+        let wanted = after.holder_count().max(self.expect_nodes);
+        let plan = Plan::new(&after, &survey.conditions(cluster)).map_err(Objection::Obstacle)?;
+        after.plan(expected, expected, plan.goals).map_err(Objection::Refused)?;
+        let command = Command::Wish {
+            expected,
+            capacities,
+            removed: removed.clone(),
+            awaited: if wanted > present { wanted } else { 0 },
+        };
+        Ok(Preview {
+            command,
+            after,
+            waiting: plan.waiting.len(),
+            awaited: wanted - present,
+            removed,
+        })
+    }
+
+    fn resolve(&self, cluster: &Cluster, survey: &Survey) -> Result<Resolved, Objection> {
+        let mut named = BTreeSet::new();
+        let mut find = |name: &String| match cluster.named(name) {
+            Some(id) if named.insert(id) => Ok((id, survey.away.contains(&id))),
+            Some(_) => Err(Objection::NamedTwice(name.clone())),
+            None => Err(Objection::NoMember(name.clone())),
+        };
+        let mut resolved = Resolved::default();
+        for name in &self.leave {
+            match find(name)? {
+                (_, true) => return Err(Objection::Away(name.clone())),
+                (id, false) => resolved.capacities.push((id, 0)),
+            }
+        }
+        for name in &self.remove {
+            match find(name)? {
+                (id, true) => resolved.removed.push(id),
+                (_, false) => return Err(Objection::Running(name.clone())),
+            }
+        }
+        for (name, successor) in &self.replace {
+            let (old, is_away) = find(name)?;
+            if is_away {
+                resolved.removed.push(old);
+            } else {
+                resolved.capacities.push((old, 0));
+            }
+            let Some(name) = successor else {
+                resolved.vacant.push(old);
+                continue;
+            };
+            match find(name)? {
+                (_, true) => return Err(Objection::Away(name.clone())),
+                (new, false) => resolved.capacities.push((new, cluster.members[&old].capacity.max(1))),
+            }
+        }
+        for (name, capacity) in &self.capacity {
+            resolved.capacities.push((find(name)?.0, *capacity));
+        }
+        let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !survey.away.contains(*id);
+        let spare = cluster.members.keys().filter(is_spare).count();
+        resolved.vacant.truncate(resolved.vacant.len().saturating_sub(spare));
+        Ok(resolved)
+    }
+}
+
+impl Cluster {
+    /// What the buckets lose if these members are removed, together with removed ones whose copies are not replaced yet.
+    #[must_use]
+    pub fn losses(&self, removed: &[NodeId]) -> Vec<Loss> {
+        let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);
+        let lost = |part: &Part| part.readers().iter().filter(is_lost).count();
+        let losses = self.buckets().filter_map(|(bucket, placement)| {
+            let parts = &self.placements.get(placement)?.parts;
+            Some(Loss {
+                bucket: bucket.name.clone(),
+                copies_max: parts.iter().map(lost).max().filter(|copies| *copies > 0)?,
+                partitions_lost: parts.iter().filter(|part| lost(part) == part.readers().len()).count(),
+            })
+        });
+        losses.collect()
+    }
+}

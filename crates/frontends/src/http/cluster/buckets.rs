@@ -1,0 +1,195 @@
+//! `PUT /v1/buckets/{bucket}`: the body names the settings that are to be other than they are, or than the defaults.
+
+use std::collections::BTreeMap;
+
+use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::cluster::{Cluster, Command, Flaw};
+use torc_core::id::BucketId;
+use torc_core::quorum::QuorumSize;
+use torc_core::ring::Wanted;
+
+use crate::http::problem::{Code, Problem};
+use crate::http::route::Request;
+use crate::http::{object, percent};
+
+const SPREAD: &str = "spread";
+
+/// Where the copies of a bucket are.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "'placement' is \"spread\", or copies by data centre such as {\"dc1\":2,\"dc2\":1}"
+)]
+pub enum PlacementView {
+    /// `spread`: over as many data centres and racks as there are.
+    Named(String),
+    /// So many in each of these data centres.
+    ByDc(BTreeMap<String, u8>),
+}
+
+impl PlacementView {
+    pub(crate) fn of(wanted: Option<&Wanted>) -> Self {
+        match wanted {
+            Some(Wanted::ByDc(by_dc)) => Self::ByDc(by_dc.iter().map(|(dc, n)| (dc.to_string(), *n)).collect()),
+            Some(Wanted::Copies(_)) | None => Self::Named(SPREAD.into()),
+        }
+    }
+}
+
+/// The fields of `BucketView`, so that what GET shows can be sent back.
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Settings {
+    name: Option<String>,
+    mode: Option<String>,
+    n: Option<u8>,
+    n_wanted: Option<u8>,
+    r: Option<Value>,
+    w: Option<Value>,
+    conflict: Option<String>,
+    durability: Option<String>,
+    storage: Option<String>,
+    /// Null takes the time to live away.
+    #[serde(deserialize_with = "given")]
+    ttl: Option<Option<u64>>,
+    value_bytes_max: Option<u32>,
+    siblings_max: Option<u32>,
+    placement: Option<PlacementView>,
+}
+
+fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
+}
+
+/// See the module.
+#[derive(Clone, PartialEq, Debug)]
+pub struct BucketChange {
+    /// The bucket's name.
+    pub name: String,
+    must_exist: bool,
+    must_be_new: bool,
+    settings: Settings,
+}
+
+impl BucketChange {
+    pub(crate) fn parse(name: &str, request: &Request<'_>) -> Result<Self, Problem> {
+        let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
+        if !Bucket::is_name(&name) {
+            return Err(Problem::bad_request(Flaw::Name.to_string()));
+        }
+        let settings: Settings = object::read(&request.body, "the settings of a bucket")?;
+        if settings.name.as_ref().is_some_and(|other| *other != name) {
+            return Err(Problem::bad_request(
+                "'name' differs from the path, and a bucket can't be renamed; leave it out",
+            ));
+        }
+        let has = |header: HeaderName| match request.headers.get(&header) {
+            Some(value) if value != "*" => Err(Problem::bad_request(format!("the header {header} can only be * here"))),
+            value => Ok(value.is_some()),
+        };
+        Ok(Self {
+            name,
+            must_exist: has(IF_MATCH)?,
+            must_be_new: has(IF_NONE_MATCH)?,
+            settings,
+        })
+    }
+
+    /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's thread.
+    ///
+    /// # Errors
+    /// What is wrong with the request. The cluster group judges the bucket itself.
+    pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
+        let name = &self.name;
+        match cluster.buckets().find(|(bucket, _)| *bucket.name == **name) {
+            Some(_) if self.must_be_new => Err(Problem::new(
+                Code::PreconditionFailed,
+                format!("bucket '{name}' exists already; `torc bucket set` changes it"),
+            )),
+            Some((old, _)) => {
+                let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
+                Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
+            }
+            None if self.must_exist => Err(Problem::no_such_bucket(name)),
+            None => {
+                let bucket = self
+                    .settings
+                    .over(&Bucket::available(BucketId(0), name, Conflict::Siblings))?;
+                if bucket.mode == Mode::Consistent {
+                    let text = "consistent buckets are not in this version; leave 'mode' out";
+                    return Err(Problem::new(Code::NotInThisVersion, text));
+                }
+                let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
+                Ok(cluster.to_create(bucket, wanted))
+            }
+        }
+    }
+}
+
+impl Settings {
+    fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
+        let modes = [("available", Mode::Available), ("consistent", Mode::Consistent)];
+        let conflicts = [("siblings", Conflict::Siblings), ("lww", Conflict::Lww)];
+        let durabilities = [("synced", Durability::Synced), ("buffered", Durability::Buffered)];
+        let classes = [("disk", StorageClass::Disk), ("memory", StorageClass::Memory)];
+        let storage = choice("storage", &self.storage, classes, old.storage)?;
+        let durability = match storage {
+            StorageClass::Disk => old.durability,
+            StorageClass::Memory => Durability::Buffered,
+        };
+        Ok(Bucket {
+            mode: choice("mode", &self.mode, modes, old.mode)?,
+            r: quorum("r", &self.r, old.r)?,
+            w: quorum("w", &self.w, old.w)?,
+            conflict: choice("conflict", &self.conflict, conflicts, old.conflict)?,
+            durability: choice("durability", &self.durability, durabilities, durability)?,
+            storage,
+            ttl_seconds: self.ttl.unwrap_or(old.ttl_seconds),
+            value_bytes_max: self.value_bytes_max.unwrap_or(old.value_bytes_max),
+            siblings_max: self.siblings_max.unwrap_or(old.siblings_max),
+            ..old.clone()
+        })
+    }
+
+    fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
+        let spread = Wanted::Copies(self.n.or(self.n_wanted).unwrap_or(old.copies()));
+        let wanted = match &self.placement {
+            Some(PlacementView::ByDc(by_dc)) => {
+                Wanted::ByDc(by_dc.iter().map(|(dc, n)| (dc.as_str().into(), *n)).collect())
+            }
+            Some(PlacementView::Named(name)) if name == SPREAD => spread,
+            Some(PlacementView::Named(_)) => {
+                return Err(Problem::bad_request(
+                    "'placement' can be \"spread\", or an object of copies by data centre",
+                ));
+            }
+            None if matches!(old, Wanted::ByDc(_)) => old,
+            None => spread,
+        };
+        if self.n.iter().chain(&self.n_wanted).any(|n| *n != wanted.copies()) {
+            return Err(Problem::bad_request(
+                "'n', 'n_wanted' and the bucket's 'placement' say different numbers of copies; give only 'n', or a new 'placement'",
+            ));
+        }
+        Ok(wanted)
+    }
+}
+
+fn choice<T: Copy>(field: &str, given: &Option<String>, choices: [(&str, T); 2], old: T) -> Result<T, Problem> {
+    let Some(given) = given else { return Ok(old) };
+    let found = choices.iter().find(|(name, _)| name == given).map(|(_, value)| *value);
+    found.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {} or {}", choices[0].0, choices[1].0)))
+}
+
+fn quorum(field: &str, given: &Option<Value>, old: QuorumSize) -> Result<QuorumSize, Problem> {
+    let size = match given {
+        None => Some(old),
+        Some(Value::String(name)) => QuorumSize::parse(name),
+        Some(number) => QuorumSize::parse(&number.to_string()),
+    };
+    let sizes = "1 to 9, one, quorum, all, local_one, local_quorum or each_quorum";
+    size.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {sizes}")))
+}

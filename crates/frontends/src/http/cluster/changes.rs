@@ -1,0 +1,191 @@
+//! Changes of the members: what is asked, and what it would move and lose.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
+use torc_core::id::NodeId;
+use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
+
+use crate::http::cluster::{name_of, names_of};
+use crate::http::object;
+use crate::http::problem::Problem;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct WishBody {
+    leave: Vec<String>,
+    remove: Vec<String>,
+    replace: BTreeMap<String, Option<String>>,
+    capacity: BTreeMap<String, u32>,
+    expect_nodes: u32,
+    epoch: Option<u64>,
+}
+
+/// A wish, and the epoch of the plan that the client has seen.
+pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
+    let body: WishBody = object::read(body, "a change of the cluster")?;
+    if !body
+        .capacity
+        .values()
+        .all(|capacity| (1..=CAPACITY_MAX).contains(capacity))
+    {
+        return Err(Problem::bad_request(format!(
+            "a capacity can be 1 to {CAPACITY_MAX}; to drain a node, let it leave"
+        )));
+    }
+    if body.expect_nodes as usize > CLUSTER_MEMBERS_MAX {
+        return Err(Problem::bad_request(format!(
+            "'expect_nodes' can be {CLUSTER_MEMBERS_MAX} at most"
+        )));
+    }
+    let wish = Wish {
+        leave: body.leave,
+        remove: body.remove,
+        replace: body.replace,
+        capacity: body.capacity,
+        expect_nodes: body.expect_nodes,
+    };
+    Ok((wish, body.epoch))
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RescueBody {
+    remove: Vec<String>,
+}
+
+/// The members that the client agrees to lose.
+pub(crate) fn parse_rescue(body: &[u8]) -> Result<Vec<String>, Problem> {
+    object::read(body, "a rescue").map(|body: RescueBody| body.remove)
+}
+
+/// What a change moves, together with the moves that are under way.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct PlanView {
+    epoch: u64,
+    copies: u32,
+    bytes: u64,
+    seconds: u64,
+    bytes_per_second: u64,
+    nodes: Vec<PlanRow>,
+    warnings: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct PlanRow {
+    name: String,
+    holds: u32,
+    to_take: u32,
+    to_give: u32,
+}
+
+impl PlanView {
+    /// Of a wish that was tried on this cluster, if a node copies so fast.
+    #[must_use]
+    pub fn of(preview: &Preview, cluster: &Cluster, survey: &Survey, bytes_per_second: u64) -> Self {
+        let shares = preview.after.shares();
+        let partition_bytes = survey.partition_bytes(cluster);
+        let bytes_of = |copies: u32| partition_bytes.saturating_mul(copies.into());
+        let taken = || shares.values().map(|share| share.to_take);
+        let rows = shares.iter().map(|(node, share)| PlanRow {
+            name: name_of(&preview.after, *node),
+            holds: share.holds,
+            to_take: share.to_take,
+            to_give: share.to_give,
+        });
+        Self {
+            epoch: cluster.epoch(),
+            copies: taken().sum(),
+            bytes: bytes_of(taken().sum()),
+            seconds: bytes_of(taken().max().unwrap_or(0)).div_ceil(bytes_per_second.max(1)),
+            bytes_per_second,
+            nodes: rows.collect(),
+            warnings: warnings(preview, cluster),
+        }
+    }
+}
+
+fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
+    let mut warnings = losses(cluster, &preview.removed);
+    let (after, awaited, waiting) = (&preview.after, preview.awaited, preview.waiting);
+    for (bucket, _) in after.buckets() {
+        let (name, wanted, copies) = (&bucket.name, bucket.n, after.copies_possible(bucket.id));
+        if copies < wanted {
+            warnings.push(format!(
+                "Bucket '{name}' wants {wanted} copies, and will have {copies} until more nodes join."
+            ));
+        }
+    }
+    if awaited > 0 {
+        warnings.push(format!(
+            "Moves begin when the new nodes have joined ({awaited} more), or in five minutes without them. Start them with `torc serve --join`."
+        ));
+    }
+    if waiting > 0 {
+        warnings.push(format!(
+            "{waiting} partitions move later: they wait for nodes that are away or have yet to clear out."
+        ));
+    }
+    warnings
+}
+
+/// What can be lost with these members.
+fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
+    if removed.is_empty() {
+        return Vec::new();
+    }
+    let names = names_of(cluster, removed).join(", ");
+    let losses = cluster.losses(removed);
+    let mut lines = vec![format!(
+        "This removes {names} for good. A removed node that still runs behind a cut may serve old values and take writes that are lost, until it hears of this."
+    )];
+    if let Some(copies) = losses.iter().map(|loss| loss.copies_max).max() {
+        lines.push(format!(
+            "Writes that only {names} held are lost. That can concern writes with w up to {copies}, and hints that were not delivered."
+        ));
+    }
+    for Loss {
+        bucket,
+        partitions_lost,
+        ..
+    } in losses.iter().filter(|loss| loss.partitions_lost > 0)
+    {
+        lines.push(format!(
+            "DATA LOSS: {partitions_lost} partitions of bucket '{bucket}' have no other copy."
+        ));
+    }
+    lines
+}
+
+/// What a rescue of the cluster group removes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct RescueView {
+    remove: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl RescueView {
+    /// Of a rescue without these members.
+    #[must_use]
+    pub fn of(cluster: &Cluster, lost: &[NodeId]) -> Self {
+        Self {
+            remove: names_of(cluster, lost),
+            warnings: losses(cluster, lost),
+        }
+    }
+
+    /// Whether it removes exactly the members that the client has agreed to lose.
+    ///
+    /// # Errors
+    /// 409 with those that it would remove.
+    pub fn confirm(&self, agreed: &[String]) -> Result<(), Problem> {
+        if agreed.len() == self.remove.len() && self.remove.iter().all(|name| agreed.contains(name)) {
+            return Ok(());
+        }
+        Err(Problem::change_refused(format!(
+            "a rescue would remove [{}], and 'remove' names others; look at the plan again",
+            self.remove.join(", ")
+        )))
+    }
+}

@@ -1,0 +1,44 @@
+//! What operators ask of the cluster, and what they are told: buckets, members, plans, progress.
+
+mod buckets;
+mod changes;
+mod refusals;
+mod view;
+
+use torc_core::cluster::{Cluster, Wish};
+use torc_core::id::{BucketId, NodeId};
+
+pub use buckets::{BucketChange, PlacementView};
+pub use changes::{PlanView, RescueView};
+pub(crate) use changes::{parse_rescue, parse_wish};
+pub use refusals::may_stop;
+pub use view::{ClusterView, GroupView, MovesView};
+
+/// A request that takes planning, or a decision of the cluster group.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Order {
+    /// Create or change a bucket: `BucketView`.
+    PutBucket(Box<BucketChange>),
+    /// Drop a bucket.
+    DropBucket(BucketId),
+    /// Show what a wish would move: `PlanView`.
+    Plan(Wish),
+    /// Make a wish, unless something was decided after this epoch: `PlanView`.
+    Change(Wish, Option<u64>),
+    /// Call the change off.
+    Abort,
+    /// Show what a rescue would remove: `RescueView`.
+    PlanRescue,
+    /// Rescue the group, if that removes exactly these members: `RescueView`.
+    Rescue(Vec<String>),
+}
+
+/// A member's name, also of one that was removed and is still listed.
+fn name_of(cluster: &Cluster, node: NodeId) -> String {
+    let member = cluster.member(node);
+    member.map_or_else(|| node.to_string(), |member| member.name.to_string())
+}
+
+fn names_of(cluster: &Cluster, nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(|node| name_of(cluster, *node)).collect()
+}

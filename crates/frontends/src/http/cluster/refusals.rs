@@ -1,0 +1,140 @@
+//! Why the cluster does not change, in words that say what to do.
+
+use http::StatusCode;
+use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refusal};
+use torc_core::id::NodeId;
+use torc_core::node::Node;
+
+use crate::http::cluster::{name_of, names_of};
+use crate::http::problem::{Code, Problem};
+use crate::http::reply::HttpReply;
+
+impl Problem {
+    /// 409: the cluster is in no state for this.
+    #[must_use]
+    pub fn change_refused(message: impl Into<String>) -> Self {
+        Self::new(Code::ChangeRefused, message)
+    }
+
+    /// 503: these voters are out of reach, and the others are no majority.
+    #[must_use]
+    pub fn no_majority(cluster: &Cluster, missing: &[NodeId]) -> Self {
+        let (what, advice) = majority_words(cluster, missing);
+        Self::new(Code::Unavailable, format!("{what}; {advice}"))
+    }
+
+    /// Why a wish is not proposed.
+    #[must_use]
+    pub fn of_objection(objection: Objection, cluster: &Cluster) -> Self {
+        match objection {
+            Objection::NoMember(name) => Self::new(
+                Code::NotFound,
+                format!("no member is named '{name:.253}'; `torc cluster status` lists them"),
+            ),
+            Objection::NamedTwice(name) => Self::bad_request(format!("the change names {name} twice; name it once")),
+            Objection::Running(name) => Self::change_refused(format!(
+                "{name} is running, and removing it could lose writes; `torc cluster leave {name}` hands its data over first"
+            )),
+            Objection::Away(name) => Self::change_refused(format!(
+                "{name} does not answer, so it can neither give nor take copies; start it, or if it is lost: torc cluster remove {name}"
+            )),
+            Objection::Obstacle(obstacle) => {
+                let (what, advice) = obstacle_words(cluster, obstacle);
+                Self::change_refused(format!("{what}; {advice}"))
+            }
+            Objection::Refused(refusal) => refusal.into(),
+        }
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let (code, advice) = match refusal {
+            Refusal::Stale => (Code::RingChanged, "; look at a new plan, and ask again"),
+            Refusal::Moving => (Code::ChangeRefused, "; ask again after `torc cluster wait`"),
+            Refusal::TooFewNodes => (
+                Code::ChangeRefused,
+                "; add nodes first (`torc cluster status` shows their data centres)",
+            ),
+            Refusal::Unknown => (Code::NotFound, "; it was removed in the meantime"),
+            Refusal::Bucket(Flaw::Fixed(_) | Flaw::TooMany | Flaw::TooManyPlacements)
+            | Refusal::NameTaken
+            | Refusal::NotNext
+            | Refusal::TooOld => (Code::ChangeRefused, ""),
+            Refusal::Bucket(_) | Refusal::Unsound => (Code::BadRequest, ""),
+        };
+        Self::new(code, format!("{refusal}{advice}"))
+    }
+}
+
+/// What is in the way, and what to do.
+pub(super) type Words = (String, String);
+
+pub(super) fn majority_words(cluster: &Cluster, missing: &[NodeId]) -> Words {
+    let names = names_of(cluster, missing).join(", ");
+    (
+        format!("the cluster group has no majority without {names}, so members and buckets can't change"),
+        format!("start {names}, or if that is impossible: torc cluster rescue"),
+    )
+}
+
+pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
+    match obstacle {
+        Obstacle::TooFewNodes { wanted, left } => (
+            format!("a bucket wants {wanted} copies, and the nodes that stay can hold {left}"),
+            "add nodes, or lower the copies of buckets with `torc bucket set`".into(),
+        ),
+        Obstacle::Full { node, bytes, room } => {
+            let (name, bytes, room) = (name_of(cluster, node), bytes.div_ceil(1 << 20), room >> 20);
+            (
+                format!("{name} would have to take about {bytes} MiB, and its disk has room for {room} MiB"),
+                format!("free space on {name}, add nodes, or shift the shares with `torc cluster set-capacity`"),
+            )
+        }
+        Obstacle::Away { node } => {
+            let name = name_of(cluster, node);
+            (format!("{name} is to get copies, and is away"), bring_back(&name))
+        }
+    }
+}
+
+pub(super) fn wait_words(name: &str, duty: Duty, partitions: u32) -> Words {
+    let (what, advice) = match duty {
+        Duty::Give => ("is to give them, and is away", bring_back(name)),
+        Duty::Take => ("is to take them, and is away", bring_back(name)),
+        Duty::Stay => ("is one of their homes, and is away", bring_back(name)),
+        Duty::Clear => ("is to clear them out, and is away", bring_back(name)),
+        Duty::MakeRoom => (
+            "is to take them, and its disk is full",
+            format!("free space on {name}, or: torc cluster abort"),
+        ),
+    };
+    (format!("{partitions} partitions: {name} {what}"), advice)
+}
+
+fn bring_back(name: &str) -> String {
+    format!("start {name}, or if it is lost: torc cluster replace {name} (or remove {name})")
+}
+
+/// `GET /v1/cluster/may_stop`.
+#[must_use]
+pub fn may_stop(node: &Node) -> HttpReply {
+    let Err(Needed { bucket, unfit }) = node.survey().may_stop(node.id(), node.ring()) else {
+        return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
+    };
+    let cluster = node.ring().cluster();
+    let why = if unfit.is_empty() {
+        "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
+    } else {
+        format!(
+            "other homes are away, full or not ready; wait for {}",
+            names_of(cluster, &unfit).join(", ")
+        )
+    };
+    let (bucket, name) = (&bucket.name, name_of(cluster, node.id()));
+    Problem::new(
+        Code::Unavailable,
+        format!("requests to bucket '{bucket}' would fail without {name}: {why}"),
+    )
+    .reply()
+}

@@ -1,0 +1,200 @@
+//! `GET /v1/cluster`: the members as one node sees them, how far their moves are, and what is in the way. `docs/http.md`
+//! explains the fields.
+
+use serde::Serialize;
+use torc_core::cluster::{Cluster, Member, Phase, Share, Survey};
+use torc_core::id::NodeId;
+use torc_core::node::Node;
+
+use crate::http::cluster::refusals::{majority_words, obstacle_words, wait_words};
+use crate::http::cluster::{name_of, names_of};
+
+/// Splits a member's address into host and base port.
+type Split = fn(&str) -> Option<(&str, u16)>;
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ClusterView {
+    cluster: String,
+    ring_epoch: u64,
+    partitions: u16,
+    state: &'static str,
+    at_rest: bool,
+    nodes_awaited: u32,
+    leader: Option<String>,
+    blocked: Vec<Blocked>,
+    nodes: Vec<NodeRow>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct Blocked {
+    message: String,
+    advice: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct NodeRow {
+    id: String,
+    name: String,
+    host: String,
+    base_port: u16,
+    dc: String,
+    rack: String,
+    capacity: u32,
+    liveness: &'static str,
+    state: &'static str,
+    voter: bool,
+    virtual_nodes: usize,
+    bytes: Option<u64>,
+    busy_percent: Option<u8>,
+    disk_percent: Option<u8>,
+    #[serde(flatten)]
+    moves: MovesView,
+}
+
+/// A node's part in the moves, in copies of partitions.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct MovesView {
+    holds: u32,
+    to_take: u32,
+    to_give: u32,
+    to_clear: u32,
+    bytes_per_second: u64,
+    eta_seconds: Option<u64>,
+}
+
+/// The cluster group, as one node sees it.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
+pub struct GroupView {
+    ring_epoch: u64,
+    leader: Option<String>,
+    voters: Vec<String>,
+    has_majority: bool,
+}
+
+impl ClusterView {
+    /// As this node sees the cluster of this name.
+    #[must_use]
+    pub fn of(name: &str, node: &Node, split: Split) -> Self {
+        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
+        let rows = cluster.members().map(|(id, member)| {
+            let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
+            NodeRow::of(id, member, moves, node, &survey, split)
+        });
+        let blocked = blocked(cluster, &survey);
+        let can_move = cluster.is_moving(&survey) && survey.missing_majority().is_none();
+        Self {
+            cluster: name.into(),
+            ring_epoch: cluster.epoch(),
+            partitions: cluster.partitions(),
+            state: match cluster.phase() {
+                Phase::Settled => "settled",
+                Phase::Aborted => "aborted",
+                _ if can_move => "moving",
+                _ if blocked.is_empty() => "planning",
+                _ => "blocked",
+            },
+            at_rest: cluster.is_at_rest(),
+            nodes_awaited: cluster.nodes_awaited(),
+            leader: node.group().leader().map(|leader| name_of(cluster, leader)),
+            blocked,
+            nodes: rows.collect(),
+        }
+    }
+}
+
+fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
+    let mut all = Vec::from_iter(
+        survey
+            .missing_majority()
+            .map(|missing| majority_words(cluster, &missing)),
+    );
+    if let Phase::Blocked(obstacle) = cluster.phase() {
+        all.push(obstacle_words(cluster, obstacle));
+    }
+    for ((node, duty), partitions) in cluster.waits(survey) {
+        all.push(wait_words(&name_of(cluster, node), duty, partitions));
+    }
+    all.into_iter()
+        .map(|(message, advice)| Blocked { message, advice })
+        .collect()
+}
+
+impl NodeRow {
+    fn of(id: NodeId, member: &Member, moves: MovesView, node: &Node, survey: &Survey, split: Split) -> Self {
+        let (ring, usage) = (node.ring(), survey.usage.get(&id));
+        let (host, base_port) = split(&member.address).unwrap_or_default();
+        let widest = ring.catalog().iter().max_by_key(|bucket| bucket.n);
+        let state = if member.is_gone {
+            "removed"
+        } else if member.is_leaving() {
+            "leaving"
+        } else if ring.cluster().is_joining(id) {
+            "joining"
+        } else {
+            "serving"
+        };
+        Self {
+            id: id.to_string(),
+            name: member.name.to_string(),
+            host: host.into(),
+            base_port,
+            dc: member.dc.to_string(),
+            rack: member.rack.to_string(),
+            capacity: member.capacity,
+            liveness: if member.is_gone {
+                "left"
+            } else {
+                node.liveness(id).name()
+            },
+            state,
+            voter: survey.voters.contains(&id),
+            virtual_nodes: widest.map_or(0, |bucket| ring.partitions_of(id, bucket.id).count()),
+            bytes: usage.map(|usage| usage.data_bytes),
+            busy_percent: usage.map(|usage| usage.busy_percent),
+            disk_percent: usage.map(|usage| usage.disk_percent),
+            moves,
+        }
+    }
+}
+
+impl MovesView {
+    /// Of this node.
+    #[must_use]
+    pub fn of(node: &Node) -> Self {
+        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        let share = cluster.shares().remove(&node.id()).unwrap_or_default();
+        Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
+    }
+
+    fn new(id: NodeId, share: Share, partition_bytes: u64, survey: &Survey) -> Self {
+        let is_copying = share.to_take > 0 && !survey.away.contains(&id);
+        let usage = survey.usage.get(&id).filter(|_| is_copying);
+        let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
+        Self {
+            holds: share.holds,
+            to_take: share.to_take,
+            to_give: share.to_give,
+            to_clear: share.to_clear,
+            bytes_per_second,
+            eta_seconds: partition_bytes
+                .saturating_mul(share.to_take.into())
+                .checked_div(bytes_per_second),
+        }
+    }
+}
+
+impl GroupView {
+    /// As this node sees it.
+    #[must_use]
+    pub fn of(node: &Node) -> Self {
+        let (cluster, survey) = (node.ring().cluster(), node.survey());
+        Self {
+            ring_epoch: cluster.epoch(),
+            leader: node.group().leader().map(|leader| name_of(cluster, leader)),
+            voters: names_of(cluster, &survey.voters),
+            has_majority: survey.missing_majority().is_none(),
+        }
+    }
+}

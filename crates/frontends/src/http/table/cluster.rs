@@ -1,0 +1,144 @@
+//! The rows about buckets and members.
+
+use http::Method;
+
+use crate::http::problem::Code;
+use crate::http::table::errors::{CHANGE_ERRORS, DROP_BUCKET_ERRORS, PUT_BUCKET_ERRORS};
+use crate::http::table::resources::{ok, show};
+use crate::http::table::{Answer, Content, Endpoint, Operation, RequestHeader, Resource, Tail};
+
+const DECIDED: &[Answer] = &[Answer {
+    status: 204,
+    ..ok("The cluster group has decided it.", &[], Content::Nothing)
+}];
+const PLANNED: &[Answer] = &[ok("What moves.", &[], Content::Json("Plan"))];
+const RESCUED: &[Answer] = &[ok(
+    "The members that go, and what can be lost.",
+    &[],
+    Content::Json("RescuePlan"),
+)];
+
+const fn order(
+    method: Method,
+    endpoint: Endpoint,
+    summary: &'static str,
+    body: Content,
+    answers: &'static [Answer],
+    errors: &'static [Code],
+) -> Operation {
+    Operation {
+        method,
+        endpoint,
+        summary,
+        parameters: &[],
+        headers: &[],
+        body,
+        answers,
+        errors,
+    }
+}
+
+pub(super) const BUCKET: Resource = Resource {
+    prefix: "/v1/buckets/",
+    tail: Tail::Bucket,
+    operations: &[
+        show(
+            Endpoint::ShowBucket,
+            "One bucket.",
+            &[ok("Its settings.", &[], Content::Json("Bucket"))],
+            &[Code::BadRequest, Code::NoSuchBucket],
+        ),
+        Operation {
+            method: Method::PUT,
+            endpoint: Endpoint::PutBucket,
+            summary: "Creates a bucket, or changes the settings that the body names.",
+            parameters: &[],
+            headers: &[RequestHeader::IfExists, RequestHeader::IfNew],
+            body: Content::Json("BucketChange"),
+            answers: &[
+                ok("It is changed.", &[], Content::Json("Bucket")),
+                Answer {
+                    status: 201,
+                    ..ok("It is created.", &[], Content::Json("Bucket"))
+                },
+            ],
+            errors: PUT_BUCKET_ERRORS,
+        },
+        order(
+            Method::DELETE,
+            Endpoint::DropBucket,
+            "Deletes a bucket with all its records.",
+            Content::Nothing,
+            DECIDED,
+            DROP_BUCKET_ERRORS,
+        ),
+    ],
+};
+
+pub(super) const PLAN: Resource = Resource {
+    prefix: "/v1/cluster/plan",
+    tail: Tail::Nothing,
+    operations: &[order(
+        Method::POST,
+        Endpoint::Plan,
+        "What a change of the members would move. Nothing changes.",
+        Content::Json("Change"),
+        PLANNED,
+        CHANGE_ERRORS,
+    )],
+};
+
+pub(super) const CHANGES: Resource = Resource {
+    prefix: "/v1/cluster/changes",
+    tail: Tail::Nothing,
+    operations: &[
+        order(
+            Method::POST,
+            Endpoint::Change,
+            "Begins a change; an empty one goes on after an abort.",
+            Content::Json("Change"),
+            PLANNED,
+            CHANGE_ERRORS,
+        ),
+        order(
+            Method::DELETE,
+            Endpoint::Abort,
+            "Calls off the change that is under way.",
+            Content::Nothing,
+            DECIDED,
+            CHANGE_ERRORS,
+        ),
+    ],
+};
+
+pub(super) const RESCUE: Resource = Resource {
+    prefix: "/v1/cluster/rescue",
+    tail: Tail::Nothing,
+    operations: &[
+        show(
+            Endpoint::PlanRescue,
+            "Which members a rescue would remove.",
+            RESCUED,
+            &[Code::BadRequest, Code::ChangeRefused],
+        ),
+        order(
+            Method::POST,
+            Endpoint::Rescue,
+            "Founds the cluster group anew, without the members that are out of reach.",
+            Content::Json("Rescue"),
+            RESCUED,
+            CHANGE_ERRORS,
+        ),
+    ],
+};
+
+pub(super) const MAY_STOP: Resource = Resource {
+    prefix: "/v1/cluster/may_stop",
+    tail: Tail::Nothing,
+    operations: &[show(
+        Endpoint::MayStop,
+        "Whether the other nodes make every bucket's quorums without this one.",
+        &[ok("They do.", &[], Content::Json("State"))],
+        &[Code::BadRequest, Code::Unavailable],
+    )],
+};

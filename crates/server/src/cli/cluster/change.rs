@@ -1,0 +1,138 @@
+//! Changes of the members: show the plan, ask, begin.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::Args;
+use comfy_table::{Table, TableStyle};
+use http::Method;
+use indicatif::{HumanBytes, HumanDuration};
+use serde_json::{Value, json};
+
+use super::{items, number};
+use crate::cli::bucket::{pair, shown};
+use crate::cli::consent::Consent;
+use crate::cli::failure::{Failure, Intent};
+use crate::cli::{Session, print_line};
+
+const CHANGES: &str = "/v1/cluster/changes";
+const RESCUE: &str = "/v1/cluster/rescue";
+
+/// Several changes under one plan.
+#[derive(Debug, Args)]
+pub struct WishArgs {
+    /// Running nodes that hand over their data and go
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    leave: Vec<String>,
+    /// Lost nodes that are removed for good
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    remove: Vec<String>,
+    /// New capacities
+    #[arg(long, value_name = "NAME=CAPACITY,...", value_delimiter = ',', value_parser = pair)]
+    capacity: Vec<(String, u32)>,
+    /// Move nothing until the cluster has so many nodes, for five minutes at most
+    #[arg(long, value_name = "N")]
+    expect_nodes: Option<u32>,
+}
+
+impl WishArgs {
+    pub(super) fn body(&self) -> Value {
+        json!({
+            "leave": self.leave,
+            "remove": self.remove,
+            "capacity": BTreeMap::from_iter(self.capacity.clone()),
+            "expect_nodes": self.expect_nodes.unwrap_or(0),
+        })
+    }
+}
+
+fn plan_of(wish: &Value, session: &mut Session) -> Result<Value, Failure> {
+    session.send(Intent::Read, Method::POST, "/v1/cluster/plan", &[], wish)
+}
+
+pub(super) fn plan(wish: &Value, session: &mut Session) -> Result<(), Failure> {
+    let plan = plan_of(wish, session)?;
+    session.tell(&plan, &plan_text(&plan));
+    Ok(())
+}
+
+pub(super) fn begin(mut wish: Value, consent: &Consent, session: &mut Session) -> Result<(), Failure> {
+    if !consent.yes {
+        let plan = plan_of(&wish, session)?;
+        session.tell(&plan, &plan_text(&plan));
+        consent.ask("Begin?", session.json)?;
+        // The yes is for this plan, and no other.
+        if wish["epoch"].is_null() {
+            wish["epoch"] = plan["epoch"].clone();
+        }
+    }
+    let plan = session.send(Intent::Change, Method::POST, CHANGES, &[], &wish)?;
+    if consent.yes && !session.json {
+        print_line(&plan_text(&plan));
+    }
+    session.tell(
+        &plan,
+        "The change has begun. `torc cluster status` shows how far it is.",
+    );
+    Ok(())
+}
+
+fn plan_text(plan: &Value) -> String {
+    let mut lines = vec![match number(&plan["copies"]) {
+        0 => format!("Plan at epoch {}: nothing is copied.", plan["epoch"]),
+        copies => format!(
+            "Plan at epoch {}: {copies} copies of partitions move, about {}. That takes {} if each node copies {}/s.",
+            plan["epoch"],
+            HumanBytes(number(&plan["bytes"])),
+            HumanDuration(Duration::from_secs(number(&plan["seconds"]))),
+            HumanBytes(number(&plan["bytes_per_second"])),
+        ),
+    }];
+    let mut table = Table::new();
+    table
+        .load_style(TableStyle::new())
+        .set_header(["node", "holds", "takes", "gives"]);
+    for node in items(&plan["nodes"]).filter(|node| node["to_take"] != 0 || node["to_give"] != 0) {
+        table.add_row(["name", "holds", "to_take", "to_give"].map(|field| shown(&node[field])));
+    }
+    if !table.is_empty() {
+        lines.push(table.trim_fmt());
+    }
+    lines.extend(items(&plan["warnings"]).map(shown));
+    lines.join("\n")
+}
+
+pub(super) fn abort(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
+    if session.json_of("/v1/cluster")?["state"] == "settled" {
+        session.tell(&json!({ "aborted": false }), "No change is under way.");
+        return Ok(());
+    }
+    consent.ask(
+        "Unfinished copies are thrown away, and nodes that were leaving stay. Abort?",
+        session.json,
+    )?;
+    session.send(Intent::Change, Method::DELETE, CHANGES, &[], &Value::Null)?;
+    let text = "The change is aborted. Partitions that have moved stay where they are until `torc cluster apply`.";
+    session.tell(&json!({ "aborted": true }), text);
+    Ok(())
+}
+
+pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
+    let plan = session.json_of(RESCUE)?;
+    if !session.json {
+        items(&plan["warnings"]).for_each(|warning| print_line(&shown(warning)));
+    }
+    consent.ask("This can't be undone. Rescue the cluster group?", session.json)?;
+    let done = session.send(
+        Intent::Change,
+        Method::POST,
+        RESCUE,
+        &[],
+        &json!({ "remove": plan["remove"] }),
+    )?;
+    session.tell(
+        &done,
+        "The cluster group is rescued. Start new nodes with --join in place of the lost ones.",
+    );
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! `torc cluster`: the members, and changes of them.
+
+mod change;
+mod status;
+mod wait;
+
+use clap::Subcommand;
+use serde_json::{Value, json};
+
+use super::Session;
+use super::consent::Consent;
+use super::failure::Failure;
+use change::WishArgs;
+use wait::WaitArgs;
+
+/// `torc cluster`.
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Show the nodes, what moves, and what is in the way
+    Status,
+    /// Show what a change would move, and change nothing
+    Plan(WishArgs),
+    /// Begin a change; without options, go on after an abort
+    Apply {
+        #[command(flatten)]
+        wish: WishArgs,
+        /// Refuse if the cluster has changed since the plan of this epoch
+        #[arg(long)]
+        epoch: Option<u64>,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Call off the change that is under way; nodes that were leaving stay
+    Abort(Consent),
+    /// Let running nodes hand over their data and go
+    Leave {
+        /// The nodes; less moves if they leave together
+        #[arg(required = true)]
+        names: Vec<String>,
+        /// Return once the change has begun
+        #[arg(long)]
+        no_wait: bool,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Put a new node in the place of another, lost or running
+    Replace {
+        /// The node that goes
+        old: String,
+        /// The member that gets its capacity [default: a node that is joining, or the next one that joins]
+        new: Option<String>,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Remove lost nodes for good; the others make up for their copies
+    Remove {
+        /// The nodes
+        #[arg(required = true)]
+        names: Vec<String>,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Change a node's share
+    SetCapacity {
+        /// The node
+        name: String,
+        /// Its share, relative to the others
+        capacity: u32,
+        #[command(flatten)]
+        consent: Consent,
+    },
+    /// Wait until nothing moves, all nodes are ready, and every hint is delivered
+    Wait(WaitArgs),
+    /// Say whether a node may stop now without a request failing
+    MayStop {
+        /// The node
+        name: String,
+        /// Wait so long for a yes
+        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+        timeout: u64,
+    },
+    /// Found the cluster group anew when a majority of its voters is lost for good
+    Rescue(Consent),
+}
+
+/// Runs it.
+pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
+    match command {
+        ClusterCommand::Status => status::run(session),
+        ClusterCommand::Plan(wish) => change::plan(&wish.body(), session),
+        ClusterCommand::Apply { wish, epoch, consent } => {
+            let mut wish = wish.body();
+            wish["epoch"] = json!(epoch);
+            change::begin(wish, consent, session)
+        }
+        ClusterCommand::Abort(consent) => change::abort(consent, session),
+        ClusterCommand::Leave {
+            names,
+            no_wait,
+            consent,
+        } => {
+            let watch = wait::Watch::new(session)?;
+            change::begin(json!({ "leave": names }), consent, session)?;
+            if *no_wait {
+                Ok(())
+            } else {
+                wait::until_left(names, watch, session)
+            }
+        }
+        ClusterCommand::Replace { old, new, consent } => {
+            change::begin(json!({ "replace": { old: new } }), consent, session)
+        }
+        ClusterCommand::Remove { names, consent } => change::begin(json!({ "remove": names }), consent, session),
+        ClusterCommand::SetCapacity {
+            name,
+            capacity,
+            consent,
+        } => change::begin(json!({ "capacity": { name: capacity } }), consent, session),
+        ClusterCommand::Wait(args) => wait::run(args, session),
+        ClusterCommand::MayStop { name, timeout } => wait::may_stop(name, *timeout, session),
+        ClusterCommand::Rescue(consent) => change::rescue(consent, session),
+    }
+}
+
+/// The items of a JSON list.
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_u64().unwrap_or(0)
+}

@@ -1,0 +1,140 @@
+//! `torc cluster status`: the nodes as one of them sees them.
+
+use std::time::Duration;
+
+use comfy_table::{Table, TableStyle};
+use indicatif::{HumanBytes, HumanDuration};
+use serde_json::Value;
+
+use super::{items, number};
+use crate::cli::bucket::shown;
+use crate::cli::client::{CallError, Client};
+use crate::cli::failure::{Failure, Intent};
+use crate::cli::{Session, json_in, print_line};
+
+pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
+    let mut cluster = session.json_of("/v1/cluster")?;
+    if session.json {
+        print_line(&cluster.to_string());
+        return Ok(());
+    }
+    if cluster["leader"].is_null() {
+        cluster["leader"] = leader_by_voter(&cluster).unwrap_or_default();
+    }
+    let [name, epoch, partitions, state] =
+        ["cluster", "ring_epoch", "partitions", "state"].map(|part| shown(&cluster[part]));
+    print_line(&format!(
+        "cluster {name}, ring epoch {epoch}, {partitions} partitions: {state}"
+    ));
+    print_line(&table(&cluster));
+    for line in work(&cluster) {
+        print_line(&line);
+    }
+    if state == "aborted" {
+        print_line("Shares may be uneven, and lost copies are not replaced. `torc cluster apply` goes on.");
+    }
+    for node in items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive") {
+        if let Err(why) = ask(node, "/readyz") {
+            print_line(&not_ready(node, &why));
+        }
+    }
+    Ok(())
+}
+
+/// Only voters know who leads.
+fn leader_by_voter(cluster: &Value) -> Option<Value> {
+    let voter = items(&cluster["nodes"]).find(|node| node["voter"] == true && node["liveness"] == "alive")?;
+    Some(ask(voter, "/v1/cluster").ok()?["leader"].clone())
+}
+
+fn table(cluster: &Value) -> String {
+    let plain = [
+        "name",
+        "host",
+        "base_port",
+        "dc",
+        "rack",
+        "capacity",
+        "liveness",
+        "state",
+        "virtual_nodes",
+    ];
+    let mut table = Table::new();
+    table
+        .load_style(TableStyle::new())
+        .set_header(plain.into_iter().chain(["size", "group"]));
+    for node in items(&cluster["nodes"]) {
+        let size = node["bytes"]
+            .as_u64()
+            .map_or_else(|| "-".into(), |bytes| HumanBytes(bytes).to_string());
+        let role = match node["voter"].as_bool() {
+            Some(true) if node["name"] == cluster["leader"] => "leader",
+            Some(true) => "voter",
+            Some(false) | None => "-",
+        };
+        table.add_row(plain.iter().map(|field| shown(&node[field])).chain([size, role.into()]));
+    }
+    table.trim_fmt()
+}
+
+/// A line for each node that has something left to do, and for each thing that is in the way.
+pub(super) fn work(cluster: &Value) -> Vec<String> {
+    let mut lines: Vec<String> = items(&cluster["nodes"]).filter_map(progress).collect();
+    if let awaited @ 1.. = number(&cluster["nodes_awaited"]) {
+        lines.push(format!(
+            "the plan waits up to five minutes for nodes to join ({awaited} more): `torc cluster apply` goes on without them"
+        ));
+    }
+    for block in items(&cluster["blocked"]) {
+        lines.push(format!(
+            "BLOCKED {}: {}",
+            shown(&block["message"]),
+            shown(&block["advice"])
+        ));
+    }
+    lines
+}
+
+fn progress(node: &Value) -> Option<String> {
+    let [holds, to_take, to_give, to_clear] =
+        ["holds", "to_take", "to_give", "to_clear"].map(|field| number(&node[field]));
+    let mut parts = Vec::new();
+    if to_take > 0 {
+        let keeps = holds.saturating_sub(to_give);
+        parts.push(format!("has {keeps} of {} partitions", keeps + to_take));
+    }
+    if let Some(seconds) = node["eta_seconds"].as_u64() {
+        let (rate, left) = (
+            HumanBytes(number(&node["bytes_per_second"])),
+            HumanDuration(Duration::from_secs(seconds)),
+        );
+        parts.push(format!("{rate}/s, about {left} left"));
+    }
+    if to_give > 0 {
+        let verb = if node["state"] == "removed" { "replace" } else { "give" };
+        parts.push(format!("{to_give} partitions to {verb}"));
+    }
+    if to_clear > 0 {
+        parts.push(format!("{to_clear} partitions to clear out"));
+    }
+    let (name, state) = (shown(&node["name"]), shown(&node["state"]));
+    (!parts.is_empty()).then(|| format!("{name} {state}: {}", parts.join(", ")))
+}
+
+/// What a member of the list answers itself.
+pub(super) fn ask(node: &Value, target: &str) -> Result<Value, Failure> {
+    match Client::ask_member(node, target) {
+        Ok(answer) if answer.status == 200 => json_in(&answer, target),
+        Ok(answer) => Err(Failure::answered(&answer)),
+        Err(CallError::NotSent(why)) => Err(Failure::local("unreachable", why)),
+        Err(error) => Err(Failure::unanswered(error, Intent::Read)),
+    }
+}
+
+pub(super) fn not_ready(node: &Value, why: &Failure) -> String {
+    format!(
+        "{} is not ready: {}",
+        shown(&node["name"]),
+        shown(&why.error["message"])
+    )
+}

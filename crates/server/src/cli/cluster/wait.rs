@@ -1,0 +1,217 @@
+//! Commands that wait: until the cluster is settled, until nodes have left, until a node may stop.
+
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::{Value, json};
+
+use super::status::{ask, not_ready, work};
+use super::{items, number};
+use crate::cli::bucket::shown;
+use crate::cli::failure::Failure;
+use crate::cli::{Session, print_line};
+
+/// How often the nodes are asked.
+const POLL: Duration = Duration::from_millis(250);
+/// How often what is still waited for is said.
+const LINE_EVERY: Duration = Duration::from_secs(5);
+
+/// `torc cluster wait`.
+#[derive(Debug, Args)]
+pub struct WaitArgs {
+    /// Wait only until all nodes are ready and every hint is delivered, even if partitions move
+    #[arg(long)]
+    hints: bool,
+
+    /// Give up after this many seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u64,
+}
+
+/// The cluster as it was last seen. The node that tells of it may leave or restart: then the other members are asked.
+pub(super) struct Watch(Value);
+
+impl Watch {
+    pub(super) fn new(session: &mut Session) -> Result<Self, Failure> {
+        session.json_of("/v1/cluster").map(Self)
+    }
+
+    fn look(&mut self, session: &mut Session) -> Result<&Value, Failure> {
+        let of_others = || members(&self.0).find_map(|node| ask(node, "/v1/cluster").ok());
+        self.0 = session
+            .json_of("/v1/cluster")
+            .or_else(|failure| of_others().ok_or(failure))?;
+        Ok(&self.0)
+    }
+}
+
+fn members(cluster: &Value) -> impl Iterator<Item = &Value> {
+    items(&cluster["nodes"]).filter(|node| node["state"] != "removed")
+}
+
+pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
+    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch::new(session)?);
+    loop {
+        let cluster = watch.look(session)?;
+        let is_still = cluster["state"] == "settled" || (cluster["state"] == "aborted" && cluster["at_rest"] == true);
+        let left = if is_still || args.hints {
+            left_at_nodes(cluster, args)
+        } else {
+            left_to_move(cluster)
+        };
+        if left.words.is_empty() {
+            drop(progress);
+            let state = shown(&cluster["state"]);
+            let text = format!("{state}: all nodes are ready, and every hint is delivered");
+            session.tell(&json!({ "pending": 0 }), &text);
+            return Ok(());
+        }
+        let what = left.words.join("; ");
+        if started.elapsed() >= Duration::from_secs(args.timeout) {
+            let message = format!("after {} s: {what}. Nothing is lost; wait again", args.timeout);
+            return Err(Failure::local("timeout", message));
+        }
+        progress.show(left.count, what);
+        std::thread::sleep(POLL);
+    }
+}
+
+pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Session) -> Result<(), Failure> {
+    let mut progress = Progress::new();
+    // By id: a new node may take a name as soon as it is free.
+    let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
+    let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
+    loop {
+        let cluster = watch
+            .look(session)
+            .map_err(|failure| failure.with_advice("the change goes on without this command"))?;
+        let Some(node) = members(cluster).find(|node| ids.contains(&node["id"])) else {
+            break;
+        };
+        if node["state"] != "leaving" {
+            let message = format!("{} stays: somebody has called the change off", shown(&node["name"]));
+            return Err(Failure::local("aborted", message));
+        }
+        let left = left_to_move(cluster);
+        progress.show(left.count, left.words.join("; "));
+        std::thread::sleep(POLL);
+    }
+    drop(progress);
+    if !session.json {
+        print_line(&format!("{} left the cluster.", names.join(", ")));
+    }
+    Ok(())
+}
+
+pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Result<(), Failure> {
+    let (started, mut progress) = (Instant::now(), Progress::new());
+    let cluster = session.json_of("/v1/cluster")?;
+    let Some(node) = members(&cluster).find(|node| node["name"] == name) else {
+        let message = format!("no member is named '{name}'; `torc cluster status` lists them");
+        return Err(Failure::local("not_found", message));
+    };
+    let answer = loop {
+        match ask(node, "/v1/cluster/may_stop") {
+            Err(why) if started.elapsed() < Duration::from_secs(timeout) => {
+                progress.show(1, shown(&why.error["message"]))
+            }
+            answer => break answer?,
+        }
+        std::thread::sleep(POLL);
+    };
+    drop(progress);
+    session.tell(
+        &answer,
+        &format!("{name} may stop: the other nodes make every bucket's quorums"),
+    );
+    Ok(())
+}
+
+/// What is still missing, or can't be known.
+#[derive(Debug, Default)]
+struct Left {
+    count: u64,
+    words: Vec<String>,
+}
+
+fn left_to_move(cluster: &Value) -> Left {
+    let mut words = work(cluster);
+    if words.is_empty() {
+        words.push("the leader has yet to finish planning".into());
+    }
+    let copies = items(&cluster["nodes"]).map(|node| number(&node["to_take"]) + number(&node["to_give"]));
+    Left {
+        count: copies.sum(),
+        words,
+    }
+}
+
+fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
+    let mut left = Left::default();
+    for node in members(cluster) {
+        let name = shown(&node["name"]);
+        let status = match ask(node, "/readyz").and_then(|_| ask(node, "/v1/status")) {
+            Ok(status) => status,
+            Err(why) => {
+                left.words.push(not_ready(node, &why));
+                continue;
+            }
+        };
+        // The node that says that all is settled may not have heard of the newest change.
+        if !args.hints && status["group"]["ring_epoch"] != cluster["ring_epoch"] {
+            left.words.push(format!("{name} acts on another ring"));
+        }
+        if !status["hints"].is_object() {
+            left.words.push(format!("{name} does not say what it keeps for others"));
+        }
+        for home in items(&status["hints"]["homes"]) {
+            let (records, home) = (number(&home["records"]), shown(&home["home"]));
+            left.count += records;
+            left.words.push(format!("{name} keeps {records} records for {home}"));
+        }
+    }
+    left
+}
+
+/// How far the waiting has come, on stderr: a bar on a terminal, a plain line every few seconds elsewhere.
+struct Progress {
+    bar: Option<ProgressBar>,
+    said_at: Instant,
+}
+
+impl Progress {
+    fn new() -> Self {
+        let bar = std::io::stderr().is_terminal().then(|| {
+            let style = ProgressStyle::with_template("[{bar:30}] {percent:>3} % {wide_msg}");
+            let style = style.expect("the template is constant");
+            ProgressBar::new(0).with_style(style.progress_chars("=> "))
+        });
+        Self {
+            bar,
+            said_at: Instant::now(),
+        }
+    }
+
+    /// So many copies or records are left; the most that ever were is the whole.
+    fn show(&mut self, count: u64, what: String) {
+        if let Some(bar) = &self.bar {
+            let most = bar.length().unwrap_or(0).max(count);
+            bar.set_length(most);
+            bar.set_position(most - count);
+            bar.set_message(what);
+        } else if self.said_at.elapsed() >= LINE_EVERY {
+            self.said_at = Instant::now();
+            eprintln!("waiting: {what}");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
+    }
+}

@@ -1,0 +1,33 @@
+//! Asks before something is done that moves or deletes data.
+
+use clap::Args;
+
+use super::failure::Failure;
+
+/// See the module.
+#[derive(Debug, Args)]
+pub struct Consent {
+    /// Don't ask
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+impl Consent {
+    /// Asks on standard error, and reads the answer from standard input. A program that wants JSON is never asked.
+    pub fn ask(&self, question: &str, json: bool) -> Result<(), Failure> {
+        let mut answer = String::new();
+        if !self.yes && !json {
+            eprint!("{question} [y/N] ");
+            if std::io::stdin().read_line(&mut answer).unwrap_or(0) == 0 {
+                eprintln!();
+            }
+        }
+        if self.yes || ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
+            return Ok(());
+        }
+        Err(Failure::local(
+            "not_confirmed",
+            "nothing was changed; answer y, or give --yes",
+        ))
+    }
+}

@@ -1,0 +1,100 @@
+//! How `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix socket that is named after the
+//! cluster's base port. The socket has no file, so nothing is left behind. Only the same user is served.
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail, ensure};
+use rustix::process::{Pid, geteuid, test_kill_process};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{sleep, timeout};
+
+use super::cluster_file::{self, Entry};
+use super::process::last_words;
+use super::{DevArgs, plan, ready};
+
+/// The supervisor looks after no node while it talks.
+const TALK_TIME_MAX: Duration = Duration::from_secs(2);
+const WISH_BYTES_MAX: u64 = 64;
+
+/// How many nodes there are to be; `None`: one more.
+type Wish = Option<u16>;
+/// The nodes that were started for it, or why that failed.
+type Started = Result<Vec<Entry>, String>;
+
+fn socket_name(base_port: u16) -> String {
+    format!("\0torc-dev-{base_port}")
+}
+
+/// Listens for wishes.
+///
+/// # Errors
+/// Another cluster has this base port.
+pub fn listen(base_port: u16) -> anyhow::Result<UnixListener> {
+    UnixListener::bind(socket_name(base_port))
+        .with_context(|| format!("another `torc dev` has the base port {base_port}; choose another --base-port"))
+}
+
+/// Reads a wish, has it fulfilled, and answers.
+///
+/// # Errors
+/// The caller is another user, or does not keep to the form.
+pub async fn answer(
+    mut stream: UnixStream,
+    fulfil: impl FnOnce(Wish) -> anyhow::Result<Vec<Entry>>,
+) -> anyhow::Result<()> {
+    ensure!(
+        stream.peer_cred()?.uid() == geteuid().as_raw(),
+        "it comes from another user"
+    );
+    let mut wish = Vec::new();
+    timeout(TALK_TIME_MAX, (&mut stream).take(WISH_BYTES_MAX).read_to_end(&mut wish)).await??;
+    let started: Started = fulfil(serde_json::from_slice(&wish)?).map_err(|error| format!("{error:#}"));
+    Ok(timeout(TALK_TIME_MAX, stream.write_all(&serde_json::to_vec(&started)?)).await??)
+}
+
+/// `torc dev --add`: has nodes started, and waits until they serve.
+///
+/// # Errors
+/// No such cluster runs, or a node does not come up.
+pub async fn add(args: &DevArgs) -> anyhow::Result<ExitCode> {
+    let base_port = args
+        .dir
+        .as_deref()
+        .map_or(Ok(args.base_port), plan::running_base_port)?;
+    let mut stream = UnixStream::connect(socket_name(base_port))
+        .await
+        .ok()
+        .with_context(|| {
+            format!(
+                "no `torc dev` runs with the base port {base_port}; name the --dir or the --base-port of one that runs"
+            )
+        })?;
+    stream.write_all(&serde_json::to_vec(&args.nodes)?).await?;
+    stream.shutdown().await?;
+    let mut answer = Vec::new();
+    let read = stream.read_to_end(&mut answer).await.ok();
+    let started: Option<Started> = read.and_then(|_| serde_json::from_slice(&answer).ok());
+    let started = started.context("`torc dev` gave no answer: it is stopping, or belongs to another user")?;
+    let started = started.map_err(anyhow::Error::msg)?;
+    let give_up = Instant::now() + ready::TIME_MAX;
+    while !ready::is_ready(&started, give_up).await? {
+        let lives =
+            |node: &Entry| Pid::from_raw(node.pid.cast_signed()).is_some_and(|pid| test_kill_process(pid).is_ok());
+        if let Some(dead) = started.iter().find(|node| !lives(node)) {
+            bail!(
+                "{} ended before it served:\n{}",
+                dead.name,
+                last_words(Path::new(&dead.dir))
+            );
+        }
+        sleep(ready::POLL).await;
+    }
+    if !started.is_empty() {
+        cluster_file::print(&started);
+    }
+    println!("ready");
+    Ok(ExitCode::SUCCESS)
+}

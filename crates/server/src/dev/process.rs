@@ -1,0 +1,134 @@
+//! The process of one node. It reads its standard input: when the supervisor dies, however it dies, the pipe closes and the
+//! node stops.
+
+use std::fs::File;
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::time::Instant;
+
+use anyhow::Context;
+use rustix::process::Pid;
+use tokio::process::{Child, ChildStdin, Command};
+
+use super::cluster_file::Entry;
+use super::plan::NodePlan;
+
+/// One node while the cluster runs.
+pub struct Process {
+    /// Which node it is.
+    pub plan: NodePlan,
+    /// `None` once it is dead.
+    pub child: Option<Child>,
+    /// Somebody else started the node after its child had died.
+    pub by_hand: Option<Pid>,
+    /// Held open: the node stops when it closes.
+    _stdin: Option<ChildStdin>,
+    /// The last pid it ran under.
+    pub pid: u32,
+    /// When it is started again.
+    pub restart_at: Option<Instant>,
+}
+
+impl Process {
+    /// Starts a node.
+    ///
+    /// # Errors
+    /// The system's.
+    pub fn start(plan: NodePlan) -> anyhow::Result<Self> {
+        let (child, stdin) = spawn(&plan)?;
+        Ok(Self {
+            plan,
+            pid: child.id().unwrap_or_default(),
+            child: Some(child),
+            by_hand: None,
+            _stdin: stdin,
+            restart_at: None,
+        })
+    }
+
+    /// What `cluster.json` says of it.
+    pub fn entry(&self) -> Entry {
+        Entry::new(&self.plan, self.pid)
+    }
+
+    /// True if it runs, whoever started it.
+    pub fn is_running(&self) -> bool {
+        self.child.is_some() || self.by_hand.is_some()
+    }
+}
+
+/// A node's process, in a group of its own: Ctrl-C reaches this process, which stops the nodes in order.
+fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
+    let program = std::env::current_exe().context("cannot find this program's file")?;
+    let errors =
+        File::create(node.dir.join("stderr")).with_context(|| format!("cannot write to {}", node.dir.display()))?;
+    let mut command = Command::new(program);
+    for variable in [
+        "NAME",
+        "DIR",
+        "HOST",
+        "ADVERTISE",
+        "JOIN",
+        "BASE_PORT",
+        "DC",
+        "RACK",
+        "CAPACITY",
+        "LOG",
+    ] {
+        // What belongs to one node must not reach all of them.
+        command.env_remove(format!("TORC_{variable}"));
+    }
+    let child = command
+        .arg("serve")
+        .arg("--config")
+        .arg(node.config())
+        .arg("--exit-with-parent")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(errors)
+        .process_group(0)
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("cannot start {}", node.name));
+    let mut child = child?;
+    // Waiting for a child closes its standard input, unless somebody else holds it.
+    let stdin = child.stdin.take();
+    Ok((child, stdin))
+}
+
+/// Waits for the first of the living to die.
+pub async fn first_death(processes: &mut [Process]) -> (usize, std::io::Result<ExitStatus>) {
+    let mut waits: Vec<_> = processes
+        .iter_mut()
+        .enumerate()
+        .filter_map(|(at, process)| process.child.as_mut().map(|child| (at, Box::pin(child.wait()))))
+        .collect();
+    std::future::poll_fn(|context| {
+        for (at, wait) in &mut waits {
+            if let std::task::Poll::Ready(status) = wait.as_mut().poll(context) {
+                return std::task::Poll::Ready((*at, status));
+            }
+        }
+        std::task::Poll::Pending
+    })
+    .await
+}
+
+/// How a process ended, in words.
+pub fn ended(status: ExitStatus) -> String {
+    use std::os::unix::process::ExitStatusExt;
+    match (status.code(), status.signal()) {
+        (Some(code), _) => format!("ended with exit code {code}"),
+        (None, Some(signal)) => format!("was killed by signal {signal}"),
+        (None, None) => "ended".to_owned(),
+    }
+}
+
+/// What a node last said on stderr.
+pub fn last_words(dir: &Path) -> String {
+    const LINES: usize = 20;
+    let text = std::fs::read(dir.join("stderr")).unwrap_or_default();
+    let text = String::from_utf8_lossy(&text);
+    let lines: Vec<&str> = text.lines().collect();
+    lines[lines.len().saturating_sub(LINES)..].join("\n")
+}

@@ -1,0 +1,73 @@
+//! When nodes of a development cluster are ready: each serves, knows where the others are, and knows that the cluster group has
+//! its voters. From then on one node of three may be killed, and the cluster still decides.
+
+use std::time::{Duration, Instant};
+
+use anyhow::bail;
+use serde_json::Value;
+use tokio::time::timeout;
+use torc_core::cluster::voters_wanted;
+
+use super::cluster_file::Entry;
+use crate::cli::{CallError, Client};
+use crate::config::HTTP_PORT;
+
+/// How long nodes may take.
+pub const TIME_MAX: Duration = Duration::from_secs(60);
+/// How often they are asked.
+pub const POLL: Duration = Duration::from_millis(40);
+/// A node that stands still must not hold up the supervisor.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// Asks each node once.
+///
+/// # Errors
+/// What is still missing at `give_up`.
+pub async fn is_ready(nodes: &[Entry], give_up: Instant) -> anyhow::Result<bool> {
+    for node in nodes {
+        match look_at(node, nodes).await {
+            Ok(()) => {}
+            Err(_) if Instant::now() < give_up => return Ok(false),
+            Err(why) => bail!("{} is not ready after {} s: {why}", node.name, TIME_MAX.as_secs()),
+        }
+    }
+    Ok(true)
+}
+
+async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
+    ask(node, "/readyz").await?;
+    let members = members(node).await?;
+    for other in nodes {
+        let port = |row: &Value| row["base_port"].as_u64().unwrap_or(0) + u64::from(HTTP_PORT);
+        let is_it = |row: &Value| row["name"] == other.name && other.http.ends_with(&format!(":{}", port(row)));
+        if !members.iter().any(is_it) {
+            return Err(format!("it does not know where {} is", other.name));
+        }
+    }
+    let voters = members.iter().filter(|row| row["voter"] == true).count();
+    let wanted = voters_wanted(members.len());
+    if voters < wanted {
+        return Err(format!("the cluster group has {voters} of {wanted} voters"));
+    }
+    Ok(())
+}
+
+/// The members that a node knows.
+///
+/// # Errors
+/// Why it does not say.
+pub async fn members(node: &Entry) -> Result<Vec<Value>, String> {
+    let mut cluster = ask(node, "/v1/cluster").await?;
+    serde_json::from_value(cluster["nodes"].take()).map_err(|error| error.to_string())
+}
+
+async fn ask(node: &Entry, target: &str) -> Result<Value, String> {
+    match timeout(ANSWER_TIME_MAX, Client::ask(&node.http, target)).await {
+        Ok(Ok(answer)) if answer.status == 200 => {
+            serde_json::from_slice(&answer.body).map_err(|error| error.to_string())
+        }
+        Ok(Ok(answer)) => Err(String::from_utf8_lossy(&answer.body).trim().to_owned()),
+        Ok(Err(CallError::NotSent(why) | CallError::Lost(why))) => Err(why),
+        Err(_) => Err("it does not answer".to_owned()),
+    }
+}

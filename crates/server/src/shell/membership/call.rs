@@ -1,0 +1,139 @@
+//! A connection during its handshake, from either side. Every step has a time limit, and callers are counted.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use bytes::BytesMut;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+use torc_core::handshake::{Hello, Origin, Reply};
+use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
+
+use crate::shell::peers::set_options;
+
+/// A handshake that takes longer is given up.
+const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
+/// Callers that have no reply yet. One more is closed: each takes a file handle.
+pub const STRANGERS_MAX: usize = 64;
+/// How long nobody is accepted after the system could not give a handle.
+const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// See the module.
+pub struct Call {
+    /// The connection.
+    pub stream: TcpStream,
+    /// What was read beyond the handshake.
+    pub buffer: BytesMut,
+}
+
+/// A caller that has no reply yet.
+pub struct Stranger {
+    /// Its connection.
+    pub call: Call,
+    /// Where it comes from.
+    pub address: SocketAddr,
+    _counted: Rc<()>,
+}
+
+impl Call {
+    /// Says hello to whoever is at an address.
+    ///
+    /// # Errors
+    /// Why there is no reply.
+    pub async fn make(address: &str, hello: &Hello) -> anyhow::Result<(Reply, Self)> {
+        let mut frame = BytesMut::new();
+        encode_hello_frame(hello, &mut frame)?;
+        in_time(async {
+            let mut call = Self::new(TcpStream::connect(address).await?);
+            set_options(&call.stream)?;
+            call.stream.write_all(&frame).await?;
+            let read = call.read(&FrameDecoder::new()).await;
+            match read.context("no peer port (base port + 1) of this release answers there")? {
+                Frame::Reply(reply) => Ok((*reply, call)),
+                Frame::Hello(_) | Frame::Envelope(_) => bail!("it does not reply to the handshake"),
+            }
+        })
+        .await
+    }
+
+    fn new(stream: TcpStream) -> Self {
+        let buffer = BytesMut::new();
+        Self { stream, buffer }
+    }
+
+    async fn read(&mut self, decoder: &FrameDecoder) -> anyhow::Result<Frame> {
+        loop {
+            if let Some(frame) = decoder.next_frame(&mut self.buffer)? {
+                return Ok(frame);
+            }
+            let count = self.stream.read_buf(&mut self.buffer).await?;
+            ensure!(count > 0, "it hung up during the handshake");
+        }
+    }
+}
+
+impl Stranger {
+    /// Waits for the next caller for which there is room. Each holds a clone of `counted`.
+    pub async fn accept(listener: &TcpListener, counted: &Rc<()>) -> Self {
+        loop {
+            match listener.accept().await {
+                Ok(_) if Rc::strong_count(counted) > STRANGERS_MAX => {}
+                Ok((stream, address)) => {
+                    return Self {
+                        call: Call::new(stream),
+                        address,
+                        _counted: Rc::clone(counted),
+                    };
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection");
+                    sleep(ACCEPT_AGAIN_AFTER).await;
+                }
+            }
+        }
+    }
+
+    /// Whether it calls from this machine.
+    pub fn origin(&self) -> Origin {
+        if self.address.ip().to_canonical().is_loopback() {
+            Origin::ThisMachine
+        } else {
+            Origin::Network
+        }
+    }
+
+    /// What it says of itself.
+    ///
+    /// # Errors
+    /// It says something else, or nothing.
+    pub async fn hello(&mut self) -> anyhow::Result<Hello> {
+        set_options(&self.call.stream)?;
+        match in_time(self.call.read(&FrameDecoder::before_hello())).await? {
+            Frame::Hello(hello) => Ok(*hello),
+            Frame::Reply(_) | Frame::Envelope(_) => bail!("a message came before the handshake"),
+        }
+    }
+
+    /// Ends the handshake.
+    ///
+    /// # Errors
+    /// The caller does not take the reply.
+    pub async fn reply(mut self, reply: &Reply) -> anyhow::Result<Call> {
+        let mut frame = BytesMut::new();
+        encode_reply_frame(reply, &mut frame)?;
+        in_time(async { Ok(self.call.stream.write_all(&frame).await?) }).await?;
+        Ok(self.call)
+    }
+}
+
+/// Gives up a step that takes longer than a handshake may.
+///
+/// # Errors
+/// The step's, or that it took too long.
+pub async fn in_time<T>(step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    let ended = timeout(HANDSHAKE_TIME_MAX, step).await.ok();
+    ended.with_context(|| format!("no answer in {} s", HANDSHAKE_TIME_MAX.as_secs()))?
+}

@@ -1,0 +1,189 @@
+//! What happens before there is a core: a disk that knows no cluster founds or joins one, and keeps its first page.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail, ensure};
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use torc_core::cluster::{self, Cluster, Page};
+use torc_core::handshake::{Entrance, FEATURES, Hello, Next, Reply};
+use torc_core::id::{NodeId, Token};
+use torc_core::seal::Seals;
+use torc_core::storage::{LogChange, StoreOp, StoreReply};
+use torc_store::Opened;
+
+use super::call::{Call, Stranger};
+use super::lobby::Lobby;
+use super::{Departure, remembered};
+use crate::config::Config;
+use crate::shell::completions::Completions;
+use crate::shell::{Ports, seed};
+
+/// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
+const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
+const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
+/// Nodes that are started together find one another in this time. After it, the log and clients are told what the node waits for.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+/// Returns once the disk knows a cluster. Gives a departure if this node is no member of it any more.
+///
+/// # Errors
+/// The cluster refuses the node, or the disk fails.
+pub async fn enter(
+    config: &Config,
+    ports: &Ports,
+    opened: &mut Opened,
+    completions: &Completions,
+) -> anyhow::Result<Option<Departure>> {
+    if let Some((id, cluster)) = cluster::known(&opened.boot) {
+        return resume(config, id, &cluster);
+    }
+    let dir = config.dir.display();
+    ensure!(
+        opened.boot.holdings.is_empty(),
+        "{dir} holds data, but this release can't read which cluster they belong to; start the release that wrote them, or use --rebuild=always"
+    );
+    Departure::forget(&config.dir).with_context(|| format!("cannot write to {dir}"))?;
+    let hello = config.hello(seed());
+    let entrance = Rc::new(RefCell::new(Entrance::new(hello.clone())));
+    let lobby = Lobby::default();
+    let change = tokio::select! {
+        change = find_cluster(config, &hello, &entrance, &lobby) => change?,
+        never = answer_nodes(&ports.peers, &entrance, config.seals()) => match never {},
+        never = lobby.answer_clients(ports, QUIET_TIME) => match never {},
+    };
+    opened.boot.change_log(&change);
+    let (store, token) = (&mut opened.store, Token(1));
+    let reply = match store.submit(token, StoreOp::ChangeLog(Box::new(change))) {
+        Some(reply) => reply,
+        None => completions.answer(store, token).await,
+    };
+    if let StoreReply::Failed(error) = reply {
+        bail!("cannot write to {dir}: {error}; see to the disk, and start the node again");
+    }
+    Ok(None)
+}
+
+/// Compares the configuration with what the disk knows of the cluster.
+fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<Option<Departure>> {
+    let noted = Departure::of(&config.dir);
+    let Some(member) = cluster.member(id).filter(|member| !member.is_gone && noted.is_none()) else {
+        return Ok(noted.or(Some(Departure::Removed)));
+    };
+    ensure!(
+        cluster.features() & !FEATURES == 0,
+        "this release of Torc is older than what the cluster uses; install the release that the other members run"
+    );
+    if *member.dc != config.dc || *member.rack != config.rack {
+        tracing::warn!(
+            dc = &*member.dc,
+            rack = &*member.rack,
+            "the configured `dc` and `rack` are ignored: a member stays where it has joined; to move it, let it leave and join anew"
+        );
+    }
+    if member.capacity != config.capacity {
+        tracing::info!(
+            capacity = member.capacity,
+            "the configured `capacity` is ignored: `torc cluster set-capacity` changes that of a member"
+        );
+    }
+    Ok(None)
+}
+
+/// Asks round after round. Gives the beginning of this node's log of the cluster group.
+async fn find_cluster(
+    config: &Config,
+    hello: &Hello,
+    entrance: &RefCell<Entrance>,
+    lobby: &Lobby,
+) -> anyhow::Result<LogChange> {
+    let addresses = addresses(config)?;
+    let (began, mut told_at) = (Instant::now(), Instant::now());
+    let mut pause = ROUND_PAUSE_MIN;
+    loop {
+        let round = ask_all(&addresses, hello, entrance).await;
+        let next = entrance.borrow_mut().on_round(&round);
+        match next {
+            Next::Join(id, page) => {
+                tracing::info!(cluster = config.cluster, id = id.0, "this node has joined its cluster");
+                return Ok(page.log_of(id, seed()));
+            }
+            Next::Found(members) => {
+                tracing::info!(
+                    cluster = config.cluster,
+                    members = members.len(),
+                    "this node founds a cluster"
+                );
+                let cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
+                return Ok(Page::founding(cluster, NodeId(1), seed()).log_of_founder());
+            }
+            Next::GiveUp(why) => bail!("cannot join: {why}"),
+            Next::Wait(_) if began.elapsed() < QUIET_TIME => {}
+            Next::Wait(waits_for) => {
+                if lobby.waits_for.replace(waits_for.clone()) != waits_for || told_at.elapsed() > TELL_AGAIN_AFTER {
+                    tracing::warn!(waits_for, "this node has no cluster yet; trying on");
+                    told_at = Instant::now();
+                }
+            }
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(ROUND_PAUSE_MAX);
+    }
+}
+
+/// Those of `join`, then those that the directory remembers.
+fn addresses(config: &Config) -> anyhow::Result<Vec<String>> {
+    let dir = config.dir.display();
+    let mut former = remembered::read(&config.dir).with_context(|| format!("cannot read {dir}/peers"))?;
+    former.retain(|address| !config.join.contains(address));
+    if !former.is_empty() {
+        tracing::info!("this node asks its former peers too; to found a new cluster instead, delete {dir}/peers");
+    }
+    Ok([config.join.clone(), former].concat())
+}
+
+/// Calls all addresses at once. The round ends early if one of them admits this node.
+async fn ask_all(
+    addresses: &[String],
+    hello: &Hello,
+    entrance: &RefCell<Entrance>,
+) -> Vec<(String, Result<Reply, String>)> {
+    let mut round = Vec::new();
+    let mut calls = JoinSet::new();
+    for (at, address) in addresses.iter().enumerate() {
+        round.push((address.clone(), Err("no answer yet".to_owned())));
+        let (address, hello) = (address.clone(), hello.clone());
+        calls.spawn_local(async move { (at, Call::make(&address, &hello).await) });
+    }
+    while let Some(Ok((at, called))) = calls.join_next().await {
+        let reply = called.map(|(reply, _)| reply).map_err(|error| format!("{error:#}"));
+        let is_admitted = reply
+            .as_ref()
+            .is_ok_and(|reply| entrance.borrow().admission(reply).is_some());
+        round[at].1 = reply;
+        if is_admitted {
+            break;
+        }
+    }
+    round
+}
+
+/// Tells callers that there is no cluster here. Once this is dropped, nobody is told so any more.
+async fn answer_nodes(listener: &TcpListener, entrance: &Rc<RefCell<Entrance>>, seals: Seals) -> Infallible {
+    let counted = Rc::new(());
+    let mut callers = JoinSet::new();
+    loop {
+        let mut stranger = Stranger::accept(listener, &counted).await;
+        while callers.try_join_next().is_some() {}
+        let entrance = Rc::clone(entrance);
+        callers.spawn_local(async move {
+            let caller = stranger.hello().await?;
+            let reply = entrance.borrow().reply(&caller, &seals, stranger.origin());
+            stranger.reply(&reply).await.map(drop)
+        });
+    }
+}

@@ -1,0 +1,77 @@
+//! `DIR/peers`: the peer ports of some other members, one on each line. It lies beside the store, so a node whose store is set
+//! aside finds its cluster again, and never founds a second one.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::rc::Rc;
+
+use crate::config::{Config, PEER_PORT, peer_address};
+use crate::shell::Shell;
+
+const FILE: &str = "peers";
+/// One member that answers is enough, and all of these are called at once.
+const ADDRESSES_MAX: usize = 16;
+
+/// The addresses, if there are any.
+///
+/// # Errors
+/// The file can't be read.
+pub fn read(dir: &Path) -> io::Result<Vec<String>> {
+    match std::fs::read(dir.join(FILE)) {
+        Ok(bytes) => {
+            let text = String::from_utf8_lossy(&bytes);
+            Ok(text.lines().take(ADDRESSES_MAX).map(str::to_owned).collect())
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+/// True if there is another node to ask, as far as that is known without the store.
+pub fn knows_others(config: &Config) -> bool {
+    let is_remembered = read(&config.dir).is_ok_and(|peers| !peers.is_empty());
+    is_remembered || config.join.iter().any(|address| *address != config.address(PEER_PORT))
+}
+
+/// Keeps the file true, for ever.
+pub async fn keep(shell: Rc<Shell>) {
+    let common = &shell.common;
+    let mut rings = common.rings();
+    let mut written = read(&common.config.dir).ok();
+    loop {
+        let ring = common.ring();
+        let others = ring
+            .cluster()
+            .members()
+            .filter(|(id, member)| *id != common.id && !member.is_gone);
+        let addresses: Vec<String> = others
+            .filter_map(|(_, member)| peer_address(member))
+            .take(ADDRESSES_MAX)
+            .collect();
+        if written.as_ref() != Some(&addresses) {
+            let (dir, text) = (common.config.dir.clone(), addresses.join("\n"));
+            let result = tokio::task::spawn_blocking(move || replace_file(&dir, FILE, &text)).await;
+            match result.map_err(io::Error::other).flatten() {
+                Ok(()) => written = Some(addresses),
+                Err(error) => tracing::warn!(%error, "cannot note the peers' addresses: --rebuild may need --join"),
+            }
+        }
+        if rings.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Writes a small file durably. A crash leaves the old one or the new one.
+///
+/// # Errors
+/// The file system's.
+pub fn replace_file(dir: &Path, name: &str, text: &str) -> io::Result<()> {
+    let unfinished = dir.join(format!("{name}.new"));
+    let mut file = File::create(&unfinished)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    std::fs::rename(unfinished, dir.join(name))?;
+    File::open(dir)?.sync_all()
+}

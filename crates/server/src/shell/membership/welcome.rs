@@ -1,0 +1,105 @@
+//! A member answers those who call its peer port.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+use torc_core::cluster::{Admission, Command};
+use torc_core::handshake::{Hello, Reply, Verdict};
+
+use super::Membership;
+use super::call::Stranger;
+use crate::config::peer_address;
+use crate::shell::notices::name;
+
+/// A newcomer waits so long for the group's decision. Then it is told to ask again.
+const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
+/// Callers that are turned away call again and again. The log tells of one in this time.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// Answers callers, for ever.
+pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
+    let counted = Rc::new(());
+    let warn_at = Rc::new(Cell::new(Instant::now()));
+    loop {
+        let stranger = Stranger::accept(&listener, &counted).await;
+        let (membership, warn_at) = (Rc::clone(&membership), Rc::clone(&warn_at));
+        tokio::task::spawn_local(async move {
+            let address = stranger.address;
+            if let Err(error) = welcome(&membership, stranger).await
+                && warn_at.get() <= Instant::now()
+            {
+                warn_at.set(Instant::now() + WARN_EVERY);
+                tracing::warn!(%address, error = format!("{error:#}"), "a caller of the peer port is turned away");
+            }
+        });
+    }
+}
+
+async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Result<()> {
+    let caller = stranger.hello().await?;
+    let (shell, origin) = (&membership.shell, stranger.origin());
+    let judge = || membership.door(&shell.common.ring()).judge(&caller, origin);
+    if let Ok(Verdict::Propose(command)) = judge() {
+        propose(membership, *command, &caller).await;
+    }
+    let verdict = match judge() {
+        Ok(verdict) => verdict,
+        Err(rejection) => {
+            stranger.reply(&Reply::Refused(rejection.to_string())).await?;
+            anyhow::bail!("node '{}': {rejection}", caller.member.name);
+        }
+    };
+    membership.meet(&caller);
+    if verdict == Verdict::Ahead {
+        let ring = caller.standing.map(|standing| standing.ring);
+        membership.ahead.set(ring.zip(peer_address(&caller.member)));
+    }
+    let call = stranger.reply(&reply(membership, &verdict, &caller)).await?;
+    if let Verdict::Link(peer) = verdict {
+        membership.link(peer, &caller, call).await;
+    }
+    Ok(())
+}
+
+/// Proposes a newcomer, and waits a moment for the decision.
+async fn propose(membership: &Membership, command: Command, caller: &Hello) {
+    let shell = &membership.shell;
+    if shell.common.is_draining() {
+        return;
+    }
+    shell.engine.borrow_mut().propose(command.clone());
+    let mut rings = shell.common.rings();
+    // Another newcomer may get the id first. Then this one had better ask again at once.
+    let open = Admission::New(command);
+    let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
+    drop(timeout(DECISION_TIME_MAX, decided).await);
+}
+
+fn reply(membership: &Membership, verdict: &Verdict, caller: &Hello) -> Reply {
+    let engine = membership.shell.engine.borrow();
+    let (node, own) = (engine.node(), membership.hello(None));
+    let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
+    match verdict {
+        Verdict::Link(_) => Reply::Linked(own),
+        Verdict::Note | Verdict::Ahead => Reply::Noted(own),
+        Verdict::Tell if is_cut => Reply::Noted(own),
+        // Two processes must not act as one member.
+        Verdict::Admit(id) if engine.links.is_connected(*id) => {
+            Reply::Wait("a node with the same name and address is still connected to it".into())
+        }
+        Verdict::Tell | Verdict::Admit(_) => Reply::Page(own, Box::new(node.page())),
+        Verdict::Propose(_) => {
+            let mut why =
+                "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();
+            for voter in node.group().voters() {
+                if voter != node.id() && !engine.links.is_connected(voter) {
+                    why.push_str(&format!(", and '{}' is away", name(node.ring(), voter)));
+                }
+            }
+            Reply::Wait(why)
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! Hands the autoscaler's order to what starts and stops machines.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Seek};
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use http::{Method, Request, Uri};
+use http_body_util::{BodyExt, Limited};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::{Value, json};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+use torc_core::scaling::{Order, ordinal};
+
+use crate::config::Executor;
+
+/// An executor asks for machines, and need not wait for them.
+pub const TIME_MAX: Duration = Duration::from_secs(60);
+/// So much of an executor's complaint is told.
+const COMPLAINT_BYTES_MAX: usize = 2_000;
+
+/// Carries out an order that was given at this epoch of the ring.
+///
+/// # Errors
+/// What went wrong. The order may have been carried out all the same.
+pub async fn execute(executor: &Executor, order: &Order, epoch: u64, time_max: Duration) -> anyhow::Result<()> {
+    let work = async {
+        match executor {
+            Executor::Command(line) => run(line, order, epoch).await,
+            Executor::Webhook(url) => {
+                let (members, removed) = (names(&order.members), names(&order.removed));
+                let body = json!({"nodes": order.nodes, "members": members, "removed": removed, "epoch": epoch});
+                send(Method::POST, url, "application/json", &body).await
+            }
+            Executor::Kubernetes(url) => scale_stateful_set(url, order).await,
+        }
+    };
+    timeout(time_max, work)
+        .await
+        .ok()
+        .with_context(|| format!("it took longer than {time_max:?}"))?
+}
+
+fn names(names: &BTreeSet<Arc<str>>) -> Vec<&str> {
+    names.iter().map(AsRef::as_ref).collect()
+}
+
+/// A command that has not ended is killed with all that it has started: it must not overtake a later order.
+struct Running(Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        if let Some(group) = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+}
+
+async fn run(line: &str, order: &Order, epoch: u64) -> anyhow::Result<()> {
+    // No pipe: a node that the command starts would keep it open.
+    let mut errors = tempfile::tempfile().context("cannot make a temporary file")?;
+    let child = Command::new("sh")
+        .args(["-c", line])
+        .env("SCALE_NODES", order.nodes.to_string())
+        .env("SCALE_MEMBERS", names(&order.members).join(" "))
+        .env("SCALE_REMOVED", names(&order.removed).join(" "))
+        .env("SCALE_EPOCH", epoch.to_string())
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(errors.try_clone()?)
+        .process_group(0)
+        .spawn();
+    let status = Running(child.context("cannot start sh")?).0.wait().await?;
+    if status.success() {
+        return Ok(());
+    }
+    let mut complaint = Vec::new();
+    errors.rewind()?;
+    errors.take(COMPLAINT_BYTES_MAX as u64).read_to_end(&mut complaint)?;
+    bail!(
+        "the command ended with {status}: {}",
+        String::from_utf8_lossy(&complaint).trim()
+    )
+}
+
+/// Kubernetes keeps the pods 0 to N − 1, whatever the others hold.
+async fn scale_stateful_set(url: &Uri, order: &Order) -> anyhow::Result<()> {
+    for name in &order.members {
+        ensure!(
+            ordinal(name).is_some_and(|ordinal| ordinal < order.nodes),
+            "{} replicas would not keep the member {name}: nodes must be named as their pods, from 0 and without gaps",
+            order.nodes
+        );
+    }
+    let body = json!({"spec": {"replicas": order.nodes}});
+    send(Method::PATCH, url, "application/merge-patch+json", &body).await
+}
+
+async fn send(method: Method, url: &Uri, content_type: &str, body: &Value) -> anyhow::Result<()> {
+    let address = format!("{}:{}", url.host().unwrap_or_default(), url.port_u16().unwrap_or(80));
+    let request = Request::builder()
+        .method(method)
+        .uri(url.path_and_query().map_or("/", |path| path.as_str()))
+        .header("host", &address)
+        .header("content-type", content_type)
+        .body(body.to_string())?;
+    let stream = TcpStream::connect(&address)
+        .await
+        .with_context(|| format!("cannot connect to {address}"))?;
+    let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    let answer = sender.send_request(request).await?;
+    let status = answer.status();
+    if status.is_success() {
+        return Ok(());
+    }
+    let complaint = Limited::new(answer.into_body(), COMPLAINT_BYTES_MAX)
+        .collect()
+        .await
+        .unwrap_or_default();
+    bail!(
+        "{address} answered {status}: {}",
+        String::from_utf8_lossy(&complaint.to_bytes()).trim()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::body::Incoming;
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use tokio::net::TcpListener;
+    use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+
+    use super::*;
+
+    /// Orders two nodes at epoch 7.
+    async fn order(executor: &Executor, members: [&str; 2], time_max: Duration) -> Result<(), String> {
+        let order = Order {
+            nodes: 2,
+            members: members.map(Arc::from).into(),
+            removed: ["t-9".into()].into(),
+        };
+        execute(executor, &order, 7, time_max)
+            .await
+            .map_err(|error| format!("{error:#}"))
+    }
+
+    /// Answers one connection with this status, and tells what it was asked.
+    async fn server(status: u16) -> (Uri, UnboundedReceiver<(String, Value)>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("http://{}/scale?a=b", listener.local_addr().expect("bound"));
+        let (tell, asked) = unbounded_channel();
+        let answer = move |request: Request<Incoming>| {
+            let tell = tell.clone();
+            async move {
+                let head = format!(
+                    "{} {} {:?}",
+                    request.method(),
+                    request.uri(),
+                    request.headers()["content-type"]
+                );
+                let body = request.collect().await.expect("a body").to_bytes();
+                tell.send((head, serde_json::from_slice(&body).expect("JSON")))
+                    .expect("heard");
+                http::Response::builder().status(status).body("no quota".to_owned())
+            }
+        };
+        tokio::spawn(async move {
+            let stream = TokioIo::new(listener.accept().await.expect("a client").0);
+            http1::Builder::new().serve_connection(stream, service_fn(answer)).await
+        });
+        (url.parse().expect("a URL"), asked)
+    }
+
+    #[tokio::test]
+    async fn a_webhook_hears_the_whole_order_and_its_refusal_is_told() {
+        let (url, mut asked) = server(403).await;
+        let error = order(&Executor::Webhook(url), ["a", "b"], TIME_MAX)
+            .await
+            .expect_err("refused");
+        assert!(error.ends_with("403 Forbidden: no quota"), "{error}");
+        let (head, body) = asked.try_recv().expect("asked");
+        assert_eq!(head, "POST /scale?a=b \"application/json\"");
+        assert_eq!(
+            body,
+            json!({"nodes": 2, "members": ["a", "b"], "removed": ["t-9"], "epoch": 7})
+        );
+    }
+
+    #[tokio::test]
+    async fn a_stateful_set_is_scaled_unless_that_would_end_a_member() {
+        let (url, mut asked) = server(200).await;
+        let executor = Executor::Kubernetes(url);
+        let error = order(&executor, ["t-0", "t-2"], TIME_MAX).await.expect_err("a gap");
+        assert!(error.contains("t-2") && asked.is_empty(), "{error}");
+        assert_eq!(order(&executor, ["t-0", "t-1"], TIME_MAX).await, Ok(()));
+        let (head, body) = asked.try_recv().expect("asked");
+        assert_eq!(head, "PATCH /scale?a=b \"application/merge-patch+json\"");
+        assert_eq!(body, json!({"spec": {"replicas": 2}}));
+    }
+
+    #[tokio::test]
+    async fn a_command_finds_the_order_in_its_environment_and_its_complaint_is_told() {
+        let line = "echo $SCALE_NODES, $SCALE_MEMBERS, $SCALE_REMOVED, $SCALE_EPOCH >&2; exit 3";
+        let error = order(&Executor::Command(line.into()), ["a", "b"], TIME_MAX)
+            .await
+            .expect_err("fails");
+        assert!(error.ends_with("3: 2, a b, t-9, 7"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_command_that_hangs_is_killed_with_its_children() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let late = dir.path().join("late");
+        let executor = Executor::Command(format!("(sleep 1; touch {}) & wait", late.display()));
+        let error = order(&executor, ["a", "b"], Duration::from_millis(100))
+            .await
+            .expect_err("too slow");
+        tokio::time::sleep(Duration::from_millis(1_300)).await;
+        assert!(error.contains("longer than") && !late.exists(), "{error}");
+    }
+}

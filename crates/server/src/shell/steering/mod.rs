@@ -1,0 +1,49 @@
+//! What steers the cluster from this node: operators' orders, the steward at the leader, and what both need to know.
+
+mod decisions;
+mod orders;
+mod usage;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use torc_core::cluster::{Chore, Steward};
+
+use super::Shell;
+pub use decisions::{Decisions, log};
+pub use orders::carry_out;
+
+/// How often the steward looks at the cluster.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Starts the tasks that run as long as the node.
+pub fn start(shell: &Rc<Shell>) {
+    tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
+    tokio::task::spawn_local(drive_steward(Rc::clone(shell)));
+    tokio::task::spawn_local(super::scaling::drive(Rc::clone(shell)));
+}
+
+async fn drive_steward(shell: Rc<Shell>) {
+    let mut steward = Steward::default();
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(chore) = look(&shell, &mut steward) else {
+            continue;
+        };
+        match tokio::task::spawn_blocking(|| chore.work()).await {
+            Ok(Some(command)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(command),
+            Ok(_) => {}
+            Err(error) => tracing::error!(%error, "no plan could be made"),
+        }
+    }
+}
+
+fn look(shell: &Shell, steward: &mut Steward) -> Option<Chore> {
+    let engine = shell.engine.borrow();
+    let node = engine.node();
+    if !node.group().is_leading() {
+        *steward = Steward::default();
+        return None;
+    }
+    steward.look(shell.common.clock.now().time, node.ring().cluster(), &node.survey())
+}

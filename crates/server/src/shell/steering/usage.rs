@@ -1,0 +1,62 @@
+//! What this node measures of itself, for gossip to tell the others.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::runtime::Handle;
+use torc_core::gossip::member::Usage;
+
+use crate::shell::Shell;
+use crate::shell::engine::Engine;
+
+const MEASURE_EVERY: Duration = Duration::from_secs(1);
+/// Rates are averages over so many measurements.
+const WINDOW: usize = 5;
+
+/// Counters at one moment.
+#[derive(Clone, Copy)]
+struct Reading {
+    at: Instant,
+    /// How long the node's thread has had work. Unlike CPU time, this counts the wait for a processor too.
+    busy: Duration,
+    copied_bytes: u64,
+}
+
+/// Measures for ever.
+pub(super) async fn measure(shell: Rc<Shell>) {
+    let mut readings = VecDeque::new();
+    loop {
+        let last = Reading {
+            at: Instant::now(),
+            busy: Handle::current().metrics().worker_total_busy_duration(0),
+            copied_bytes: shell.engine.borrow().node().stats().copied_bytes,
+        };
+        let usage = usage(&shell.engine.borrow(), readings.back().unwrap_or(&last), &last);
+        shell.engine.borrow_mut().set_usage(usage);
+        readings.push_front(last);
+        readings.truncate(WINDOW);
+        tokio::time::sleep(MEASURE_EVERY).await;
+    }
+}
+
+fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
+    let (node, store) = (engine.node(), engine.store().stats());
+    let seconds = (last.at - first.at).max(MEASURE_EVERY).as_secs_f64();
+    let room_bytes = store.free_bytes.saturating_sub(store.free_bytes_min);
+    let percent = |share: f64| (share * 100.0).round().min(100.0) as u8;
+    // A node whose clients queue is as busy as it can be, even if its thread only waits for the disk.
+    let busy = if node.admission().is_pressed {
+        1.0
+    } else {
+        last.busy.saturating_sub(first.busy).as_secs_f64() / seconds
+    };
+    Usage {
+        busy_percent: percent(busy),
+        disk_percent: percent(store.disk_bytes as f64 / store.disk_bytes.saturating_add(room_bytes).max(1) as f64),
+        data_bytes: store.disk_bytes + store.memory_bytes,
+        room_bytes,
+        copied_bytes_per_second: ((last.copied_bytes - first.copied_bytes) as f64 / seconds) as u64,
+        is_ready: node.readiness().is_ok(),
+    }
+}

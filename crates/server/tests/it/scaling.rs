@@ -1,0 +1,61 @@
+//! The autoscaler on real processes.
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use crate::harness::{Dev, TORC, Turn, eventually};
+
+const PATIENCE: Duration = Duration::from_secs(90);
+/// The disk's share depends on the machine.
+const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_seconds = 2\nrest_seconds = 2\n\
+                        shrink_after_seconds = 3\nbusy_percent_max = 40\ndisk_percent_max = 100\n";
+
+#[test]
+fn a_cluster_grows_under_load_and_shrinks_without_it() {
+    let turn = Turn::take();
+    let parent = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = parent.path().join("cluster");
+    for name in ["n1", "n2", "n3"] {
+        std::fs::create_dir_all(dir.join(name)).expect("made");
+        std::fs::write(dir.join(name).join("torc.toml"), SETTINGS).expect("written");
+    }
+    let dev = Dev::start(&dir, turn.base_port(), &["--scale", "3..4"]);
+    let ask =
+        |node, method, target: &str, body: &[u8]| dev.http(node).send(method, target, &[], body).expect("an answer");
+    let keys = (0..50).map(|number| format!("/v1/kv/default/kept-{number}?strict=true"));
+    for key in keys.clone() {
+        ask(0, "PUT", &key, key.as_bytes()).expect(204);
+    }
+    let has_settled_with = |count| {
+        let view = ask(0, "GET", "/v1/cluster", b"").json();
+        view["state"] == "settled" && view["nodes"].as_array().map(Vec::len) == Some(count)
+    };
+
+    eventually("it has grown", PATIENCE, || {
+        let mut bench = Command::new(TORC);
+        bench.args([
+            "bench",
+            "--duration",
+            "2",
+            "--warm-up",
+            "0",
+            "--keys",
+            "100",
+            "--connections",
+            "48",
+        ]);
+        bench.args((0..3).flat_map(|node| ["--http", dev.text(node, "http")]));
+        bench.stdin(Stdio::null()).output().expect("torc starts");
+        has_settled_with(4)
+    });
+    eventually("it has shrunk", PATIENCE, || has_settled_with(3));
+    eventually("the leader has nothing more to do", PATIENCE, || {
+        let mut all = (0..3).map(|node| ask(node, "GET", "/v1/status", b"").json()["scaling"].take());
+        all.any(|scaling| {
+            scaling["state"] == "watching" && scaling["nodes_wanted"] == 3 && scaling["failure"].is_null()
+        })
+    });
+    for key in keys {
+        assert_eq!(ask(1, "GET", &key, b"").expect(200).text(), key);
+    }
+}

@@ -1,0 +1,197 @@
+//! How the ring changes in a run: the part of the scenario that [`crate::operator`] carries out.
+
+use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::causality::ContextLimits;
+use torc_core::id::BucketId;
+use torc_core::limits::RUNNING_MAX_DEFAULT;
+
+use crate::chance::Chance;
+use crate::scenario::{FaultKind, Scenario, draw_network};
+
+/// In all runs from this seed on, partitions move beside all faults.
+pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
+/// In all runs from this seed on, the ring changes and nothing else goes wrong.
+pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
+/// Of its own, so that it moves nothing else.
+const RING_STREAM: u64 = 31;
+/// As above.
+const MOVING_STREAM: u64 = 34;
+/// Named quorums meet at every number of homes if they meet at this one.
+const ANY_COPIES: u8 = 5;
+
+/// What an operator may do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Deed {
+    /// Other homes become the first of their partitions.
+    Reorder,
+    /// Some partitions get another home, and other stand-ins.
+    Move,
+    /// All moves are called off.
+    Abort,
+    /// A bucket is made, or dropped.
+    Bucket,
+    /// A bucket gets another n.
+    Resize,
+    /// A node joins.
+    Join,
+    /// A node hands over all that it has, and is removed.
+    Leave,
+    /// A node is lost with its disk, and is removed. If the voters' majority goes with it, the group is rescued.
+    Lose,
+    /// A node that is cut off is removed, and comes back.
+    GiveUp,
+}
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct RingPlan {
+    /// Shortest and longest time between two deeds, in microseconds.
+    pub gap_us: (u64, u64),
+    /// The cluster group's messages reach some hosts up to so much later, in microseconds.
+    pub late_us_max: u64,
+    /// Nothing else goes wrong: updates must be answered as by one server, whoever is first.
+    pub is_all: bool,
+    /// What is drawn from.
+    pub deeds: Vec<Deed>,
+    /// Hosts that may join.
+    pub spares: usize,
+}
+
+impl Scenario {
+    /// In some runs the ring changes beside all else that happens, in some nothing else happens.
+    pub(crate) fn change_ring(&mut self) {
+        let (mut chance, mut moving) = (
+            Chance::new(self.seed, RING_STREAM),
+            Chance::new(self.seed, MOVING_STREAM),
+        );
+        match chance.below(10) {
+            _ if self.seed >= CALM_SEEDS_FROM => self.calm_all_but_the_ring(&mut chance),
+            _ if self.seed >= MOVING_SEEDS_FROM => self.move_beside_faults(&mut moving),
+            0 if self.nodes > 1 => self.beside_faults(vec![Deed::Reorder], 0, &mut chance),
+            1 if self.nodes > 1 => self.calm_all_but_the_ring(&mut chance),
+            _ if moving.percent(15) => self.move_beside_faults(&mut moving),
+            _ => {}
+        }
+    }
+
+    fn beside_faults(&mut self, deeds: Vec<Deed>, spares: usize, chance: &mut Chance) {
+        // Voters whose disks lie may decide two things under one number.
+        self.faults.retain(|fault| *fault != FaultKind::LyingSync);
+        self.ring = Some(RingPlan {
+            gap_us: chance.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
+            late_us_max: chance.pick(&[5_000, 100_000, 1_000_000]),
+            is_all: false,
+            deeds,
+            spares,
+        });
+    }
+
+    fn move_beside_faults(&mut self, chance: &mut Chance) {
+        use Deed as D;
+        let mut deeds = vec![D::Move, D::Move];
+        deeds.extend(
+            [D::Move, D::Reorder, D::Abort, D::Bucket]
+                .iter()
+                .filter(|_| chance.percent(50)),
+        );
+        if chance.percent(65) {
+            deeds.extend(
+                [D::Resize, D::Leave, D::Lose, D::GiveUp]
+                    .iter()
+                    .filter(|_| chance.percent(50)),
+            );
+            deeds.push(D::Join);
+            self.nodes = self.nodes.min(5);
+            self.load.own_quorums = 0;
+        } else {
+            self.nodes = self.nodes.max(4);
+        }
+        let spares = if deeds.contains(&D::Join) { 2 } else { 0 };
+        self.beside_faults(deeds, spares, chance);
+        let hosts = self.hosts();
+        self.dcs = 1;
+        self.restored = chance.index(hosts);
+        self.victim = self.victim.map(|_| chance.index(hosts));
+        self.partitions = self.partitions.min(4);
+        self.hostile_us = self.hostile_us.min(30_000_000);
+        self.rest_us = 1_000_000;
+        if let Some(plan) = &mut self.reaping {
+            plan.away = plan.away.map(|_| chance.index(hosts));
+        }
+        // No other bucket in memory can be given another n.
+        for bucket in self
+            .buckets
+            .iter_mut()
+            .filter(|bucket| bucket.storage == StorageClass::Memory)
+        {
+            bucket.durability = Durability::Buffered;
+        }
+    }
+
+    fn calm_all_but_the_ring(&mut self, chance: &mut Chance) {
+        let moves = chance.percent(60);
+        // A step of a move takes half a second: some hosts are to miss several.
+        let late_us_max = chance.pick(&[20_000, 200_000, if moves { 2_000_000 } else { 400_000 }]);
+        self.ring = Some(RingPlan {
+            gap_us: (500_000, 2_000_000),
+            late_us_max,
+            is_all: true,
+            deeds: if moves {
+                vec![Deed::Move, Deed::Move, Deed::Move, Deed::Reorder, Deed::Abort]
+            } else {
+                vec![Deed::Reorder]
+            },
+            spares: 0,
+        });
+        self.nodes = chance.pick(&[3, 4, 4, 5, 5]);
+        self.dcs = 1;
+        self.restored = 0;
+        self.faults.clear();
+        self.victim = None;
+        self.has_leavers = false;
+        self.reaping = None;
+        self.contexts = ContextLimits::default();
+        self.skew_ms_max = 0;
+        self.drift_ppm_max = 0;
+        self.network = draw_network(chance, true);
+        // What is read from a disk may take longer than the others to hear of a change.
+        self.disk.read_us_max = chance.pick(&[1_000, 100_000, 100_000]);
+        self.load.clears = 0;
+        self.running_max = RUNNING_MAX_DEFAULT;
+        self.hostile_us = 20_000_000;
+        self.rest_us = 1_000_000;
+        self.buckets[1] = Bucket {
+            n: 3,
+            ..Bucket::available(BucketId(2), "redis", Conflict::Lww)
+        };
+    }
+
+    /// The ring changes, and nothing else goes wrong.
+    #[must_use]
+    pub fn is_about_the_ring(&self) -> bool {
+        self.ring.as_ref().is_some_and(|plan| plan.is_all)
+    }
+
+    /// True if the members or the number of copies change. Then the leader's steward makes plans.
+    #[must_use]
+    pub fn has_steward(&self) -> bool {
+        self.ring.as_ref().is_some_and(|plan| plan.spares > 0)
+    }
+
+    /// How many machines there are, spare ones included.
+    #[must_use]
+    pub fn hosts(&self) -> usize {
+        self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)
+    }
+
+    /// The n by which checkers tell whether a bucket's quorums meet. Where it changes, clients name their quorums, and are
+    /// promised what holds at every n.
+    #[must_use]
+    pub fn copies(&self, bucket: &Bucket) -> u8 {
+        if self.has_steward() {
+            ANY_COPIES
+        } else {
+            bucket.n.min(self.nodes as u8)
+        }
+    }
+}

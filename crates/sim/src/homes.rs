@@ -1,0 +1,44 @@
+//! Homes by time: the history follows the world's ring.
+
+use torc_core::quorum::QuorumSize;
+
+use crate::history::{History, Key, KeyId, answers_of};
+use crate::places;
+use crate::world::World;
+
+impl Key {
+    /// How many of its n copies a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
+    #[must_use]
+    pub fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
+        match asked {
+            _ if dcs == 1 => answers_of(size, self.n),
+            Some(host) => places::asks(size, &self.homes, host, dcs).iter().map(|ask| ask.1).sum(),
+            None => places::least(size, &self.homes, dcs),
+        }
+    }
+}
+
+impl History {
+    /// A key's homes are those that reads ask. True if they are other nodes than before.
+    pub fn follow(&mut self, id: KeyId, world: &World) -> bool {
+        let key = &mut self.keys[id];
+        let Some(part) = world.ring.part(world.ring.partitions().place_of(&key.name)) else {
+            return false;
+        };
+        let homes = part.readers().iter().map(|node| world.index_of(*node)).collect();
+        let before: Vec<usize> = std::mem::replace(&mut key.homes, homes);
+        let has_changed = before.len() != key.homes.len() || before.iter().any(|home| !key.homes.contains(home));
+        for host in part.stand_ins.iter().map(|node| world.index_of(*node)) {
+            if !key.stand_ins.contains(&host) {
+                key.stand_ins.push(host);
+            }
+        }
+        // A copy was lost after the home that goes may have been read. That is as if it had been lost after the change.
+        let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
+        key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));
+        if has_changed && is_harmed {
+            self.on_copy_gone(id, world);
+        }
+        has_changed
+    }
+}

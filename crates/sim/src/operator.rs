@@ -1,0 +1,275 @@
+//! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it removes lost
+//! nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many get lost.
+
+use torc_core::cluster::{Command, Copies, Homes, Part, Phase, Place, Steward};
+use torc_core::effect::Input;
+use torc_core::id::NodeId;
+use torc_core::quorum::QuorumSize;
+use torc_core::ring::Wanted;
+
+use crate::chance::Chance;
+use crate::changes::{Deed, RingPlan};
+use crate::scratch;
+use crate::world::membership::Standing;
+use crate::world::{Alarm, Event, World};
+
+/// Of its own, so that it moves nothing else.
+const STREAM: u64 = 32;
+/// How often the operator and the stewards look at the cluster, in microseconds.
+const TEND_US: u64 = 250_000;
+/// Shortest and longest time between two deeds while clients rest, in microseconds: reaping needs minutes without a change.
+const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
+
+/// See the module.
+#[derive(Debug)]
+pub struct Operator {
+    chance: Chance,
+    /// By host.
+    stewards: Vec<Steward>,
+    until_us: u64,
+}
+
+impl Operator {
+    /// An operator that begins soon, and wants the cluster at rest from `until_us` on.
+    #[must_use]
+    pub fn new(world: &mut World, until_us: u64) -> Self {
+        let begins_us = world.scenario.ring.as_ref().map_or(until_us, |plan| plan.gap_us.1);
+        world.schedule(begins_us, Event::Outside(Alarm::Ring));
+        world.schedule(begins_us, Event::Outside(Alarm::Tend));
+        Self {
+            chance: Chance::new(world.scenario.seed, STREAM),
+            stewards: world.hosts.iter().map(|_| Steward::default()).collect(),
+            until_us,
+        }
+    }
+
+    /// Does the next deed.
+    pub fn change_ring(&mut self, world: &mut World) {
+        let Some(plan) = world.scenario.ring.clone().filter(|_| world.now_us < self.until_us) else {
+            return;
+        };
+        for host in 0..world.hosts.len() {
+            let is_late = self.chance.percent(35) && !leads(host, world);
+            world.hosts[host].hears_late_us = u64::from(is_late) * self.chance.below(plan.late_us_max);
+        }
+        if let Some(command) = self.draw(&plan, world) {
+            self.propose(command, world);
+        }
+        let (low, high) = if world.now_us < world.scenario.hostile_us {
+            plan.gap_us
+        } else {
+            REST_GAP_US
+        };
+        world.schedule(
+            world.now_us + self.chance.between(low, high),
+            Event::Outside(Alarm::Ring),
+        );
+    }
+
+    fn draw(&mut self, plan: &RingPlan, world: &mut World) -> Option<Command> {
+        let host = self.chance.index(world.hosts.len());
+        let expected = world.ring.epoch().number;
+        match self.chance.pick(&plan.deeds) {
+            Deed::Reorder => return Some(self.plan(Self::reordered, world)),
+            Deed::Move => return Some(self.plan(Self::moved, world)),
+            Deed::Abort => return Some(Command::CallOff { expected }),
+            Deed::Bucket => return Some(scratch::make_or_drop(&mut self.chance, world)),
+            Deed::Resize => {
+                let bucket = world.scenario.buckets[self.chance.index(2)].id;
+                return world
+                    .ring
+                    .cluster()
+                    .to_resize(bucket, Wanted::Copies(self.chance.between(1, 5) as u8));
+            }
+            Deed::Join => {
+                let spare = world.standing(Standing::Spare).next()?;
+                world.add(spare);
+            }
+            Deed::Leave if self.may_go(host, world) => return Some(wish(vec![(world.hosts[host].id, 0)], world)),
+            Deed::Lose if self.may_go(host, world) => world.destroy(host),
+            Deed::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
+            Deed::Leave | Deed::Lose | Deed::GiveUp => {}
+        }
+        None
+    }
+
+    /// Another running member stays. Small clusters seldom lose a node, or most runs would end with one.
+    fn may_go(&mut self, host: usize, world: &World) -> bool {
+        let holds = |host: &usize| {
+            world
+                .ring
+                .member(world.hosts[*host].id)
+                .is_some_and(|member| member.capacity > 0)
+        };
+        let holders: Vec<usize> = world.standing(Standing::Wanted).filter(holds).collect();
+        let is_spared = holders.len() <= 3 && self.chance.percent(85);
+        let others = holders
+            .iter()
+            .filter(|other| **other != host && world.hosts[**other].node.is_some());
+        holders.contains(&host) && others.count() > 0 && !is_spared && world.standing(Standing::GivenUp).count() == 0
+    }
+
+    /// One peer may still reach it, and hears late of its removal.
+    fn cut_off(&mut self, host: usize, world: &mut World) {
+        world
+            .trace
+            .event(world.now_us, host, || "is cut off and given up".into());
+        world.hosts[host].standing = Standing::GivenUp;
+        let friend = self.chance.index(world.hosts.len());
+        world.hosts[friend].hears_late_us = self.chance.below(5_000_000);
+        for peer in (0..world.hosts.len()).filter(|peer| ![host, friend].contains(peer)) {
+            world.network.sever(host, peer);
+            world.disconnect(host, peer);
+        }
+    }
+
+    /// A plan for about half of the partitions.
+    fn plan(&mut self, goal_of: fn(&mut Self, &Part, &World) -> Option<Copies>, world: &World) -> Command {
+        let mut goals = Vec::new();
+        for (placement, placed) in world.ring.cluster().placements() {
+            for (partition, part) in world.ring.partitions().all().zip(&placed.parts) {
+                if part.change.is_none() && self.chance.percent(50) {
+                    goals.extend(goal_of(self, part, world).map(|goal| (Place { placement, partition }, goal)));
+                }
+            }
+        }
+        let expected = world.ring.epoch().number;
+        Command::Plan { expected, goals }
+    }
+
+    fn reordered(&mut self, part: &Part, _: &World) -> Option<Copies> {
+        let (mut homes, stand_ins) = (part.homes.clone(), part.stand_ins.clone());
+        let first = self.chance.index(homes.len());
+        homes[..=first].rotate_right(1);
+        part.goal.is_none().then_some(Copies { homes, stand_ins })
+    }
+
+    fn moved(&mut self, part: &Part, world: &World) -> Option<Copies> {
+        let is_free = |node: &NodeId| !part.homes.contains(node) && !part.former.contains(node);
+        let mut free: Homes = world
+            .ring
+            .members()
+            .iter()
+            .map(|member| member.id)
+            .filter(is_free)
+            .collect();
+        let first = self.chance.index(free.len().max(1));
+        free.rotate_left(first);
+        let mut homes = part.homes.clone();
+        homes[self.chance.index(part.homes.len())] = free.pop()?;
+        free.truncate(homes.len());
+        Some(Copies { homes, stand_ins: free })
+    }
+
+    fn propose(&mut self, command: Command, world: &mut World) {
+        let running: Vec<usize> = (0..world.hosts.len())
+            .filter(|host| world.hosts[*host].node.is_some())
+            .collect();
+        if !running.is_empty() {
+            world.step(self.chance.pick(&running), Input::Propose(Box::new(command)));
+        }
+    }
+
+    /// Looks after the cluster.
+    pub fn tend(&mut self, world: &mut World) {
+        world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
+        if world.now_us < world.scenario.hostile_us {
+            scratch::ask(&mut self.chance, world);
+        }
+        if self.chance.percent(25) {
+            rescue(self.chance.index(world.hosts.len()), world);
+        }
+        if !world.scenario.has_steward() {
+            return;
+        }
+        world.dial();
+        (0..world.hosts.len()).for_each(|host| self.run_steward(host, world));
+        if let Some(command) = self.mend(world).filter(|_| self.chance.percent(25)) {
+            self.propose(command, world);
+        }
+    }
+
+    fn run_steward(&mut self, host: usize, world: &mut World) {
+        let this = &world.hosts[host];
+        let Some(node) = this.node.as_ref().filter(|_| leads(host, world) && !this.is_paused) else {
+            self.stewards[host] = Steward::default();
+            return;
+        };
+        let now = torc_core::time::Time(world.now_us);
+        let chore = self.stewards[host].look(now, node.ring().cluster(), &node.survey());
+        if let Some(command) = chore.and_then(|chore| chore.work()) {
+            world.step(host, Input::Propose(Box::new(command)));
+        }
+    }
+
+    /// Lost nodes are removed. In the calm, removed ones are switched off, and a change that can't end is taken back.
+    fn mend(&self, world: &mut World) -> Option<Command> {
+        let lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
+        if let Some(host) = lost.filter(|host| !world.is_removed(*host)).min() {
+            return Some(Command::Remove(world.hosts[host].id));
+        }
+        if world.now_us < self.until_us {
+            return None;
+        }
+        for host in 0..world.hosts.len() {
+            if world.is_removed(host)
+                && world.hosts[host].standing != Standing::Gone
+                && world.now_us > self.until_us + 10_000_000
+            {
+                world.destroy(host);
+            }
+        }
+        let is_stuck = matches!(
+            world.ring.cluster().phase(),
+            Phase::Aborted | Phase::Blocked(torc_core::cluster::Obstacle::TooFewNodes { .. })
+        );
+        is_stuck.then(|| {
+            wish(
+                world.ring.members().iter().map(|member| (member.id, 1)).collect(),
+                world,
+            )
+        })
+    }
+}
+
+fn wish(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
+    Command::Wish {
+        expected: world.ring.epoch().number,
+        capacities,
+        removed: Vec::new(),
+        awaited: 0,
+    }
+}
+
+fn leads(host: usize, world: &World) -> bool {
+    world.hosts[host]
+        .node
+        .as_ref()
+        .is_some_and(|node| node.group().is_leading())
+}
+
+/// True if no node is a quorum alone. One that was removed without knowing it would answer and acknowledge for itself.
+fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
+    let mut buckets = world.scenario.buckets.iter();
+    let stay = world.ring.members().len() > 2 && !plan.deeds.contains(&Deed::Resize);
+    stay && buckets.all(|bucket| world.ring.copies(bucket.id) > 1 && ![bucket.r, bucket.w].contains(&QuorumSize::One))
+}
+
+/// Rescues the group at a host that offers it. The operator agrees only after a disk was lost, and if all that would be removed
+/// are gone for good.
+fn rescue(host: usize, world: &mut World) {
+    let this = &world.hosts[host];
+    let node = this
+        .node
+        .as_ref()
+        .filter(|_| world.has_lost_disk && !this.is_paused && !world.is_removed(host));
+    let is_gone = |node: &NodeId| world.hosts[world.index_of(*node)].standing == Standing::Gone;
+    if let Some(Ok(lost)) = node.map(|node| node.rescue_plan())
+        && lost.iter().all(is_gone)
+    {
+        world
+            .trace
+            .event(world.now_us, host, || format!("rescues the group without {lost:?}"));
+        world.step(host, Input::Rescue(lost));
+    }
+}

@@ -1,0 +1,204 @@
+//! Who is a member, and what the server does for that beside the core: it founds and joins, dials members, and ends when its node
+//! is removed. The world's ring is the newest one that any node has applied.
+
+use std::sync::Arc;
+
+use torc_core::cluster::{Admission, Cluster, Member, Page};
+use torc_core::effect::Input;
+use torc_core::id::NodeId;
+use torc_core::ring::Ring;
+
+use crate::places::dc_of;
+use crate::scenario::Scenario;
+use crate::world::lifecycle::Death;
+use crate::world::{Event, Happening, Loss, World};
+
+/// What a host is to its operator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Standing {
+    /// It has not been started yet.
+    Spare,
+    /// It is a member, or asks to be one.
+    Wanted,
+    /// It is taken for lost and will be removed, but may still run.
+    GivenUp,
+    /// It never runs again.
+    Gone,
+}
+
+/// The first page of a scenario's cluster.
+pub(super) fn founding(scenario: &Scenario) -> Page {
+    let members = (0..scenario.nodes).map(|host| member(host, scenario.dcs)).collect();
+    let cluster = Cluster::found(scenario.seed, scenario.partitions, members, scenario.buckets.clone());
+    Page::founding(cluster, NodeId(1), scenario.seed)
+}
+
+fn member(host: usize, dcs: usize) -> Member {
+    let number = host + 1;
+    Member {
+        dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
+        // Neighbours stand in different racks, also those of one data centre.
+        rack: format!("r{}", number / dcs % 3).into(),
+        ..Member::named(&format!("n{number}"))
+    }
+}
+
+impl World {
+    /// Hosts of a standing.
+    pub fn standing(&self, standing: Standing) -> impl Iterator<Item = usize> {
+        (0..self.hosts.len()).filter(move |host| self.hosts[*host].standing == standing)
+    }
+
+    /// True if the cluster has removed a host's node: nothing that it holds counts.
+    #[must_use]
+    pub fn is_removed(&self, host: usize) -> bool {
+        let id = self.hosts[host].id;
+        id != NodeId(0) && self.ring.cluster().was_removed(id)
+    }
+
+    /// The cluster as a running host knows it.
+    #[must_use]
+    pub fn cluster_at(&self, host: usize) -> Option<&Cluster> {
+        Some(self.hosts[host].node.as_ref()?.group().cluster())
+    }
+
+    /// True if another host that stays runs and knows the newest ring.
+    #[must_use]
+    pub fn is_ring_known_beside(&self, host: usize) -> bool {
+        let knows = |other| {
+            self.cluster_at(other)
+                .is_some_and(|known| known.epoch() >= self.ring.epoch().number)
+        };
+        self.standing(Standing::Wanted)
+            .any(|other| other != host && knows(other))
+    }
+
+    /// Starts a spare host.
+    pub fn add(&mut self, host: usize) {
+        self.hosts[host].standing = Standing::Wanted;
+        self.boot(host);
+    }
+
+    /// A host and its disk are gone for good.
+    pub fn destroy(&mut self, host: usize) {
+        self.hosts[host].standing = Standing::Gone;
+        self.end(host, Death::Wipe);
+    }
+
+    /// A host with an empty disk asks some member. True if its disk knows the cluster now.
+    pub(super) fn join(&mut self, host: usize) -> bool {
+        let asked = self.chance.index(self.hosts.len());
+        let can_ask = !self.hosts[asked].is_paused && !self.network.is_severed(host, asked) && !self.is_removed(host);
+        let Some(node) = self.hosts[asked].node.as_ref().filter(|_| can_ask) else {
+            return false;
+        };
+        let (page, id) = (node.page(), self.hosts[host].id);
+        let own = page
+            .cluster
+            .member(id)
+            .cloned()
+            .unwrap_or_else(|| member(host, self.scenario.dcs));
+        match page.cluster.admit(&own) {
+            Admission::Known(known) if known == id => {
+                let log = page.log_of(id, self.chance.draw());
+                self.hosts[host].disk.begin_log(log);
+                return true;
+            }
+            Admission::New(command) => self.step(asked, Input::Propose(Box::new(command))),
+            Admission::Known(_) | Admission::Refused(_) => {}
+        }
+        false
+    }
+
+    /// True if a running host takes another for a member.
+    pub(super) fn knows(&self, host: usize, peer: usize) -> bool {
+        let node = self.hosts[host].node.as_ref();
+        node.is_some_and(|node| node.ring().member(self.hosts[peer].id).is_some())
+    }
+
+    /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over their pages.
+    pub fn dial(&mut self) {
+        let count = self.hosts.len();
+        for (a, b) in (0..count).flat_map(|a| (a + 1..count).map(move |b| (a, b))) {
+            let runs = |host: usize| self.hosts[host].node.is_some() && !self.hosts[host].is_paused;
+            if !runs(a) || !runs(b) || self.network.is_severed(a, b) {
+                continue;
+            }
+            if self.knows(a, b) != self.knows(b, a) {
+                self.hand_page(a, b);
+                self.hand_page(b, a);
+            } else if !self.network.end(a, b).is_up || !self.network.end(b, a).is_up {
+                self.connect(a, b);
+            }
+        }
+    }
+
+    fn hand_page(&mut self, from: usize, to: usize) {
+        if let Some(node) = &self.hosts[from].node {
+            self.step(to, Input::Page(Box::new(node.page())));
+        }
+    }
+
+    /// A node acts on a ring. If that has removed it, its process ends.
+    pub(super) fn on_ring(&mut self, host: usize, ring: &Ring) {
+        self.trace
+            .event(self.now_us, host, || format!("acts on ring {}", ring.epoch().number));
+        if ring.member(self.hosts[host].id).is_none() {
+            self.schedule(self.now_us, Event::Dismissed(host));
+        }
+    }
+
+    /// If a node has applied a newer ring than any before, that is the world's.
+    pub(super) fn follow(&mut self, host: usize) {
+        let is_newer = |cluster: &&Cluster| cluster.epoch() > self.ring.epoch().number;
+        let Some(cluster) = self.cluster_at(host).filter(is_newer).cloned() else {
+            return;
+        };
+        let mut losses = Vec::new();
+        for other in 0..self.hosts.len() {
+            if let Some(id) = cluster.named(&member(other, 1).name) {
+                self.hosts[other].id = id;
+                self.index_of.insert(id, other);
+            } else if self.ring.member(self.hosts[other].id).is_some() {
+                let hints = self.hosts[other]
+                    .disk
+                    .believed_hints()
+                    .keys()
+                    .map(|hint| hint.1.clone())
+                    .collect();
+                let (before, loss) = (self.all_believed(other), Loss::Known);
+                losses.push(Happening::Lost {
+                    host: other,
+                    before,
+                    hints,
+                    loss,
+                });
+            }
+        }
+        let before = std::mem::replace(&mut self.ring, Arc::new(Ring::of(Arc::new(cluster))));
+        self.trace.event(self.now_us, host, || changes(&before, &self.ring));
+        self.happenings.push(Happening::Moved);
+        self.happenings.append(&mut losses);
+    }
+}
+
+/// What is new in a ring, in words.
+fn changes(before: &Ring, ring: &Ring) -> String {
+    let members: Vec<String> = ring
+        .members()
+        .iter()
+        .map(|member| format!("{}={}", member.name, member.id.0))
+        .collect();
+    let mut words = format!(
+        "applies ring {}: {:?}, {}",
+        ring.epoch().number,
+        ring.cluster().phase(),
+        members.join(" ")
+    );
+    for place in ring.places() {
+        if let Some(part) = ring.part(place).filter(|part| Some(*part) != before.part(place)) {
+            words.push_str(&format!("\n    bucket {} partition {}: {part:?}", place.1.0, place.0.0));
+        }
+    }
+    words
+}

@@ -1,0 +1,68 @@
+//! What nodes send: how it is packed, and to whom it comes when.
+
+use bytes::{Bytes, BytesMut};
+use torc_core::id::NodeId;
+use torc_core::message::{Envelope, Message, WriteReply, WriteResult};
+use torc_core::wire::{Frame, FrameDecoder, encode_frame};
+
+use crate::world::{Event, World};
+
+/// A message on its way, as it is or as bytes.
+#[derive(Clone, Debug)]
+pub enum Parcel {
+    /// As it is.
+    Envelope(Box<Envelope>),
+    /// As a frame.
+    Frame(Bytes),
+}
+
+impl Parcel {
+    pub(super) fn open(self) -> Box<Envelope> {
+        match self {
+            Self::Envelope(envelope) => envelope,
+            Self::Frame(bytes) => match FrameDecoder::new().next_frame(&mut BytesMut::from(&bytes[..])) {
+                Ok(Some(Frame::Envelope(envelope))) => envelope,
+                other => panic!("a frame that a node sent is read as {other:?}"),
+            },
+        }
+    }
+}
+
+impl World {
+    pub(super) fn send(&mut self, from: usize, to: &[NodeId], envelope: Box<Envelope>) {
+        let is_of_group = matches!(envelope.message, Message::Raft(..) | Message::Cluster(_));
+        let parcel = self.pack(envelope);
+        for &node in to {
+            let to = self.index_of(node);
+            let at = self.now_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
+            for delay_us in self.network.arrivals(from, to) {
+                let event = match self.hosts[to].has_stranger.then(|| strangers_answer(&parcel)).flatten() {
+                    Some(answer) => Event::Deliver(from, node, answer),
+                    None => Event::Deliver(to, self.hosts[from].id, parcel.clone()),
+                };
+                self.schedule(at + delay_us, event);
+            }
+        }
+    }
+
+    fn pack(&self, envelope: Box<Envelope>) -> Parcel {
+        if !self.scenario.network.is_encoded {
+            return Parcel::Envelope(envelope);
+        }
+        let mut bytes = BytesMut::new();
+        encode_frame(&envelope, &mut bytes).expect("what a node sends can be encoded");
+        Parcel::Frame(bytes.freeze())
+    }
+}
+
+/// A node of another cluster acknowledges a write.
+fn strangers_answer(parcel: &Parcel) -> Option<Parcel> {
+    let mut envelope = parcel.clone().open();
+    let Message::Write(write) = &envelope.message else {
+        return None;
+    };
+    let (op, attempt, result) = (write.op?, write.attempt, WriteResult::Done { winner: None });
+    envelope.message = Message::WriteReply(WriteReply { op, attempt, result });
+    envelope.epoch.hash ^= 1;
+    Some(Parcel::Envelope(envelope))
+}

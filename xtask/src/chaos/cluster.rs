@@ -1,0 +1,243 @@
+//! The cluster as its operator sees it: nodes that are members or spare, and a diary of what was done to them.
+
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::node::{Node, Standing};
+use super::patiently;
+use crate::client::Client;
+use crate::server;
+
+/// Members and spare nodes together.
+const NODES: u16 = 8;
+/// How long a node may take to start, and the cluster to take an order.
+const ORDER_TIME_MAX: Duration = Duration::from_secs(60);
+/// How long the ring may take to come to rest, and anti-entropy to make all homes equal.
+pub const REST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
+
+/// `GET /v1/cluster`.
+#[derive(Debug, Default, Deserialize)]
+pub struct View {
+    pub state: String,
+    pub leader: Option<String>,
+    pub nodes: Vec<Row>,
+    blocked: Value,
+}
+
+/// A member in a [`View`].
+#[derive(Debug, Deserialize)]
+pub struct Row {
+    pub name: String,
+    pub state: String,
+    pub capacity: u64,
+    pub to_take: u64,
+    pub to_give: u64,
+}
+
+impl View {
+    pub fn row(&self, node: &Node) -> Option<&Row> {
+        self.nodes
+            .iter()
+            .find(|row| row.name == node.name && row.state != "removed")
+    }
+
+    /// Copies that have yet to come or go.
+    pub fn moves(&self) -> u64 {
+        let sum = |of: fn(&Row) -> u64| self.nodes.iter().map(of).sum::<u64>();
+        sum(|row| row.to_take).max(sum(|row| row.to_give))
+    }
+}
+
+/// See the module.
+pub struct Cluster {
+    nodes: Vec<Node>,
+    started: Instant,
+    diary: Mutex<Vec<(f64, String)>>,
+}
+
+impl Cluster {
+    /// Founds a cluster of nodes with these capacities, and waits until it is ready.
+    pub fn start(
+        program: &Path,
+        dir: &Path,
+        partitions: u32,
+        capacities: &[u64],
+        data_centres: u16,
+    ) -> anyhow::Result<Self> {
+        let base = server::free_base_port()?;
+        let node = |number| {
+            let (name, dc) = (format!("n{}", number + 1), format!("dc{}", number % data_centres + 1));
+            Node::new(name, dc, base + 10 * number, partitions, program, dir)
+        };
+        let cluster = Self {
+            nodes: (0..NODES).map(node).collect(),
+            started: Instant::now(),
+            diary: Mutex::default(),
+        };
+        cluster.add(capacities)?;
+        cluster.await_rest()?;
+        Ok(cluster)
+    }
+
+    /// Since the start.
+    pub fn seconds(&self) -> f64 {
+        self.started.elapsed().as_secs_f64()
+    }
+
+    /// Prints a line, and keeps it for the history of a broken promise.
+    pub fn note(&self, line: String) {
+        println!("chaos: {:>6.1} s  {line}", self.seconds());
+        self.diary
+            .lock()
+            .expect("no holder panics")
+            .push((self.seconds(), line));
+    }
+
+    /// The lines since then, and a few before: they tell what was under way.
+    pub fn diary_since(&self, at_s: f64) -> Vec<(f64, String)> {
+        let diary = self.diary.lock().expect("no holder panics");
+        diary[diary.partition_point(|line| line.0 < at_s).saturating_sub(4)..].to_vec()
+    }
+
+    /// Those that leave are among them.
+    pub fn members(&self) -> Vec<&Node> {
+        self.nodes
+            .iter()
+            .filter(|node| node.standing() != Standing::Spare)
+            .collect()
+    }
+
+    /// Starts spare nodes with these capacities. Clients ask them once they are ready.
+    pub fn add(&self, capacities: &[u64]) -> anyhow::Result<Vec<&Node>> {
+        let spare = self.nodes.iter().filter(|node| node.standing() == Standing::Spare);
+        let (new, members): (Vec<_>, _) = (spare.take(capacities.len()).collect(), self.members());
+        for (node, capacity) in new.iter().zip(capacities) {
+            node.start_empty(if members.is_empty() { &new } else { &members }, *capacity)?;
+        }
+        for node in &new {
+            patiently(ORDER_TIME_MAX, || node.ask("/readyz")).with_context(|| node.last_words())?;
+            node.set_standing(Standing::Member);
+        }
+        Ok(new)
+    }
+
+    /// The first member that runs and is to stay.
+    fn contact(&self) -> &Node {
+        let staying = self
+            .nodes
+            .iter()
+            .find(|node| node.standing() == Standing::Member && node.memory_bytes() > 0);
+        staying.unwrap_or(&self.nodes[0])
+    }
+
+    pub fn view(&self) -> anyhow::Result<View> {
+        self.contact().view()
+    }
+
+    /// Asks for a change until it is taken: the group may have no leader just now.
+    pub fn order(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<()> {
+        patiently(ORDER_TIME_MAX, || {
+            Client::new().json(method, &self.contact().url(path), body)
+        })
+        .map(drop)
+    }
+
+    /// Asks for a change of the members.
+    pub fn wish(&self, wish: &Value) -> anyhow::Result<()> {
+        self.order("POST", "/v1/cluster/changes", Some(wish))
+    }
+
+    /// Lets these hand over their copies.
+    pub fn drain(&self, nodes: &[&Node]) -> anyhow::Result<()> {
+        nodes.iter().for_each(|node| node.set_standing(Standing::Leaving));
+        let names: Vec<_> = nodes.iter().map(|node| &node.name).collect();
+        self.wish(&serde_json::json!({"leave": names}))
+    }
+
+    /// How many copies the clients' bucket has.
+    pub fn copies(&self) -> anyhow::Result<u64> {
+        self.contact().ask("/v1/buckets/default")?["n"]
+            .as_u64()
+            .context("a bucket has an n")
+    }
+
+    /// Waits until all members are ready, keep no hints and say that nothing moves, and those that left have ended.
+    pub fn await_rest(&self) -> anyhow::Result<()> {
+        let (staying, leaving): (Vec<_>, Vec<_>) = self
+            .members()
+            .into_iter()
+            .partition(|node| node.standing() == Standing::Member);
+        let ended = patiently(REST_TIME_MAX, || match staying.iter().find(|node| node.has_ended()) {
+            Some(node) => Ok(Some(node)),
+            None => staying
+                .iter()
+                .try_for_each(|node| is_at_rest(node, &staying))
+                .map(|()| None),
+        });
+        if let Some(node) = ended.context("the cluster does not come to rest")? {
+            anyhow::bail!("{} has ended: {}", node.name, node.last_words());
+        }
+        leaving.into_iter().try_for_each(Node::await_end)
+    }
+
+    /// What each home holds of a key. Asking repairs nothing.
+    pub fn homes(&self, client: &Client, key: &str) -> anyhow::Result<Vec<Value>> {
+        let url = self.contact().url(&format!("/v1/inspect/default/{key}"));
+        Ok(serde_json::from_value(client.json("GET", &url, None)?["homes"].take())?)
+    }
+
+    /// Waits until the homes of these keys hold the same, without anybody reading them. Says how many do not in the end.
+    pub fn await_equal(&self, mut keys: Vec<String>) -> anyhow::Result<u64> {
+        let (client, copies) = (Client::new(), self.copies()?);
+        let are_equal = |homes: Vec<Value>| {
+            let is_as_first = |home: &Value| {
+                (home["state"] == "record" || home["state"] == "absent")
+                    && home["record"]["checksum"] == homes[0]["record"]["checksum"]
+            };
+            homes.len() as u64 == copies && homes.iter().all(is_as_first)
+        };
+        let equal = patiently(REST_TIME_MAX, || {
+            keys.retain(|key| !self.homes(&client, key).is_ok_and(are_equal));
+            ensure!(keys.is_empty(), "the homes of {} differ", keys[0]);
+            Ok(())
+        });
+        if let Err(error) = equal {
+            self.note(format!("{error:#}"));
+        }
+        Ok(keys.len() as u64)
+    }
+
+    /// Stops all nodes in order. Fails if one has ever panicked: a later kill would have hidden that.
+    pub fn stop(&self) -> anyhow::Result<()> {
+        for node in &self.nodes {
+            node.stop()?;
+            ensure!(
+                !node.log().contains("panicked"),
+                "{} has panicked: see its log",
+                node.name
+            );
+        }
+        Ok(())
+    }
+}
+
+fn is_at_rest(node: &Node, members: &[&Node]) -> anyhow::Result<()> {
+    let (name, view) = (&node.name, node.view()?);
+    let (state, moves) = (&view.state, view.moves());
+    ensure!(
+        state == "settled",
+        "{name} says {state}, with {moves} moves left; blocked: {}",
+        view.blocked
+    );
+    let are_all = view.nodes.len() == members.len() && members.iter().all(|member| view.row(member).is_some());
+    ensure!(are_all, "{name} knows other members: {:?}", view.nodes);
+    node.ask("/readyz")?;
+    let hints = node.ask("/v1/status")?["hints"].take();
+    ensure!(hints["pending"] == 0, "{name} keeps hints: {hints}");
+    Ok(())
+}

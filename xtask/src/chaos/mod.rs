@@ -1,0 +1,207 @@
+//! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one machine.
+//! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each trouble the
+//! ring must come to rest by itself, and at the end all homes must hold the same.
+
+mod calm;
+mod change;
+mod cluster;
+mod known;
+mod node;
+mod plot;
+mod report;
+mod rounds;
+mod sample;
+mod trouble;
+mod writer;
+
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+
+use crate::{children, server};
+
+use self::change::Change;
+use self::cluster::Cluster;
+use self::report::Report;
+use self::sample::Sampler;
+use self::trouble::Trouble;
+use self::writer::{Tally, Writer};
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// How long troubles begin, in minutes.
+    #[arg(long, default_value_t = 60)]
+    minutes: u64,
+    /// Draws troubles and keys; the time by default. With an odd one the nodes stand in two data centres.
+    #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
+    seed: u64,
+    /// Clients, each with keys of its own.
+    #[arg(long, default_value = "8")]
+    clients: NonZero<usize>,
+    /// Requests a second of all clients together, at most.
+    #[arg(long, default_value = "1000")]
+    rate: NonZero<u32>,
+    /// Keys of all clients together. A value has 1 KB on average.
+    #[arg(long, default_value = "50000")]
+    keys: NonZero<usize>,
+    /// Partitions of the ring. With fewer, a change takes less processor time.
+    #[arg(long, default_value_t = 256)]
+    partitions: u32,
+    /// A trouble lasts up to so many seconds.
+    #[arg(long, default_value_t = 25)]
+    trouble_seconds: u64,
+    /// Only these troubles.
+    #[arg(long, value_delimiter = ',')]
+    troubles: Vec<Trouble>,
+    /// Only these changes of the ring.
+    #[arg(long, value_delimiter = ',')]
+    changes: Vec<Change>,
+    /// No troubles: measure what it costs to go from 3 nodes to 6 and back.
+    #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes"])]
+    calm: bool,
+    /// The `torc` to run; by default a release build of this tree.
+    #[arg(long)]
+    torc: Option<PathBuf>,
+    /// Where chaos.json and chaos.svg go.
+    #[arg(long, default_value = "target/chaos")]
+    out: PathBuf,
+}
+
+/// Runs it, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
+pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
+    let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
+    children::adopt_orphans()?;
+    let dir = root.join("target/chaos/nodes");
+    let _ = std::fs::remove_dir_all(&dir);
+    std::fs::create_dir_all(&dir)?;
+    println!(
+        "chaos: seed {}, nodes and their logs in {}",
+        options.seed,
+        dir.display()
+    );
+    let cluster = Arc::new(match options.calm {
+        true => Cluster::start(&program, &dir, options.partitions, &calm::FIRST, 1)?,
+        false => Cluster::start(
+            &program,
+            &dir,
+            options.partitions,
+            &[1; 5],
+            1 + (options.seed % 2) as u16,
+        )?,
+    });
+    let tally = Arc::new(Mutex::new(Tally::default()));
+    let writers = (0..options.clients.get()).map(|number| Writer::new(number, options, &cluster, &tally));
+    let mut writers: Vec<Writer> = writers.collect();
+    all_at_once(&mut writers, Writer::fill);
+    *tally.lock().expect("no holder panics") = Tally::default();
+    cluster.note(format!("{} keys are written", options.keys));
+    if options.calm {
+        calm::measure(&cluster, &mut writers, &tally)?;
+    } else {
+        make_trouble(options, &root.join(&options.out), &cluster, &mut writers, &tally)?;
+    }
+    cluster.stop()?;
+    let survivors = children::survivors(Duration::from_secs(5));
+    ensure!(survivors.is_empty(), "processes left behind: {survivors:?}");
+    Ok(())
+}
+
+fn make_trouble(
+    options: &Options,
+    out: &Path,
+    cluster: &Arc<Cluster>,
+    writers: &mut [Writer],
+    tally: &Arc<Mutex<Tally>>,
+) -> anyhow::Result<()> {
+    let mut sampler = Sampler::new(cluster, tally);
+    let mut marks = Vec::new();
+    let ended = under_load(writers, Some(&mut sampler), || {
+        rounds::run(options, cluster, tally, &mut marks)
+    });
+    cluster.note("the load has ended; what was promised is looked up".to_owned());
+    let names = writers.iter().flat_map(Writer::names).collect();
+    let unequal = ended.and_then(|()| cluster.await_equal(names));
+    all_at_once(writers, Writer::check_everything);
+    let count = unequal.as_ref().ok().copied();
+    let report = Report::new(
+        options.seed,
+        cluster.seconds(),
+        tally,
+        sampler.into_samples(),
+        marks,
+        count,
+    );
+    std::fs::create_dir_all(out)?;
+    report.write(out).context("cannot write the report")?;
+    println!("{}chaos: report in {}", report.summary(), out.display());
+    unequal?;
+    ensure!(report.is_clean(), "the run was not clean");
+    Ok(())
+}
+
+fn all_at_once(writers: &mut [Writer], work: fn(&mut Writer)) {
+    std::thread::scope(|scope| {
+        for writer in writers {
+            scope.spawn(move || work(writer));
+        }
+    });
+}
+
+/// The clients work, and samples are taken, for as long as `task` takes.
+fn under_load<T>(writers: &mut [Writer], sampler: Option<&mut Sampler>, task: impl FnOnce() -> T) -> T {
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        for writer in writers {
+            scope.spawn(|| writer.work(&is_over));
+        }
+        scope.spawn(|| sampler.map(|sampler| sampler.work(&is_over)));
+        let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(task));
+        is_over.store(true, Ordering::Relaxed);
+        result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+/// Tries again until it succeeds or the time is over.
+fn patiently<T>(time_max: Duration, mut attempt: impl FnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    let began = Instant::now();
+    loop {
+        match attempt() {
+            Err(_) if began.elapsed() < time_max => std::thread::sleep(Duration::from_millis(200)),
+            result => return result.with_context(|| format!("after {} s", time_max.as_secs())),
+        }
+    }
+}
+
+fn now_ms() -> u64 {
+    let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    since.as_millis() as u64
+}
+
+/// A small generator (SplitMix64), so that a seed draws the same troubles and keys again.
+#[derive(Debug, Clone)]
+pub struct Draw(u64);
+
+impl Draw {
+    /// Another stream of numbers for each `stream`.
+    pub fn new(seed: u64, stream: u64) -> Self {
+        Self(seed ^ stream.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    }
+
+    /// One of them; there must be one.
+    pub fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize]
+    }
+
+    /// Less than `bound`.
+    pub fn below(&mut self, bound: u64) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut word = self.0;
+        word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (word ^ (word >> 31)) % bound.max(1)
+    }
+}

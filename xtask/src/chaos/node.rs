@@ -1,0 +1,252 @@
+//! One node: a process of `torc` with a directory and a log of its own.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use rustix::process::{Pid, Signal};
+use serde_json::Value;
+
+use super::cluster::View;
+use super::patiently;
+use crate::client::Client;
+use crate::{children, server};
+
+const STOP_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// What a node should be to the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Standing {
+    /// No member. Clients don't ask it.
+    Spare,
+    Member,
+    /// Its process may end at any time.
+    Leaving,
+}
+
+/// One node, running or not.
+pub struct Node {
+    pub name: String,
+    pub dc: String,
+    pub dir: PathBuf,
+    /// A bit was flipped in its directory.
+    pub is_damaged: AtomicBool,
+    base_port: u16,
+    partitions: u32,
+    config: PathBuf,
+    program: PathBuf,
+    standing: Mutex<Standing>,
+    process: Mutex<Option<Child>>,
+}
+
+impl Node {
+    /// A spare one.
+    pub fn new(name: String, dc: String, base_port: u16, partitions: u32, program: &Path, dir: &Path) -> Self {
+        Self {
+            dir: dir.join(&name),
+            config: dir.join(format!("{name}.toml")),
+            name,
+            dc,
+            is_damaged: AtomicBool::new(false),
+            base_port,
+            partitions,
+            program: program.to_owned(),
+            standing: Mutex::new(Standing::Spare),
+            process: Mutex::new(None),
+        }
+    }
+
+    pub fn standing(&self) -> Standing {
+        *self.standing.lock().expect("no holder panics")
+    }
+
+    pub fn set_standing(&self, standing: Standing) {
+        *self.standing.lock().expect("no holder panics") = standing;
+    }
+
+    /// Starts it with an empty directory.
+    pub fn start_empty(&self, join: &[&Self], capacity: u64) -> anyhow::Result<()> {
+        if self.dir.exists() {
+            std::fs::remove_dir_all(&self.dir)?;
+        }
+        self.is_damaged.store(false, Ordering::Relaxed);
+        self.configure(join, capacity)?;
+        self.start()
+    }
+
+    /// Says whom it asks if its directory is empty.
+    pub fn configure(&self, join: &[&Self], capacity: u64) -> anyhow::Result<()> {
+        let join: Vec<_> = join
+            .iter()
+            .map(|node| format!("127.0.0.1:{}", node.base_port + 1))
+            .collect();
+        let Self { dc, partitions, .. } = self;
+        let more = format!(
+            "join = {join:?}\ndc = {dc:?}\ncapacity = {capacity}\npartitions = {partitions}\n\
+             allow_faults = true\nmemory_max = \"96MiB\""
+        );
+        Ok(std::fs::write(
+            &self.config,
+            server::torc_config(&self.dir, self.base_port, &more),
+        )?)
+    }
+
+    pub fn start(&self) -> anyhow::Result<()> {
+        self.start_with_clock(0)
+    }
+
+    pub fn start_with_clock(&self, clock_offset_ms: i64) -> anyhow::Result<()> {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.config.with_extension("log"))?;
+        let mut command = Command::new(&self.program);
+        command
+            .args(["serve", "--exit-with-parent", "--config"])
+            .arg(&self.config)
+            // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
+            .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))
+            .env("TORC_CLOCK_OFFSET_MS", clock_offset_ms.to_string())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log);
+        let child = children::start(&mut command, "torc serve")?;
+        *self.process.lock().expect("no holder panics") = Some(child);
+        Ok(())
+    }
+
+    /// True if its process has ended by itself.
+    pub fn has_ended(&self) -> bool {
+        let mut process = self.process.lock().expect("no holder panics");
+        process
+            .as_mut()
+            .is_some_and(|child| matches!(child.try_wait(), Ok(Some(_))))
+    }
+
+    /// Waits until a node that was removed has ended by itself.
+    pub fn await_end(&self) -> anyhow::Result<()> {
+        patiently(STOP_TIME_MAX, || {
+            ensure!(self.has_ended(), "{} was removed and still runs", self.name);
+            Ok(())
+        })?;
+        self.kill();
+        self.set_standing(Standing::Spare);
+        Ok(())
+    }
+
+    /// All that its processes have said.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.config.with_extension("log")).unwrap_or_default()
+    }
+
+    /// The last line of its log.
+    pub fn last_words(&self) -> String {
+        self.log().lines().last().unwrap_or_default().to_owned()
+    }
+
+    pub fn url(&self, path: &str) -> String {
+        format!("http://127.0.0.1:{}{path}", self.base_port + 2)
+    }
+
+    /// A GET that has to succeed.
+    pub fn ask(&self, path: &str) -> anyhow::Result<Value> {
+        Client::new().json("GET", &self.url(path), None)
+    }
+
+    /// The cluster as it sees it.
+    pub fn view(&self) -> anyhow::Result<View> {
+        Ok(serde_json::from_value(self.ask("/v1/cluster")?)?)
+    }
+
+    /// Its metrics, each summed over its labels; none while it is down.
+    pub fn metrics(&self) -> BTreeMap<String, u64> {
+        let text = Client::new()
+            .get(&self.url("/metrics"))
+            .map(|answer| answer.body)
+            .unwrap_or_default();
+        let mut sums = BTreeMap::new();
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        for (name, value) in lines.filter_map(|line| line.rsplit_once(' ')) {
+            let name = name.split('{').next().unwrap_or_default();
+            *sums.entry(name.to_owned()).or_default() += value.parse::<f64>().unwrap_or(0.0) as u64;
+        }
+        sums
+    }
+
+    /// Replaces the faults in force; `{}` heals. `set` is asked anew for each try.
+    pub fn faults(&self, set: impl Fn() -> Value) -> anyhow::Result<()> {
+        patiently(STOP_TIME_MAX, || {
+            if self.standing() == Standing::Leaving && self.has_ended() {
+                return Ok(());
+            }
+            Client::new()
+                .json("POST", &self.url("/v1/faults"), Some(&set()))
+                .map(drop)
+        })
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        if let Some(child) = &mut *self.process.lock().expect("no holder panics")
+            && matches!(child.try_wait(), Ok(None))
+            && let Some(pid) = Pid::from_raw(child.id().cast_signed())
+        {
+            let _ = rustix::process::kill_process(pid, signal);
+        }
+    }
+
+    /// kill -9.
+    pub fn kill(&self) {
+        if let Some(mut child) = self.process.lock().expect("no holder panics").take() {
+            children::end_group(&mut child);
+        }
+    }
+
+    /// SIGTERM, and waits for a clean end.
+    pub fn stop(&self) -> anyhow::Result<()> {
+        self.signal(Signal::TERM);
+        let Some(mut child) = self.process.lock().expect("no holder panics").take() else {
+            return Ok(());
+        };
+        let stdin = child.stdin.take();
+        let asked = Instant::now();
+        loop {
+            if let Some(status) = child.try_wait()? {
+                drop(stdin);
+                if !status.success() && self.standing() == Standing::Member {
+                    bail!("{} ended with {status}: {}", self.name, self.last_words());
+                }
+                return Ok(());
+            }
+            if asked.elapsed() > STOP_TIME_MAX {
+                children::end_group(&mut child);
+                bail!(
+                    "{} had not ended {} s after SIGTERM",
+                    self.name,
+                    STOP_TIME_MAX.as_secs()
+                );
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    /// Resident memory in bytes; 0 while it is down.
+    pub fn memory_bytes(&self) -> u64 {
+        let process = self.process.lock().expect("no holder panics");
+        let Some(child) = &*process else { return 0 };
+        let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
+        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
+        kilobytes.unwrap_or(0) * 1_024
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}

@@ -1,0 +1,103 @@
+//! What the run was like, as JSON and in a few lines.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Mutex;
+
+use serde::Serialize;
+
+use super::plot;
+use super::rounds::Mark;
+use super::sample::Sample;
+use super::writer::Tally;
+
+/// More than this at one node is a leak: its budget is 96 MiB.
+const MEMORY_BYTES_MAX: u64 = 512 << 20;
+
+/// See the module.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    pub seed: u64,
+    pub seconds: f64,
+    pub reads: u64,
+    pub writes: u64,
+    pub sloppy_writes: u64,
+    pub reads_with_siblings: u64,
+    pub slowest_ms: u64,
+    pub errors: BTreeMap<String, u64>,
+    pub broken_promises: u64,
+    pub broken: Vec<String>,
+    /// Keys whose homes differed at the end; none were compared if the nodes did not become whole.
+    pub unequal_keys: Option<u64>,
+    pub memory_bytes_max_of_a_node: u64,
+    pub troubles: Vec<Mark>,
+    pub samples: Vec<Sample>,
+}
+
+impl Report {
+    pub fn new(
+        seed: u64,
+        seconds: f64,
+        tally: &Mutex<Tally>,
+        samples: Vec<Sample>,
+        troubles: Vec<Mark>,
+        unequal_keys: Option<u64>,
+    ) -> Self {
+        let tally = tally.lock().expect("no holder panics");
+        Self {
+            seed,
+            seconds,
+            reads: tally.reads,
+            writes: tally.writes,
+            sloppy_writes: tally.sloppy,
+            reads_with_siblings: tally.siblings,
+            slowest_ms: tally.times_us.iter().max().map_or(0, |us| u64::from(us / 1_000)),
+            errors: tally.errors.clone(),
+            broken_promises: tally.broken_count,
+            broken: tally.broken.clone(),
+            unequal_keys,
+            memory_bytes_max_of_a_node: samples.iter().map(|sample| sample.memory_bytes_max).max().unwrap_or(0),
+            troubles,
+            samples,
+        }
+    }
+
+    /// True if every promise was kept.
+    pub fn is_clean(&self) -> bool {
+        self.broken_promises == 0 && self.unequal_keys == Some(0) && self.memory_bytes_max_of_a_node < MEMORY_BYTES_MAX
+    }
+
+    /// `chaos.json` and `chaos.svg` in a folder.
+    pub fn write(&self, folder: &Path) -> anyhow::Result<()> {
+        let mut text = serde_json::to_string_pretty(self)?;
+        text.push('\n');
+        std::fs::write(folder.join("chaos.json"), text)?;
+        std::fs::write(folder.join("chaos.svg"), plot::draw(self))?;
+        Ok(())
+    }
+
+    /// A few lines.
+    pub fn summary(&self) -> String {
+        let errors: u64 = self.errors.values().sum();
+        let mut text = format!(
+            "chaos: {:.0} s, {} reads, {} writes ({} by stand-ins), {errors} errors, {} troubles; slowest {} ms, at most {} MiB a node\n",
+            self.seconds,
+            self.reads,
+            self.writes,
+            self.sloppy_writes,
+            self.troubles.len(),
+            self.slowest_ms,
+            self.memory_bytes_max_of_a_node >> 20
+        );
+        for (kind, count) in &self.errors {
+            text.push_str(&format!("chaos:   {count:>7} {kind}\n"));
+        }
+        text.push_str(&format!(
+            "chaos: {} broken promises; keys that differ between homes: {}\n",
+            self.broken_promises,
+            self.unequal_keys
+                .map_or("not compared".to_owned(), |count| count.to_string())
+        ));
+        text
+    }
+}
