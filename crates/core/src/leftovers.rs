@@ -16,7 +16,7 @@ use crate::key::RecordKey;
 use crate::mutants::{Mutant, active};
 use crate::reaping::Copies;
 use crate::site::Site;
-use crate::storage::{Page, Range, Room, StoreOp, StoreReply};
+use crate::storage::{Page, Range, Room, StoreError, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// Records of a page.
@@ -110,7 +110,8 @@ impl Leftovers {
         let Some((place, _)) = self.reading.take_if(|reading| reading.1 == token) else {
             return Some(reply);
         };
-        match reply {
+        if reply == StoreReply::Failed(StoreError::Damaged) { site.damage.note_somewhere(); }
+match reply {
             StoreReply::Page(page) => self.on_page(place, page, copies, site),
             StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => {
                 self.due = site.now.time.plus_ms(RETRY_MS);
@@ -126,8 +127,10 @@ impl Leftovers {
         };
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
         let records = page.records.iter().filter(|entry| is_old(&entry.0));
-        let old: Vec<_> = records
-            .map(|(key, record)| (key.clone(), record_hash(key, record)))
+        // What is damaged has no hash, and goes only with everything else.
+let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
+let old: Vec<_> = records
+            .map(|(key, record)| (key.clone(), record_hash(key, record))).chain(damaged.map(|key| (key.clone(), 0)))
             .collect();
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
@@ -163,7 +166,7 @@ mod tests {
     use crate::causality::{LwwRecord, Record};
     use crate::id::{BucketId, PartitionId};
     use crate::reaping::tests::{NoCopies, alone};
-    use crate::storage::StoreError;
+    
 
     /// It was asked for again in the same step, and in every other while the store could not read it.
     #[test]

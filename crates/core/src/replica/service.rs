@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 use crate::bucket::{Durability, StorageClass};
 use crate::causality::{Record, Stamp};
 use crate::change::{self, Change, Changed};
+use crate::damage::Mended;
 use crate::entropy::trees::Delta;
 use crate::event::Event;
 use crate::id::{Epoch, NodeId, OpId, Place, Token};
@@ -319,9 +320,10 @@ impl Replica {
         for (key, change) in std::mem::take(&mut job.changes) {
             let Some(held) = self.held.find_mut(&key) else { continue };
             let is_damaged = matches!(held.current, Current::Damaged);
-            let current = match &held.current {
+            let is_leftover = is_damaged && job.purpose == Purpose::Reap && site.holdings.clearing().contains(&site.places.place_of(&key));
+let current = match &held.current {
                 Current::Known(record) => record.clone(),
-                Current::Damaged if matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
+                Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
                 Current::Damaged if job.purpose == Purpose::Sign => {
                     site.note_only_copy_replaced(&key);
                     None
@@ -337,7 +339,10 @@ impl Replica {
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
             let sent = sent_stamp(&change);
             let change = above_clear(change, self.cleared.at(&key));
-            let changed = change::apply(&key, change, current.as_ref(), site);
+            let changed = if is_leftover {
+site.damage.on_mended(&key, Mended::Readable, site.now.time);
+Changed::Removed
+} else { change::apply(&key, change, current.as_ref(), site) };
             match &changed {
                 Changed::New { record, .. } => {
                     self.cleared.note_record(&key, record);
@@ -382,7 +387,7 @@ impl Replica {
                 }
                 Changed::Removed => {
                     let old = current.as_deref();
-                    deltas.extend(site.trees.delta(&key, Some(old), None));
+                    deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
                     if let Some(old) = old {
                         site.minter.note_reaped(old);
                     }
