@@ -102,12 +102,15 @@ impl Damage {
     }
 
     /// The ring has changed: a record that had no other homes may have some now.
-pub fn on_ring(&mut self) {
-let given_up = self.records.values_mut().filter(|state| **state == State::Waiting(Time::NEVER));
-given_up.for_each(|state| *state = State::Waiting(Time(0)));
-}
+    pub fn on_ring(&mut self) {
+        let given_up = self
+            .records
+            .values_mut()
+            .filter(|state| **state == State::Waiting(Time::NEVER));
+        given_up.for_each(|state| *state = State::Waiting(Time(0)));
+    }
 
-/// True if `take_due` may have something to give before the next tick.
+    /// True if `take_due` may have something to give before the next tick.
     #[must_use]
     pub fn is_pressing(&self) -> bool {
         self.is_pressing

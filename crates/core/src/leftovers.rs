@@ -110,8 +110,10 @@ impl Leftovers {
         let Some((place, _)) = self.reading.take_if(|reading| reading.1 == token) else {
             return Some(reply);
         };
-        if reply == StoreReply::Failed(StoreError::Damaged) { site.damage.note_somewhere(); }
-match reply {
+        if reply == StoreReply::Failed(StoreError::Damaged) {
+            site.damage.note_somewhere();
+        }
+        match reply {
             StoreReply::Page(page) => self.on_page(place, page, copies, site),
             StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => {
                 self.due = site.now.time.plus_ms(RETRY_MS);
@@ -128,9 +130,10 @@ match reply {
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
         let records = page.records.iter().filter(|entry| is_old(&entry.0));
         // What is damaged has no hash, and goes only with everything else.
-let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
-let old: Vec<_> = records
-            .map(|(key, record)| (key.clone(), record_hash(key, record))).chain(damaged.map(|key| (key.clone(), 0)))
+        let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
+        let old: Vec<_> = records
+            .map(|(key, record)| (key.clone(), record_hash(key, record)))
+            .chain(damaged.map(|key| (key.clone(), 0)))
             .collect();
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
@@ -166,7 +169,6 @@ mod tests {
     use crate::causality::{LwwRecord, Record};
     use crate::id::{BucketId, PartitionId};
     use crate::reaping::tests::{NoCopies, alone};
-    
 
     /// It was asked for again in the same step, and in every other while the store could not read it.
     #[test]

@@ -270,7 +270,15 @@ pub fn touched(spoiled: &Spoiled, site: &Site) -> (Vec<Place>, bool) {
         let is_before = range.end.is_some_and(|end| end <= spoiled.first);
         is_on_disk && !is_before && range.start <= spoiled.last
     };
-    let places: Vec<Place> = site.places.ring().places().filter(|place| site.places.is_to_hold(*place)).filter(is_touched).collect();
-    let all_have_others = places.iter().all(|place| site.places.homes(*place).iter().any(|home| home.node != site.id));
+    let places: Vec<Place> = site
+        .places
+        .ring()
+        .places()
+        .filter(|place| site.places.is_to_hold(*place))
+        .filter(is_touched)
+        .collect();
+    let all_have_others = places
+        .iter()
+        .all(|place| site.places.homes(*place).iter().any(|home| home.node != site.id));
     (places, all_have_others)
 }

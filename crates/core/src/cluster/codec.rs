@@ -112,7 +112,7 @@ structs! {
     Copies { homes stand_ins }
     Place { placement partition }
     Change { gives takes stage }
-    Part { homes stand_ins epoch goal change ready former }
+    Part { homes stand_ins epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
     Course { phase last_settled_node capacities_before }

@@ -24,6 +24,8 @@ pub struct Part {
     pub stand_ins: Homes,
     /// The entry that changed this partition last. Requests name it, and homes refuse an older one.
     pub epoch: u64,
+    /// The entry that last gave it another first home. An update goes on over later changes: no other node has run any since.
+    pub first_since: u64,
     /// Who is to be home. Those who are not yet are copying.
     pub goal: Option<Homes>,
     /// The home that changes now.
@@ -97,6 +99,17 @@ impl Part {
         let goal = self.goal.iter().flatten();
         let all = self.homes.iter().chain(&self.former).chain(&self.stand_ins).chain(goal);
         all.chain(&change).any(|named| *named == node)
+    }
+
+    /// Notes the entry, if it has changed this partition.
+    pub(super) fn date(&mut self, before: &Self, index: u64) {
+        if self == before {
+            return;
+        }
+        self.epoch = index;
+        if self.readers().first() != before.readers().first() {
+            self.first_since = index;
+        }
     }
 
     /// Who copies, or takes part in writes, without being a home yet.

@@ -62,9 +62,7 @@ impl Cluster {
         let part = self.part_mut(place)?;
         let before = part.clone();
         change(part)?;
-        if *part != before {
-            part.epoch = index;
-        }
+        part.date(&before, index);
         Ok(())
     }
 
@@ -154,9 +152,7 @@ impl Cluster {
         for part in self.placements.values_mut().flat_map(|placement| &mut placement.parts) {
             let before = part.clone();
             change(part);
-            if *part != before {
-                part.epoch = index;
-            }
+            part.date(&before, index);
         }
     }
 }

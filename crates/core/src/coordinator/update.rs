@@ -367,19 +367,26 @@ impl Update {
                 let state = spread.yield_to_winner();
                 self.on_spread(state, site)
             }
-            SpreadState::Outdated if active(Mutant::ReadOfOldRing) => self.spread_again(site),
+            SpreadState::Outdated if self.may_go_on(site) || active(Mutant::ReadOfOldRing) => self.spread_again(site),
             SpreadState::Outdated => self.fail(ring_changed(), Certainty::Unknown, site),
             SpreadState::Failed(failure) => self.fail(failure.cause, failure.certainty, site),
         }
     }
 
-    /// The planted bug: what was read before the ring changed is built upon.
+    /// True if the first home is the same since this was planned: then no other node has run an update of the key because of the ring.
+    fn may_go_on(&self, site: &Site) -> bool {
+        let part = site.places.part(site.places.place_of(&self.plan.key));
+        self.attempt <= REMINTS_MAX && part.is_some_and(|part| part.first_since <= self.plan.homes.epoch.0)
+    }
+
     fn spread_again(&mut self, site: &mut Site) -> Progress {
+        let Stage::Spreading(spread) = &mut self.stage else {
+            return Progress::Continue;
+        };
         self.attempt += 1;
-        if let Stage::Spreading(spread) = &mut self.stage {
-            *spread = spread.again(self.attempt, site);
-        }
-        Progress::Continue
+        *spread = spread.again(self.attempt, site);
+        let state = spread.state();
+        self.on_spread(state, site)
     }
 
     fn answer(&mut self, answered: Answered, site: &mut Site) -> Progress {

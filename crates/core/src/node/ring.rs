@@ -36,7 +36,7 @@ impl Node {
         self.follow_places(&before);
         self.entropy.on_ring(&self.site);
         self.hints.on_ring(&self.site);
-self.site.damage.on_ring();
+        self.site.damage.on_ring();
         self.quarantine.on_ring(&before, &self.site);
         self.group.spread_news(&mut self.site);
         for (origin, command, deadline) in std::mem::take(&mut self.postponed) {

@@ -320,8 +320,10 @@ impl Replica {
         for (key, change) in std::mem::take(&mut job.changes) {
             let Some(held) = self.held.find_mut(&key) else { continue };
             let is_damaged = matches!(held.current, Current::Damaged);
-            let is_leftover = is_damaged && job.purpose == Purpose::Reap && site.holdings.clearing().contains(&site.places.place_of(&key));
-let current = match &held.current {
+            let is_leftover = is_damaged
+                && job.purpose == Purpose::Reap
+                && site.holdings.clearing().contains(&site.places.place_of(&key));
+            let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
                 Current::Damaged if job.purpose == Purpose::Sign => {
@@ -340,9 +342,11 @@ let current = match &held.current {
             let sent = sent_stamp(&change);
             let change = above_clear(change, self.cleared.at(&key));
             let changed = if is_leftover {
-site.damage.on_mended(&key, Mended::Readable, site.now.time);
-Changed::Removed
-} else { change::apply(&key, change, current.as_ref(), site) };
+                site.damage.on_mended(&key, Mended::Readable, site.now.time);
+                Changed::Removed
+            } else {
+                change::apply(&key, change, current.as_ref(), site)
+            };
             match &changed {
                 Changed::New { record, .. } => {
                     self.cleared.note_record(&key, record);
