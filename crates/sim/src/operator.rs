@@ -157,6 +157,9 @@ impl Operator {
         free.rotate_left(first);
         let mut homes = part.homes.clone();
         homes[self.chance.index(part.homes.len())] = free.pop()?;
+        if !free.is_empty() && self.chance.percent(20) {
+            homes[0] = free.remove(0);
+        }
         free.truncate(homes.len());
         Some(Copies { homes, stand_ins: free })
     }

@@ -8,6 +8,12 @@ use crate::world::World;
 
 /// Judges what a host says to its operator.
 pub fn check(host: usize, notice: &Notice, world: &World) -> Result<(), Violation> {
+    if *notice == Notice::Regressed && !world.has_lost_disk {
+        return Violation::new(
+            "damage",
+            format!("host {host} takes its disk for an old one, and no disk was ever lost"),
+        );
+    }
     let speaks_of_damage = matches!(
         notice,
         Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Spoiled { .. }
