@@ -9,6 +9,7 @@ use torc_core::ring::Wanted;
 
 use crate::chance::Chance;
 use crate::changes::{Deed, RingPlan};
+use crate::scenario::FaultKind;
 use crate::scratch;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, World};
@@ -76,10 +77,10 @@ impl Operator {
             Deed::Bucket => return Some(scratch::make_or_drop(&mut self.chance, world)),
             Deed::Resize => {
                 let bucket = world.scenario.buckets[self.chance.index(2)].id;
-                return world
-                    .ring
-                    .cluster()
-                    .to_resize(bucket, Wanted::Copies(self.chance.between(1, 5) as u8));
+                return world.ring.cluster().to_resize(
+                    bucket,
+                    Wanted::Copies(self.chance.between(1 + u64::from(has_damage(world)), 5) as u8),
+                );
             }
             Deed::Join => {
                 let spare = world.standing(Standing::Spare).next()?;
@@ -102,7 +103,7 @@ impl Operator {
                 .is_some_and(|member| member.capacity > 0)
         };
         let holders: Vec<usize> = world.standing(Standing::Wanted).filter(holds).collect();
-        let is_spared = holders.len() <= 3 && self.chance.percent(85);
+        let is_spared = holders.len() <= 3 && (self.chance.percent(85) || has_damage(world));
         let others = holders
             .iter()
             .filter(|other| **other != host && world.hosts[**other].node.is_some());
@@ -242,6 +243,11 @@ fn wish(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
         removed: Vec::new(),
         awaited: 0,
     }
+}
+
+/// Nobody can mend the only copy of a record: where records are damaged, others stay.
+fn has_damage(world: &World) -> bool {
+    world.scenario.faults.contains(&FaultKind::BitFlip)
 }
 
 fn leads(host: usize, world: &World) -> bool {

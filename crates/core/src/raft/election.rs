@@ -21,6 +21,9 @@ impl Raft {
             self.role = Role::Trying { yes: vec![self.seat] };
             self.ask(Election::Trial, out);
             self.count_votes(now, out);
+        } else if let Role::Following(following) = &mut self.role {
+            // Else it would tell others for ever of a leader that is gone.
+            following.leader = None;
         }
     }
 

@@ -13,7 +13,8 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
         return Ok(());
     }
     for &id in &shown.puts {
-        let is_durable = key.homes.iter().any(|&home| {
+        // The home that answered may be none any more.
+        let is_durable = (0..world.hosts.len()).any(|home| {
             let disk = &world.hosts[home].disk;
             let record = disk.believed(&key.name).map(AsRef::as_ref);
             disk.is_damaged(&key.name) || holds(history, id, record)

@@ -47,7 +47,6 @@ impl World {
         let this = &mut self.hosts[host];
         this.boot += 1;
         this.is_paused = false;
-        this.is_closed = false;
         this.inbox.clear();
         this.tick_at_us = u64::MAX;
         this.undisturbed_since_us = now_us;
@@ -65,6 +64,7 @@ impl World {
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
         let deadline = node.next_deadline();
+        this.is_closed = node.ring().epoch().number < this.ring_awaited;
         this.node = Some(node);
         let boot = this.boot;
         self.last_boot_us[host] = now_us;
@@ -93,6 +93,7 @@ impl World {
     /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
     pub fn restore(&mut self, host: usize, down_us: u64) {
         if self.scenario.ring.is_none() || self.is_ring_known_beside(host) {
+            self.hosts[host].ring_awaited = self.scenario.ring.as_ref().map_or(0, |_| self.ring.epoch().number);
             self.kill(host, Death::Restore, down_us);
         }
     }

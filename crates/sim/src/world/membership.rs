@@ -143,6 +143,10 @@ impl World {
     pub(super) fn on_ring(&mut self, host: usize, ring: &Ring) {
         self.trace
             .event(self.now_us, host, || format!("acts on ring {}", ring.epoch().number));
+        let this = &mut self.hosts[host];
+        if (1..=ring.epoch().number).contains(&this.ring_awaited) {
+            (this.ring_awaited, this.is_closed) = (0, false);
+        }
         if ring.member(self.hosts[host].id).is_none() {
             self.schedule(self.now_us, Event::Dismissed(host));
         }

@@ -66,6 +66,8 @@ pub struct Host {
     pub has_old_disk: bool,
     /// An old copy of its disk.
     pub copy: Option<Image>,
+    /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
+    ring_awaited: u64,
     inbox: VecDeque<Input>,
     tick_at_us: u64,
     requests: BTreeSet<RequestId>,
@@ -553,6 +555,7 @@ fn host(scenario: &Scenario, chance: &mut Chance) -> Host {
         undisturbed_since_us: 0,
         has_old_disk: false,
         copy: None,
+        ring_awaited: 0,
         inbox: VecDeque::new(),
         tick_at_us: u64::MAX,
         requests: BTreeSet::new(),
