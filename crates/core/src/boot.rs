@@ -135,6 +135,11 @@ impl Boots {
         if boot.asks && site.peers.set_accepting(from, false) {
             self.say(from, site);
         }
+        let is_behind = is_behind(from, boot, site);
+        // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
+        if is_behind && site.peers.ring_number_of(from) > site.places.ring_epoch().number {
+            return;
+        }
         let known = self.peers.get(&from).copied().unwrap_or_default();
         let memory = remember(known, boot);
         let reply = BootReply {
@@ -144,7 +149,7 @@ impl Boots {
             } else {
                 known.incarnation
             },
-            regressed: !boot.settled && (is_foreign(&known, boot) || is_behind(from, boot, site)),
+            regressed: !boot.settled && (is_foreign(&known, boot) || is_behind),
             reaped: boot.must_learn.then(|| Generations {
                 known: numbers(site, |generation| generation.pinned),
                 epochs: numbers(site, |generation| generation.epoch.0),

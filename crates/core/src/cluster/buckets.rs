@@ -2,11 +2,11 @@
 
 use crate::bucket::{Bucket, Durability, StorageClass};
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
-use crate::id::BucketId;
+use crate::id::{BucketId, NodeId};
 use crate::limits::{
     BUCKETS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
-use crate::quorum::QuorumSize;
+use crate::quorum::{DcId, Home, QuorumSize};
 use crate::ring::Wanted;
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
@@ -21,6 +21,11 @@ pub enum Flaw {
     /// A quorum, and the copies that there are.
     #[error("'{0}' asks for more answers than there are copies ({1}); use a lower number, or a name such as quorum")]
     Quorum(&'static str, u8),
+    /// Numbers that overlap on the copies that are wanted, and not on those that there are.
+    #[error(
+        "until fewer than {0} copies are left, reads with these 'r' and 'w' could miss writes; use quorum for both, and set the numbers once the cluster has settled"
+    )]
+    TooEarly(u8),
     /// A memory bucket has no disk to sync.
     #[error("a bucket in memory can't be synced; leave 'durability' out, or keep the bucket on disk")]
     SyncedMemory,
@@ -71,6 +76,13 @@ fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
         }
     }
     Ok(())
+}
+
+/// True if every read meets every write where a partition has so many homes.
+fn overlap(bucket: &Bucket, copies: u8) -> bool {
+    let dc = DcId::default();
+    let homes: Vec<Home> = (0..copies.into()).map(|id| Home { node: NodeId(id), dc }).collect();
+    bucket.r.need_or_all(&homes, dc).count() + bucket.w.need_or_all(&homes, dc).count() > copies
 }
 
 fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
@@ -198,6 +210,15 @@ impl Cluster {
             // Copies that are yet to be made answer no request.
             let copies = placement.parts.iter().map(|part| part.homes.len()).min();
             check_quorums(&bucket, copies.unwrap_or(0) as u8)?;
+            let most = placement
+                .parts
+                .iter()
+                .map(|part| part.homes.len() as u8)
+                .max()
+                .unwrap_or(0);
+            if overlap(&bucket, bucket.n) && !overlap(&bucket, most) {
+                return Err(Flaw::TooEarly(most).into());
+            }
         }
         let id = if placement.wanted == wanted {
             *id

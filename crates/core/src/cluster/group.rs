@@ -44,6 +44,9 @@ pub struct Group {
     asked: (u64, Time),
     /// When this node last heard of a leader.
     led_at: Time,
+    /// False if this node started as the only voter, until a peer says that it knows no later entry. It does not lead before:
+    /// on a restored disk it would decide an entry a second time.
+    is_confirmed: bool,
 }
 
 /// What it knows of the group, in a line.
@@ -72,8 +75,11 @@ impl Group {
     pub fn open(boot: &BootState, seed: u64, now: Time) -> Option<Self> {
         let mut random = Random::new(seed);
         let log = boot.logs.iter().find(|log| log.group == CLUSTER_GROUP)?;
+        let ledger = Ledger::open(log, random.next_u64(), now)?;
+        let members = ledger.cluster().members().filter(|(_, member)| !member.is_gone).count();
         Some(Self {
-            ledger: Ledger::open(log, random.next_u64(), now)?,
+            is_confirmed: members == 1 || ledger.raft().voters() != [ledger.seat()],
+            ledger,
             random,
             next: None,
             ask_at: now,
@@ -122,6 +128,7 @@ impl Group {
     pub fn due(&self) -> Time {
         match self.next {
             Some(_) => Time::NEVER,
+            None if !self.is_confirmed => self.ask_at,
             None => self.ask_at.min(self.ledger.raft().deadline()),
         }
     }
@@ -132,7 +139,9 @@ impl Group {
         if now < self.due() {
             return;
         }
-        self.act(site, |raft, now, out| raft.on_time(now, out));
+        if self.is_confirmed {
+            self.act(site, |raft, now, out| raft.on_time(now, out));
+        }
         if self.leader().is_some() {
             self.led_at = now;
         }
@@ -143,7 +152,7 @@ impl Group {
             self.ledger.choose_voters(|node| away.contains(&node), site);
         }
         if now >= self.ask_at {
-            self.ask_at = now.plus_ms(ASK_MS);
+            self.ask_at = now.plus_ms(if self.is_confirmed { ASK_MS } else { ASK_MS / 10 });
             let mut peers = self.draw_peers(1, site);
             if self.led_at.plus_ms(LEADERLESS_MS / 2) <= now {
                 peers.extend(self.voters().filter(|node| site.peers.is_up(*node)));
@@ -196,12 +205,12 @@ impl Group {
     pub fn on_talk(&mut self, from: NodeId, talk: ClusterTalk, site: &mut Site) {
         match talk {
             ClusterTalk::Ask { after } => {
-                let led = self.leader().map(|_| ClusterTalk::Led);
-                for answer in self.ledger.since(after).into_iter().chain(led) {
-                    site.send(&[from], Message::Cluster(answer));
-                }
+                let is_led = self.leader().is_some();
+                let answer = self.ledger.since(after).unwrap_or(ClusterTalk::Level { is_led });
+                site.send(&[from], Message::Cluster(answer));
             }
             ClusterTalk::Entries { after, entries } if self.is_of_this_era(after) => {
+                self.led_at = site.now.time;
                 self.act(site, |raft, _, out| raft.learn(after, entries, out));
             }
             ClusterTalk::Page(bytes) => {
@@ -211,7 +220,12 @@ impl Group {
             }
             // A disk that has not been recognised may be an old one, and hold less than its node believes.
             ClusterTalk::Propose(command) if site.peers.is_introduced(from) => self.write(command, site),
-            ClusterTalk::Led => self.led_at = site.now.time,
+            ClusterTalk::Level { is_led } => {
+                self.is_confirmed = true;
+                if is_led {
+                    self.led_at = site.now.time;
+                }
+            }
             ClusterTalk::Entries { .. } | ClusterTalk::Propose(_) => {}
         }
     }
@@ -316,7 +330,7 @@ impl Group {
             return false;
         }
         if is_done && let Some(ledger) = Ledger::open(log, self.random.next_u64(), site.now.time) {
-            (self.ledger, self.next) = (ledger, None);
+            (self.ledger, self.next, self.is_confirmed) = (ledger, None, true);
         }
         true
     }

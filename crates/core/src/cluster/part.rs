@@ -236,6 +236,12 @@ impl Part {
     pub(super) fn forget(&mut self, node: NodeId) {
         self.former.retain(|former| *former != node);
         self.stand_ins.retain(|stand_in| *stand_in != node);
+        // A home that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
+        let relies_on_it = |change: Change| change.takes.map_or(change.gives != Some(node), |takes| takes == node);
+        if self.change.is_some_and(relies_on_it) && self.next_homes().contains(&node) {
+            self.change = None;
+            self.ready.clear();
+        }
         let is_new = !self.homes.contains(&node);
         // Nor may living homes be given up for it.
         let is_void = |goal: &Homes| goal.contains(&node) && (is_new || goal.len() < self.homes.len());

@@ -23,6 +23,9 @@ pub enum ClusterTalk {
     Page(Bytes),
     /// Whoever leads is to write this command.
     Propose(Bytes),
-    /// The group has a leader. A voter says so to a node that asks, which may hear no leader itself.
-    Led,
+    /// Nothing follows here.
+    Level {
+        /// This node knows of a leader. The one that asks may have no vote, and hear none itself.
+        is_led: bool,
+    },
 }

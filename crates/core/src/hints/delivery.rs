@@ -59,7 +59,8 @@ impl Hints {
     /// A hint need not wait for its home: it is away for too long, or no home of the record any more.
     fn is_given_up(&self, home: NodeId, key: &RecordKey, since: Wall, site: &Site) -> bool {
         let age_ms = site.now.wall.0.saturating_sub(since.0);
-        let has_left = !site.places.is_home(home, site.places.place_of(key));
+        let has_left =
+            !site.places.is_home(home, site.places.place_of(key)) || site.places.ring().member(home).is_none();
         has_left || (age_ms > self.limits.age_ms_max && !site.peers.is_up(home))
     }
 

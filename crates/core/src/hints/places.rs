@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Hint, Hints, RETRY_MS};
 use crate::id::Place;
 use crate::key::RecordKey;
+use crate::quorum::Home;
 use crate::site::Site;
 use crate::storage::Generation;
 
@@ -70,7 +71,16 @@ impl Hints {
     /// node has delivered them, has said so, and works on an older disk now.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
         let (ring, own) = (Arc::clone(site.places.ring()), site.id);
-        self.drop_if(|place, _| ring.part(place).is_none_or(|part| !part.names(own)), site);
+        let must_go = |place, hint: &Hint| {
+            let Some(part) = ring.part(place) else { return true };
+            // Removed homes never answer, and their successor may be this node, once it has cleared out. It will read all others.
+            let is_removed = |home: &Home| ring.member(home.node).is_none();
+            let (homes, (epoch, confirmed)) = (ring.homes(place), &hint.confirmed);
+            let is_served = |home: Home| is_removed(&home) || (*epoch == homes.epoch && confirmed.contains(&home.node));
+            let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed);
+            !part.names(own) || (is_in_the_way && homes.writers().all(is_served))
+        };
+        self.drop_if(must_go, site);
     }
 
     fn drop_if(&mut self, must_go: impl Fn(Place, &Hint) -> bool, site: &mut Site) {

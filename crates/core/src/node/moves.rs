@@ -170,7 +170,8 @@ impl Node {
                 self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)
             }
             Role::Former => self.site.holdings.of(place).is_none() && !self.hints.has_for(place, &self.site),
-            Role::Home | Role::Leaving | Role::Nobody => true,
+            Role::Home => self.site.holdings.is_complete(place),
+            Role::Leaving | Role::Nobody => true,
         };
         is_done && self.moves.is_saved(place)
     }

@@ -63,7 +63,7 @@ pub fn cluster_talk() -> impl Strategy<Value = ClusterTalk> {
     let entries = prop::collection::vec(entry(), 0..4);
     prop_oneof![
         counted().prop_map(|after| ClusterTalk::Ask { after }),
-        Just(ClusterTalk::Led),
+        any::<bool>().prop_map(|is_led| ClusterTalk::Level { is_led }),
         (counted(), entries).prop_map(|(after, entries)| ClusterTalk::Entries { after, entries }),
         bytes().prop_map(ClusterTalk::Page),
         bytes().prop_map(ClusterTalk::Propose),

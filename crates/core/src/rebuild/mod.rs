@@ -224,6 +224,9 @@ impl Rebuild {
         let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold what all homes have forgotten since.
         if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
+            if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
+                sources.on_failed(from);
+            }
             self.rest(aim, place, Some(from), site);
             return false;
         }

@@ -7,6 +7,9 @@ use crate::id::{NodeId, Place};
 use crate::site::Site;
 use crate::time::Time;
 
+/// A home that goes and can't read a page so many times in a row has a damaged disk: the other homes are read instead.
+const FAILURES_MAX: u8 = 12;
+
 /// Why a place is read from other homes, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Aim {
@@ -55,6 +58,8 @@ pub(super) struct Sources {
     needed: usize,
     /// This home is read before all others, and its complete copy is enough.
     leaver: Option<NodeId>,
+    /// Pages in a row that could not be read.
+    failures: u8,
     /// Homes that have not been read to their end; one that is being read comes first.
     givers: SmallVec<[Giver; 3]>,
 }
@@ -74,6 +79,11 @@ impl Sources {
     pub fn new(place: Place, aim: Aim, site: &Site) -> Self {
         let (homes, own_dc) = (site.places.homes(place), site.places.own_dc());
         let mut others: SmallVec<[_; 3]> = homes.iter().filter(|home| site.peers.is_known(home.node)).collect();
+        if others.is_empty() {
+            // The only home has lost its copy: the one before it may not have cleared out yet.
+            let before = homes.others().iter();
+            others.extend(before.filter(|home| site.peers.is_known(home.node)));
+        }
         others.sort_by_key(|home| home.dc != own_dc);
         let needed = match aim {
             Aim::CatchUp => others.len(),
@@ -88,6 +98,7 @@ impl Sources {
         };
         let gives = site.places.part(place).and_then(|part| part.change?.gives);
         Self {
+            failures: 0,
             needed: needed.min(others.len()),
             leaver: gives.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node)),
             givers: others.iter().map(|home| Giver::new(home.node)).collect(),
@@ -118,12 +129,21 @@ impl Sources {
         let mut giver = self.givers.remove(at);
         giver.is_partial |= is_partial;
         giver.next = next;
+        self.failures = 0;
         if giver.next.is_some() {
             return self.givers.insert(0, giver);
         }
         let is_leaver = self.leaver.take().is_some();
         if !giver.is_partial {
             self.needed = if is_leaver { 0 } else { self.needed - 1 };
+        }
+    }
+
+    /// A home could not read a page.
+    pub fn on_failed(&mut self, from: NodeId) {
+        self.failures = self.failures.saturating_add(1);
+        if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.givers.len() > 1 {
+            self.on_page(from, true, None);
         }
     }
 

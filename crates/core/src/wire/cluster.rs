@@ -9,6 +9,7 @@ const LED: u32 = 2;
 const ENTRIES: u32 = 3;
 const PAGE: u32 = 4;
 const PROPOSE: u32 = 5;
+const NOT_LED: u32 = 6;
 
 /// The prost form.
 pub(super) fn pack(talk: &ClusterTalk) -> v1::Cluster {
@@ -18,7 +19,7 @@ pub(super) fn pack(talk: &ClusterTalk) -> v1::Cluster {
             packed.talk_code = ASK;
             packed.after = *after;
         }
-        ClusterTalk::Led => packed.talk_code = LED,
+        ClusterTalk::Level { is_led } => packed.talk_code = if *is_led { LED } else { NOT_LED },
         ClusterTalk::Entries { after, entries } => {
             packed.talk_code = ENTRIES;
             packed.after = *after;
@@ -41,7 +42,8 @@ pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterTalk, WireError> {
     let after = counted(packed.after)?;
     Ok(match packed.talk_code {
         ASK => ClusterTalk::Ask { after },
-        LED => ClusterTalk::Led,
+        LED => ClusterTalk::Level { is_led: true },
+        NOT_LED => ClusterTalk::Level { is_led: false },
         ENTRIES => {
             let entries = entries(&packed.entry_list)?;
             ClusterTalk::Entries { after, entries }

@@ -1,6 +1,6 @@
 //! The cluster group inside nodes: who votes, how news spread, and that no data wait for it.
 
-use torc_core::cluster::{Command, Member, NoRescue};
+use torc_core::cluster::{Command, Member, NoRescue, Page};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::storage::BootState;
@@ -170,4 +170,21 @@ fn a_node_without_a_vote_does_not_rescue_a_group_that_works() {
             .values()
             .all(|node| node.rescue_plan() == Err(NoRescue::HasLeader))
     );
+}
+
+/// It led at once, wrote an entry of its own where the others had another one, and never learnt of that one.
+#[test]
+fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
+    let mut cluster = founded(3);
+    let founder = cluster.names[0];
+    let first_day = Page::founding(cluster.newest().page().cluster, founder, 1);
+    propose(&mut cluster, founder, 7);
+    cluster.run_for_ms(1_000);
+    cluster.cut(founder);
+    cluster.start(founder, &first_day.log_of_founder());
+    cluster.run_for_ms(5_000);
+    propose(&mut cluster, founder, 9);
+    assert_eq!(capacity(&cluster, founder), Some(1));
+    cluster.mend();
+    cluster.run_until(|cluster| capacity(cluster, founder) == Some(7));
 }

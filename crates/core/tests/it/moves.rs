@@ -3,13 +3,15 @@
 use torc_core::background::Work;
 use torc_core::bucket::{Bucket, Conflict};
 use torc_core::cluster::{Command, Copies, Place, PlacementId, Stage};
-use torc_core::command::Options;
+use torc_core::command::{Options, PutContext};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId};
 use torc_core::outcome::Outcome;
+use torc_core::quorum::QuorumSize;
+use torc_core::ring::Wanted;
 use torc_core::storage::{Room, StoreHealth};
 
-use crate::cluster::{Cluster, DEFAULT, PAUSE, RESUME, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, RESUME, delete, put};
 
 const STRICT: Options = Options {
     read: None,
@@ -183,4 +185,83 @@ fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped()
     cluster.run_until(|cluster| held(cluster, NodeId(3)) == 1);
     cluster.decide(|_| Command::Drop(BucketId(4)));
     cluster.run_until(|cluster| cluster.names.iter().all(|node| held(cluster, *node) == 0));
+}
+
+/// The giver went on to clear out, and the only copy was that of the removed node.
+#[test]
+fn a_giver_stays_if_its_successor_is_removed_at_the_last_moment() {
+    let (mut cluster, [gives, ..], takes) = cluster();
+    cluster.put(gives, DEFAULT, "k", "v", None);
+    cluster.decide(goal(&[gives]));
+    cluster.come_to_rest();
+    cluster.decide(goal(&[takes]));
+    cluster.run_until(|cluster| stage(cluster) == Some(Stage::Leaving));
+    cluster.cut(takes);
+    cluster.decide(|_| Command::Remove(takes));
+    cluster.come_to_rest();
+    assert_eq!(cluster.get(gives, DEFAULT, "k").siblings.len(), 1);
+}
+
+#[test]
+fn a_giver_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    put_without(&mut cluster, a, "k");
+    let name = cluster.name(DEFAULT, "k");
+    cluster.disks.get_mut(&gives).expect("a disk").unreadable.insert(name);
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_for_ms(30_000);
+    assert_eq!(stage(&cluster), Some(Stage::Joining));
+    cluster.run_until(|cluster| stage(cluster).is_none());
+    assert_eq!(held(&cluster, takes), 1);
+}
+
+/// The hint waited for w homes, of which one lived; and its keeper could not become the second before the hint was gone.
+#[test]
+fn a_hint_for_a_removed_home_does_not_keep_a_node_from_clearing_out() {
+    let bucket = Bucket {
+        n: 2,
+        ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
+    };
+    let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
+    let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k");
+    cluster.cut(homes[1]);
+    cluster.put(homes[0], DEFAULT, "k", "v", None);
+    cluster.control(stand_ins[0], Work::Transfers, PAUSE);
+    cluster.decide(|_| Command::Remove(homes[1]));
+    cluster.plan();
+    cluster.decide(|expected| Command::CallOff { expected });
+    cluster.come_to_rest();
+}
+
+/// The others no longer named what they had promised of the bucket. The returning node told them that their disks were old ones, and
+/// both gave up their copies and their votes.
+#[test]
+fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_disks() {
+    let mut cluster = Cluster::with_partitions(3, 1);
+    let context = cluster.put(NodeId(1), DEFAULT, "k", "v", None);
+    cluster.ask(NodeId(1), delete(DEFAULT, "k", PutContext::Seen(context)));
+    cluster.run_in_steps(200, 900_000);
+    assert_eq!(held(&cluster, NodeId(3)), 0, "it was reaped");
+    cluster.cut(NodeId(3));
+    cluster.decide(|_| Command::Drop(DEFAULT));
+    let life = cluster.nodes[&NodeId(1)].life();
+    cluster.mend();
+    cluster.run_until(|cluster| cluster.nodes[&NodeId(3)].is_reachable(NodeId(1)));
+    assert_eq!(cluster.nodes[&NodeId(1)].life(), life);
+}
+
+#[test]
+fn quorums_by_number_do_not_fall_before_the_copies_have() {
+    let mut cluster = Cluster::new(3).newest().page().cluster;
+    let (r, w) = (QuorumSize::Count(1), QuorumSize::Count(1));
+    let command = cluster.to_adjust(
+        Bucket {
+            r,
+            w,
+            ..Bucket::initial().remove(0)
+        },
+        Wanted::Copies(1),
+    );
+    let refusal = cluster.apply(100, command).expect_err("three homes remain for a while");
+    assert!(refusal.to_string().contains("could miss writes"), "{refusal}");
 }
