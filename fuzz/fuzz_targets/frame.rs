@@ -1,9 +1,10 @@
 //! A stream from a peer, in pieces: no bytes panic, a frame takes no more than its bytes, and what is read twice is equal.
+//! A handshake that was read can be written, and is read as the same again.
 #![no_main]
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
-use torc_core::wire::{FrameDecoder, HEADER_BYTES, WireError};
+use torc_core::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
 fuzz_target!(|data: &[u8]| {
     let Some((&cut, stream)) = data.split_first() else { return };
@@ -22,7 +23,10 @@ fn frames(pieces: &[&[u8]]) -> Vec<String> {
         buffer.extend_from_slice(piece);
         loop {
             match decoder.next_frame(&mut buffer) {
-                Ok(Some(frame)) => read.push(format!("{frame:?}")),
+                Ok(Some(frame)) => {
+                    read.push(format!("{frame:?}"));
+                    repeat_handshake(frame);
+                }
                 Ok(None) => break,
                 Err(WireError::UnknownMessage) => read.push("unknown".to_owned()),
                 Err(error) => {
@@ -33,6 +37,17 @@ fn frames(pieces: &[&[u8]]) -> Vec<String> {
         }
     }
     read
+}
+
+fn repeat_handshake(frame: Frame) {
+    let mut bytes = BytesMut::new();
+    let written = match &frame {
+        Frame::Hello(hello) => encode_hello_frame(hello, &mut bytes),
+        Frame::Reply(reply) => encode_reply_frame(reply, &mut bytes),
+        Frame::Envelope(_) => return,
+    };
+    assert_eq!(written, Ok(()));
+    assert_eq!(FrameDecoder::new().next_frame(&mut bytes), Ok(Some(frame)));
 }
 
 /// The fuzzer can't guess checksums: they are mended, so that it gets at what is behind them.

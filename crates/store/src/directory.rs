@@ -82,6 +82,12 @@ impl Directory {
         }
         Ok(())
     }
+
+    /// Undoes [`Self::complete`]: the next start makes the store anew, under any name.
+    pub fn disown(&self) -> io::Result<()> {
+        std::fs::rename(self.dir.join(IDENTITY), self.dir.join(UNFINISHED))?;
+        File::open(&self.dir)?.sync_all()
+    }
 }
 
 /// Finds out whether a store can be opened there, as far as that can be told without a change: a process may have it open.

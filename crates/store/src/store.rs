@@ -81,7 +81,7 @@ pub struct Store {
     cache_misses: u64,
     records_written: u64,
     // Last, so that the lock outlives everything else.
-    _directory: Directory,
+    directory: Directory,
 }
 
 impl Store {
@@ -122,7 +122,7 @@ impl Store {
             cache_hits: 0,
             cache_misses: 0,
             records_written: 0,
-            _directory: directory,
+            directory,
         };
         let begun = store.begin_threads(&options, writer, parts);
         begun.map_err(OpenError::io(dir))?;
@@ -229,6 +229,14 @@ impl Store {
             written.map_err(|_| StoreError::OutOfService)?;
         }
         Ok(())
+    }
+
+    /// Closes a store that holds nothing, because its node never had a cluster. Any node may have the directory then.
+    ///
+    /// # Errors
+    /// The file system's.
+    pub fn abandon(self) -> io::Result<()> {
+        self.directory.disown()
     }
 
     /// What the store has done, and how it is.

@@ -23,6 +23,8 @@ const AWAITED_MS_MAX: u64 = 300_000;
 const SILENT_MS_MAX: u64 = 10_000;
 /// Moves to a node that is away for so long are called off, in milliseconds. After a restart it goes on copying.
 const TAKER_AWAY_MS_MAX: u64 = 300_000;
+/// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
+const FAREWELL_MS: u64 = 1_000;
 /// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second number.
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
@@ -37,6 +39,8 @@ pub struct Steward {
     awaits_since: Option<Time>,
     /// Since when a plan is due.
     due_since: Option<Time>,
+    /// The leavers that could go, and since when.
+    dismissible: Option<(Vec<NodeId>, Time)>,
     last: Option<Attempt>,
 }
 
@@ -91,6 +95,10 @@ impl Steward {
         if self.joined.is_none_or(|(newest, _)| newest != cluster.last_node) {
             self.joined = Some((cluster.last_node, now));
         }
+        let leavers = cluster.dismissible(survey);
+        if self.dismissible.as_ref().is_none_or(|(known, _)| *known != leavers) {
+            self.dismissible = (!leavers.is_empty()).then_some((leavers, now));
+        }
         self.awaits_since = (cluster.nodes_awaited() > 0).then(|| self.awaits_since.unwrap_or(now));
     }
 
@@ -110,8 +118,14 @@ impl Steward {
             }
         } else if cluster.is_moving(survey) {
             return None;
-        } else if let Some(command) = dismissal(cluster, survey) {
-            return Some(Chore::Propose(command));
+        } else if let Some((leavers, since)) = &self.dismissible {
+            let dismissal = Command::Wish {
+                expected,
+                capacities: Vec::new(),
+                removed: leavers.clone(),
+                awaited: 0,
+            };
+            return (since.plus_ms(FAREWELL_MS) <= now).then_some(Chore::Propose(dismissal));
         }
         let is_recent = |since: &Time| now < since.plus_ms(SILENT_MS_MAX);
         if is_recent(self.due_since.get_or_insert(now)) && self.away_since.values().any(is_recent) {
@@ -142,17 +156,17 @@ impl Steward {
     }
 }
 
-/// Removes the leavers that neither a partition nor the group needs any more.
-fn dismissal(cluster: &Cluster, survey: &Survey) -> Option<Command> {
-    let leavers = cluster.members().filter(|(_, member)| member.is_leaving());
-    let is_free = |node: &NodeId| !survey.voters.contains(node) && !cluster.parts().any(|part| part.names(*node));
-    let removed: Vec<NodeId> = leavers.map(|(id, _)| id).filter(is_free).collect();
-    (!removed.is_empty()).then_some(Command::Wish {
-        expected: cluster.epoch,
-        capacities: Vec::new(),
-        removed,
-        awaited: 0,
-    })
+impl Cluster {
+    /// The leavers that the steward is about to remove: nothing moves, and neither a partition nor the group needs them.
+    #[must_use]
+    pub fn dismissible(&self, survey: &Survey) -> Vec<NodeId> {
+        if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(survey) {
+            return Vec::new();
+        }
+        let leavers = self.members().filter(|(_, member)| member.is_leaving());
+        let is_free = |node: &NodeId| !survey.voters.contains(node) && !self.parts().any(|part| part.names(*node));
+        leavers.map(|(id, _)| id).filter(is_free).collect()
+    }
 }
 
 impl Chore {

@@ -6,6 +6,8 @@
 
 mod door;
 mod entrance;
+#[cfg(test)]
+mod tests;
 
 use std::net::IpAddr;
 

@@ -45,8 +45,9 @@ async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
         }
     }
     let voters = members.iter().filter(|row| row["voter"] == true).count();
-    let wanted = voters_wanted(members.len());
-    if voters < wanted {
+    let wanted = voters_wanted(members.iter().filter(|row| row["capacity"] != 0).count());
+    // The missing voter may be a dead node, which is no fault of one that is added.
+    if voters < wanted && members.iter().all(|row| row["liveness"] != "dead") {
         return Err(format!("the cluster group has {voters} of {wanted} voters"));
     }
     Ok(())
@@ -58,7 +59,8 @@ async fn look_at(node: &Entry, nodes: &[Entry]) -> Result<(), String> {
 /// Why it does not say.
 pub async fn members(node: &Entry) -> Result<Vec<Value>, String> {
     let mut cluster = ask(node, "/v1/cluster").await?;
-    serde_json::from_value(cluster["nodes"].take()).map_err(|error| error.to_string())
+    let rows: Vec<Value> = serde_json::from_value(cluster["nodes"].take()).map_err(|error| error.to_string())?;
+    Ok(rows.into_iter().filter(|row| row["state"] != "removed").collect())
 }
 
 async fn ask(node: &Entry, target: &str) -> Result<Value, String> {

@@ -19,6 +19,8 @@ use crate::config::Config;
 pub enum Stage {
     /// Not at all.
     Serving,
+    /// It is about to leave its cluster, and clients are sent away. It may serve again.
+    Closed,
     /// Nothing more is read from clients; what they asked is answered, then their connections end.
     Draining,
     /// Threads end.
@@ -93,14 +95,24 @@ impl Common {
         self.ring.send_replace(ring);
     }
 
-    /// The node goes on with stopping.
+    /// The node goes on with stopping, or serves again.
     pub fn enter(&self, stage: Stage) {
         self.stage.send_replace(stage);
     }
 
+    /// Tells of each stage after the present one.
+    pub fn stages(&self) -> watch::Receiver<Stage> {
+        self.stage.subscribe()
+    }
+
+    /// True if clients may stay connected.
+    pub fn is_serving(&self) -> bool {
+        *self.stage.borrow() == Stage::Serving
+    }
+
     /// Waits until the node has come so far in stopping.
     pub async fn reached(&self, stage: Stage) {
-        let mut stages = self.stage.subscribe();
+        let mut stages = self.stages();
         // The sender lives as long as what it is borrowed from.
         drop(stages.wait_for(|&reached| reached >= stage).await);
     }

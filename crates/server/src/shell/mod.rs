@@ -10,6 +10,7 @@ mod completions;
 mod engine;
 mod exposition;
 mod facts;
+mod farewell;
 mod faults;
 mod handover;
 mod hot_keys;
@@ -40,6 +41,7 @@ use anyhow::Context;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
+use torc_core::cluster;
 use torc_core::effect::Outbox;
 use torc_core::node::Node;
 use torc_core::random::Random;
@@ -57,7 +59,7 @@ use engine::Engine;
 use links::Links;
 pub use membership::Departure;
 use membership::Membership;
-use shards::{Protocol, Shards};
+use shards::Shards;
 
 /// How often the store's size is measured for the other nodes.
 const STORE_MEASURED_EVERY: Duration = Duration::from_secs(10);
@@ -119,16 +121,15 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     };
     let completions = Arc::new(Completions::default());
     let mut opened = open(&config, &completions, rebuild)?;
-    let departure = tokio::select! {
-        biased;
-        entered = membership::enter(&config, &ports, &mut opened, &completions) => entered?,
-        (reason, _) = stop.asked() => {
-            tracing::info!(reason, "the node stops before it has a cluster");
-            return Ok(ExitCode::SUCCESS);
+    if let Some((id, cluster)) = cluster::known(&opened.boot) {
+        if let Some(departure) = membership::resume(&config, id, &cluster)? {
+            return departure.tell(&config);
         }
-    };
-    if let Some(departure) = departure {
-        return departure.tell(&config);
+    } else {
+        match membership::enter(&config, &ports, opened, &completions, &mut stop).await? {
+            Some(entered) => opened = entered,
+            None => return Ok(ExitCode::SUCCESS),
+        }
     }
     let shell = assemble(config, opened, &ports)?;
     tokio::task::spawn_local(completions.deliver(Rc::clone(&shell)));
@@ -177,10 +178,12 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     tokio::task::spawn_local(measure_store(Rc::clone(shell)));
     steering::start(shell);
     let membership = Membership::start(shell, peers);
-    let accepting = [
-        tokio::task::spawn_local(Rc::clone(&shards).accept(http, Protocol::Http)),
-        tokio::task::spawn_local(Rc::clone(&shards).accept(redis, Protocol::Resp)),
-    ];
+    let accepting = tokio::task::spawn_local(farewell::accept_clients(
+        Rc::clone(shell),
+        Rc::clone(&shards),
+        http,
+        redis,
+    ));
     tracing::info!(
         http = config.address(HTTP_PORT),
         redis = config.address(RESP_PORT),
@@ -192,9 +195,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         () = membership.ended() => ("it is no member any more", stop::DRAIN_TIME_MAX),
     };
     tracing::info!(reason, "the node stops");
-    for task in accepting {
-        task.abort();
-    }
+    accepting.abort();
     stop::drain(shell, &shards, time_max).await;
     let code = stop::finish(shell, &shards);
     membership

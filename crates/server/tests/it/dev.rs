@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Dev, Http, TORC, Turn, eventually};
+use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually};
 
 fn folder() -> tempfile::TempDir {
     tempfile::Builder::new()
@@ -167,4 +167,84 @@ fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked
         },
     );
     dev.end(Signal::INT);
+}
+
+fn names(dir: &Path) -> Vec<Value> {
+    let file = std::fs::read(dir.join("cluster.json")).expect("cluster.json");
+    let file: Value = serde_json::from_slice(&file).expect("JSON");
+    let nodes = file["nodes"].as_array().expect("nodes");
+    nodes.iter().map(|node| node["name"].clone()).collect()
+}
+
+#[test]
+fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
+    let turn = Turn::take();
+    let (parent, base) = (folder(), turn.base_port());
+    let dir = parent.path().join("cluster");
+    let torc = |words: &[&str]| Command::new(TORC).args(words).output().expect("torc starts");
+    let add = ["dev", "--add", "--dir", dir.to_str().expect("text")];
+    assert!(err(&torc(&add)).contains("no `torc dev` runs"));
+    std::fs::create_dir_all(dir.join("n1")).expect("a directory");
+    std::fs::write(dir.join("n1/torc.toml"), "partitions = 8\n").expect("a file");
+    let dev = Dev::start(&dir, base, &["--nodes", "1", "--restart"]);
+    let put = dev.http(0).send("PUT", "/v1/kv/default/k", &[], b"kept");
+    put.expect("an answer").expect(204);
+    assert!(done(&torc(&add)).ends_with("ready\n"));
+    done(&torc(&[
+        "dev",
+        "--add",
+        "--nodes",
+        "4",
+        "--base-port",
+        &base.to_string(),
+    ]));
+    assert_eq!(names(&dir), ["n1", "n2", "n3", "n4"]);
+
+    done(&torc(&[
+        "--addr",
+        dev.text(0, "http"),
+        "cluster",
+        "leave",
+        "n1",
+        "--yes",
+    ]));
+    eventually("n1 is dropped", Duration::from_secs(30), || {
+        names(&dir) == ["n2", "n3", "n4"]
+    });
+    assert_eq!(dev.end(Signal::INT), Some(0));
+
+    // Each node gets the ports that the next one had.
+    let dev = Dev::start(&dir, base + 10, &["--nodes", "1"]);
+    assert_eq!(names(&dir), ["n2", "n3", "n4"]);
+    assert_eq!(dev.end(Signal::INT), Some(0));
+    // Nobody is at any address that the ring knows.
+    let dev = Dev::start(&dir, base + 50, &[]);
+    let get = dev.http(0).send("GET", "/v1/kv/default/k?r=3", &[], b"");
+    assert_eq!(get.expect("an answer").expect(200).text(), "kept");
+
+    // A dead node can't tell the supervisor that it was removed.
+    assert_eq!(dev.end(Signal::INT), Some(0));
+    let dev = Dev::start(&dir, base, &[]);
+    done(&torc(&add));
+    kill_process(dev.pids()[1], Signal::KILL).expect("a node of ours");
+    eventually("n3 is removed and dropped", Duration::from_secs(60), || {
+        torc(&["--addr", dev.text(0, "http"), "cluster", "remove", "n3", "--yes"]);
+        names(&dir) == ["n2", "n4", "n5"]
+    });
+    assert_eq!(dev.end(Signal::INT), Some(0));
+    assert_eq!(Dev::start(&dir, base, &[]).nodes.len(), 3);
+}
+
+#[test]
+fn a_cluster_in_memory_forgets_everything_when_it_stops() {
+    let turn = Turn::take();
+    let parent = folder();
+    for _ in 0..2 {
+        let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &["--memory"]);
+        for (method, status) in [("GET", 404), ("PUT", 204), ("GET", 200)] {
+            let answer = dev.http(0).send(method, "/v1/kv/default/k", &[], b"");
+            answer.expect("an answer").expect(status);
+        }
+        assert_eq!(dev.end(Signal::INT), Some(0));
+    }
 }

@@ -51,7 +51,7 @@ impl Call {
             set_options(&call.stream)?;
             call.stream.write_all(&frame).await?;
             let read = call.read(&FrameDecoder::new()).await;
-            match read.context("no peer port (base port + 1) of this release answers there")? {
+            match read.context("no reply (is that a peer port, base port + 1, of this release?)")? {
                 Frame::Reply(reply) => Ok((*reply, call)),
                 Frame::Hello(_) | Frame::Envelope(_) => bail!("it does not reply to the handshake"),
             }

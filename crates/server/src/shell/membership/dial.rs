@@ -55,7 +55,8 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
             Ok(None) => reported.clear(),
             Err(error) => {
                 let error = format!("{error:#}");
-                if source == Source::Trusted && error != reported {
+                // The first calls often fail because the peer is just starting.
+                if wait == RETRY_TIME_MAX && source == Source::Trusted && error != reported {
                     tracing::warn!(peer = name, address, error, "cannot reach a peer; trying on");
                     reported = error;
                 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use torc_core::cluster::{self, Cluster, Page};
+use torc_core::cluster::{Cluster, Page};
 use torc_core::handshake::{Entrance, FEATURES, Hello, Next, Reply};
 use torc_core::id::{NodeId, Token};
 use torc_core::seal::Seals;
@@ -20,6 +20,7 @@ use super::lobby::Lobby;
 use super::{Departure, remembered};
 use crate::config::Config;
 use crate::shell::completions::Completions;
+use crate::shell::stop::Stop;
 use crate::shell::{Ports, seed};
 
 /// The first wait between two rounds; doubled up to `ROUND_PAUSE_MAX`.
@@ -29,32 +30,42 @@ const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
 const QUIET_TIME: Duration = Duration::from_secs(1);
 const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
-/// Returns once the disk knows a cluster. Gives a departure if this node is no member of it any more.
+/// Gives a store that knows no cluster its first page. `None`: the node was asked to stop before that.
 ///
 /// # Errors
 /// The cluster refuses the node, or the disk fails.
 pub async fn enter(
     config: &Config,
     ports: &Ports,
-    opened: &mut Opened,
+    mut opened: Opened,
     completions: &Completions,
-) -> anyhow::Result<Option<Departure>> {
-    if let Some((id, cluster)) = cluster::known(&opened.boot) {
-        return resume(config, id, &cluster);
-    }
+    stop: &mut Stop,
+) -> anyhow::Result<Option<Opened>> {
     let dir = config.dir.display();
     ensure!(
-        opened.boot.holdings.is_empty(),
+        opened.boot.holdings.is_empty() && opened.boot.logs.is_empty(),
         "{dir} holds data, but this release can't read which cluster they belong to; start the release that wrote them, or use --rebuild=always"
     );
     Departure::forget(&config.dir).with_context(|| format!("cannot write to {dir}"))?;
     let hello = config.hello(seed());
     let entrance = Rc::new(RefCell::new(Entrance::new(hello.clone())));
     let lobby = Lobby::default();
-    let change = tokio::select! {
-        change = find_cluster(config, &hello, &entrance, &lobby) => change?,
+    let found = tokio::select! {
+        change = find_cluster(config, &hello, &entrance, &lobby) => change.map(Some),
+        (reason, _) = stop.asked() => {
+            tracing::info!(reason, "the node stops before it has a cluster");
+            Ok(None)
+        }
         never = answer_nodes(&ports.peers, &entrance, config.seals()) => match never {},
         never = lobby.answer_clients(ports, QUIET_TIME) => match never {},
+    };
+    let Ok(Some(change)) = found else {
+        // The operator may have to correct the name of the node or of the cluster.
+        opened
+            .store
+            .abandon()
+            .with_context(|| format!("cannot write to {dir}"))?;
+        return found.map(|_| None);
     };
     opened.boot.change_log(&change);
     let (store, token) = (&mut opened.store, Token(1));
@@ -65,11 +76,14 @@ pub async fn enter(
     if let StoreReply::Failed(error) = reply {
         bail!("cannot write to {dir}: {error}; see to the disk, and start the node again");
     }
-    Ok(None)
+    Ok(Some(opened))
 }
 
-/// Compares the configuration with what the disk knows of the cluster.
-fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<Option<Departure>> {
+/// Compares the configuration with the cluster that the disk knows. Gives a departure if this node is no member of it any more.
+///
+/// # Errors
+/// This release is too old for the cluster.
+pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<Option<Departure>> {
     let noted = Departure::of(&config.dir);
     let Some(member) = cluster.member(id).filter(|member| !member.is_gone && noted.is_none()) else {
         return Ok(noted.or(Some(Departure::Removed)));

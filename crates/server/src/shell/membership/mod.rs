@@ -26,7 +26,7 @@ use crate::config::peer_address;
 
 pub use call::STRANGERS_MAX;
 pub use departure::Departure;
-pub use entrance::enter;
+pub use entrance::{enter, resume};
 pub use remembered::knows_others;
 
 /// How often a node proposes its new address or release until the cluster shows it.

@@ -20,7 +20,7 @@ use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
 use torc_frontends::resp::ServerFacts;
 
 use super::super::clients::{Client, ROUND};
-use super::super::common::{Common, Stage};
+use super::super::common::Common;
 use super::super::waiters::Waiter;
 use super::super::{Shell, answers, facts};
 use super::line::Near;
@@ -156,7 +156,7 @@ impl Shard {
     /// A connection that it serves from now on.
     pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
         let client = Rc::new(Client::new(Arc::clone(&self.common.clients), address));
-        if self.common.is_draining() {
+        if !self.common.is_serving() {
             client.end();
         }
         self.clients.borrow_mut().insert(id, Rc::clone(&client));
@@ -182,11 +182,13 @@ impl Shard {
         }
     }
 
-    /// Ends all connections once the node stops.
+    /// Ends all connections whenever the node ceases to serve.
     pub async fn stop(self: Rc<Self>) {
-        self.common.reached(Stage::Draining).await;
-        for client in self.clients.borrow().values() {
-            client.end();
+        let mut stages = self.common.stages();
+        while stages.changed().await.is_ok() {
+            if !self.common.is_serving() {
+                self.clients.borrow().values().for_each(|client| client.end());
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use torc_core::cluster::voters_wanted;
 
 use super::eventually;
 use super::node::Node;
@@ -58,6 +59,10 @@ impl Cluster {
     pub fn start(settings: &Settings<'_>) -> Self {
         let mut cluster = Self::configure(settings);
         cluster.start_all();
+        eventually("the group has its voters", Duration::from_secs(30), || {
+            let voters = cluster[0].members("voter").into_iter().filter(|voter| *voter == true);
+            voters.count() == voters_wanted(cluster.nodes.len())
+        });
         for (name, bucket) in settings.buckets {
             cluster.make_bucket(name, bucket);
         }

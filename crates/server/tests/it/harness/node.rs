@@ -130,6 +130,13 @@ impl Node {
         answer.json()
     }
 
+    /// One field of each member that this node knows.
+    pub fn members(&self, field: &str) -> Vec<Value> {
+        let cluster = self.json("/v1/cluster");
+        let rows = cluster["nodes"].as_array().expect("nodes");
+        rows.iter().map(|row| row[field].clone()).collect()
+    }
+
     /// Replaces the faults in force; `{}` heals.
     pub fn faults(&self, set: &str) {
         let answer = self.ask("POST", "/v1/faults", &[], set.as_bytes());
@@ -153,7 +160,8 @@ impl Node {
 
     /// SIGTERM, and waits for a clean end.
     pub fn stop(&mut self) {
-        let status = self.terminate();
+        self.signal(Signal::TERM);
+        let status = self.await_end();
         assert!(status.success(), "{} stopped with {status}:\n{}", self.name, self.log());
     }
 
@@ -162,13 +170,13 @@ impl Node {
         kill_process(pid, signal).expect("a child of ours");
     }
 
-    fn terminate(&mut self) -> ExitStatus {
-        self.signal(Signal::TERM);
+    /// Waits until the process has ended.
+    pub fn await_end(&mut self) -> ExitStatus {
         let mut process = self.process.take().expect("the node runs");
         // Waiting would close its standard input and be one more reason to stop.
         let stdin = process.stdin.take();
         let mut ended = None;
-        eventually("a stop after SIGTERM", STOP_TIME_MAX, || {
+        eventually(&format!("{} ends", self.name), STOP_TIME_MAX, || {
             ended = process.try_wait().expect("a child of ours");
             ended.is_some()
         });

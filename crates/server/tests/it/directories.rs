@@ -1,4 +1,4 @@
-//! A data directory knows the ring that it was written under: nobody starts it under another one by mistake.
+//! A data directory knows its node and its cluster: no configuration makes it part of another one.
 
 use std::process::{Command, Output, Stdio};
 
@@ -29,7 +29,7 @@ fn check(node: &Node) -> Output {
 }
 
 #[test]
-fn a_node_whose_configuration_places_data_otherwise_refuses_to_start_and_keeps_its_data() {
+fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_and_joining() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
         ..Settings::default()
@@ -38,32 +38,16 @@ fn a_node_whose_configuration_places_data_otherwise_refuses_to_start_and_keeps_i
     cluster.stop_all();
     let sound = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
 
-    let others = [
-        (
-            "the ring: `partitions` is 512, was 256",
-            sound.replace("allow_faults = true", "allow_faults = true\npartitions = 512"),
-        ),
-        ("member n1: `capacity` is 3, was 1", format!("{sound}capacity = 3\n")),
-        (
-            "bucket carts (`id` 16) is new",
-            format!("{sound}[[buckets]]\nname = \"carts\"\n"),
-        ),
-    ];
-    for (difference, text) in others {
-        assert_ne!(text, sound);
-        std::fs::write(&cluster[0].config, text).expect("a configuration");
-        let refused = refusal(&cluster[0]);
-        let told = String::from_utf8_lossy(&refused.stderr).into_owned();
-        assert_eq!(refused.status.code(), Some(1), "{difference}: {told}");
-        assert!(told.contains(difference), "what differs is not told: {told}");
-        assert!(!told.contains("empty directory"), "that loses all data: {told}");
-        let checked = check(&cluster[0]);
-        assert_eq!(checked.status.code(), Some(1), "{difference}: {checked:?}");
-        assert!(err(&checked).contains(difference), "{checked:?}");
-    }
-
-    std::fs::write(&cluster[0].config, sound).expect("a configuration");
-    cluster.start_all();
+    let other = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let text = format!("partitions = 512\nstorage = \"memory\"\nrack = \"b\"\n{sound}");
+    std::fs::write(&cluster[0].config, text).expect("a configuration");
+    cluster[0].start_with(&["--join", &other[0].peer_address()]);
+    cluster.await_ready();
+    assert_eq!(cluster[0].json("/v1/cluster")["partitions"], 256);
+    assert!(cluster[0].log().contains("`dc` and `rack` are ignored"));
     assert_eq!(cluster[0].get("/v1/kv/default/k").expect(200).text(), "kept");
     assert_eq!(check(&cluster[0]).status.code(), Some(0), "a node may run on it");
 }

@@ -1,0 +1,328 @@
+//! How nodes get into a cluster, and how they find it again.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use torc_core::cluster::{Command, Member, Page};
+use torc_core::handshake::{FEATURES, Hello, PROTOCOL, Reply as PeerReply, Standing};
+use torc_core::id::NodeId;
+use torc_core::seal::Seals;
+use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
+
+use crate::harness::{Cluster, Node, Reply, Settings, done, eventually, torc, torc_with};
+
+const WAIT: Duration = Duration::from_secs(60);
+const KEYS: usize = 40;
+
+fn small(nodes: u16) -> Settings<'static> {
+    Settings {
+        nodes,
+        top: "partitions = 8",
+        ..Settings::default()
+    }
+}
+
+fn written(nodes: u16) -> Cluster {
+    let cluster = Cluster::start(&small(nodes));
+    for at in 0..KEYS {
+        cluster[0]
+            .ask("PUT", &format!("/v1/kv/default/k{at}?w=all"), &[], b"v")
+            .expect(204);
+    }
+    cluster
+}
+
+fn has_all(node: &Node, r: &str) {
+    for at in 0..KEYS {
+        node.get(&format!("/v1/kv/default/k{at}?r={r}")).expect(200);
+    }
+}
+
+fn settle(cluster: &Cluster, at: usize) {
+    done(&torc_with(cluster, at, &["cluster", "wait", "--timeout", "60"], b""));
+}
+
+fn remove(cluster: &Cluster, name: &str) {
+    eventually("the node is away and can be removed", WAIT, || {
+        let wish = format!(r#"{{"remove":["{name}"]}}"#);
+        cluster[0]
+            .ask("POST", "/v1/cluster/changes", &[], wish.as_bytes())
+            .status
+            == 200
+    });
+}
+
+#[test]
+fn founders_wait_for_one_another_and_say_for_whom() {
+    let mut cluster = Cluster::configure(&small(3));
+    cluster[0].start();
+    cluster[1].start();
+    let missing = cluster[2].peer_address();
+    eventually("the log names n3's address", WAIT, || {
+        cluster[0].log().contains(&missing)
+    });
+    cluster[0].get("/healthz").expect(200);
+    assert!(cluster[0].get("/readyz").expect(503).text().contains(&missing));
+    assert!(matches!(cluster[0].resp().call("PING"), Reply::Error(told) if told.starts_with("LOADING")));
+    cluster[0].stop();
+    cluster[0].start();
+    cluster[2].start();
+    cluster.await_ready();
+    assert!(cluster[0].log().contains("members=3"), "it has founded with all three");
+    cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);
+}
+
+#[test]
+fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
+    let mut cluster = written(1);
+    cluster.add().start();
+    cluster.add().start();
+    cluster.await_ready();
+    settle(&cluster, 0);
+    cluster[0].stop();
+    has_all(&cluster[2], "2");
+    cluster[0].start_with(&["--join=", "--rebuild=always"]);
+    cluster[0].await_ready();
+    cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
+    has_all(&cluster[0], "1");
+}
+
+#[test]
+fn a_wiped_first_node_founds_no_second_cluster() {
+    let mut cluster = written(3);
+    cluster.stop_all();
+    std::fs::remove_dir_all(&cluster[0].dir).expect("its directory");
+    cluster[0].start();
+    eventually("it waits", WAIT, || cluster[0].log().contains("no cluster yet"));
+    cluster[1].start();
+    cluster[2].start();
+    cluster.await_ready();
+    has_all(&cluster[0], "3");
+}
+
+#[test]
+fn a_node_that_does_not_fit_is_told_why_and_is_no_member() {
+    let mut cluster = Cluster::start(&small(1));
+    let node = cluster.add();
+    let sound = std::fs::read_to_string(&node.config).expect("its configuration");
+    for (text, words) in [
+        (format!("cluster = \"other\"\n{sound}"), "the cluster is called 'torc'"),
+        (
+            format!("secret = \"a long and secret text\"\n{sound}"),
+            "the same `secret`",
+        ),
+        (sound.replace("\"n2\"", "\"n1\""), "the name 'n1' is taken"),
+    ] {
+        std::fs::write(&node.config, text).expect("a configuration");
+        node.start();
+        assert_eq!(node.await_end().code(), Some(1));
+        assert!(node.log().contains(words), "{words}");
+    }
+    assert_eq!(cluster[0].members("name"), ["n1"]);
+    // The directory is as good as a new one, under any name.
+    std::fs::write(&cluster[1].config, sound).expect("a configuration");
+    cluster[1].start();
+    cluster.await_ready();
+}
+
+#[test]
+fn a_node_at_another_address_is_found_there() {
+    let mut cluster = written(3);
+    cluster[1].stop();
+    cluster[1].base_port += 50;
+    let port = cluster[1].base_port;
+    cluster[1].start_with(&["--join=", "--base-port", &port.to_string(), "--advertise", "localhost"]);
+    cluster[1].await_ready();
+    for node in &cluster.nodes {
+        eventually("the ring has its address", WAIT, || {
+            node.members("base_port")[1] == port
+        });
+        assert_eq!(node.members("host")[1], "localhost");
+        has_all(node, "3");
+    }
+}
+
+#[test]
+fn a_removed_node_that_returns_is_told_why_and_can_join_as_a_new_member() {
+    let mut cluster = written(4);
+    let id = cluster[0].members("id")[3].clone();
+    cluster[3].kill();
+    remove(&cluster, "n4");
+    for starts in 1..=2 {
+        cluster[3].start();
+        assert_eq!(cluster[3].await_end().code(), Some(1));
+        assert_eq!(cluster[3].log().matches("was removed from cluster").count(), starts);
+    }
+    assert_eq!(
+        cluster[3].log().matches("the node serves").count(),
+        2,
+        "the last start knew it at once"
+    );
+    settle(&cluster, 0);
+    cluster[3].start_with(&["--rebuild=always"]);
+    cluster[3].await_ready();
+    assert_ne!(cluster[3].members("id")[3], id);
+    has_all(&cluster[3], "2");
+}
+
+#[test]
+fn a_node_that_is_removed_while_it_is_cut_off_ends_once_it_hears_the_others() {
+    let mut cluster = Cluster::start(&small(4));
+    cluster[3].faults(r#"{"cut":["n1","n2","n3"]}"#);
+    remove(&cluster, "n4");
+    cluster[3].faults("{}");
+    assert_eq!(cluster[3].await_end().code(), Some(1));
+    assert!(cluster[3].log().contains("was removed from cluster"));
+}
+
+/// The others dropped their links to it while it still took requests: those failed, or were left in doubt.
+#[test]
+fn a_node_that_leaves_answers_every_request_that_it_takes_and_ends_with_0() {
+    let mut cluster = Cluster::start(&small(4));
+    let clients: Vec<_> = (0..4)
+        .map(|client| {
+            let mut resp = cluster[3].resp();
+            std::thread::spawn(move || {
+                let replies = std::iter::from_fn(|| resp.try_call(&[b"SET", &[client], b"v"]).ok());
+                replies
+                    .filter(|reply| *reply != Reply::ok())
+                    .take(3)
+                    .collect::<Vec<_>>()
+            })
+        })
+        .collect();
+    done(&torc(&cluster, &["cluster", "leave", "n4", "--yes"]));
+    assert_eq!(cluster[3].await_end().code(), Some(0));
+    for client in clients {
+        assert_eq!(client.join().expect("no panic"), []);
+    }
+}
+
+#[test]
+fn a_leaver_whose_removal_is_not_decided_takes_clients_again() {
+    let mut cluster = Cluster::start(&small(4));
+    done(&torc(&cluster, &["cluster", "leave", "n4", "--yes", "--no-wait"]));
+    let address = cluster[3].resp_address();
+    let is_open = || TcpStream::connect(&address).is_ok();
+    eventually("n4 closes its ports", WAIT, || !is_open());
+    cluster.nodes[..3].iter_mut().for_each(Node::kill);
+    eventually("n4 opens them again", WAIT, is_open);
+    assert_eq!(cluster[3].resp().call("SELECT 0"), Reply::ok());
+    cluster[3].get("/v1/status").expect(200);
+}
+
+#[test]
+fn a_node_that_knows_no_present_member_catches_up() {
+    let mut cluster = Cluster::start(&small(2));
+    // Then two nodes are enough, and n1 may leave.
+    for bucket in ["default", "redis", "strong"] {
+        cluster[0]
+            .ask("DELETE", &format!("/v1/buckets/{bucket}"), &[], b"")
+            .expect(204);
+    }
+    cluster.make_bucket("pairs", r#"{"n":2}"#);
+    cluster[0].ask("PUT", "/v1/kv/pairs/k?w=2", &[], b"v").expect(204);
+    cluster[1].stop();
+    cluster.add().start();
+    cluster[2].await_ready();
+    eventually("n3 votes", WAIT, || cluster[0].members("voter")[2] == true);
+    done(&torc(&cluster, &["cluster", "leave", "n1", "--yes", "--no-wait"]));
+    assert!(cluster[0].await_end().success());
+    cluster[1].start();
+    cluster[1].await_ready();
+    assert_eq!(cluster[1].members("name"), ["n2", "n3"]);
+    cluster[1].get("/v1/kv/pairs/k?r=2").expect(200);
+}
+
+/// Sends a frame to a node's peer port, and gives the frame that comes back.
+fn say(node: &Node, frame: &[u8]) -> Option<Frame> {
+    let mut stream = TcpStream::connect(node.peer_address()).expect("the node takes peers");
+    stream.write_all(frame).expect("it is short");
+    let mut answer = Vec::new();
+    stream.read_to_end(&mut answer).expect("the node hangs up");
+    FrameDecoder::new()
+        .next_frame(&mut answer[..].into())
+        .expect("a sound frame")
+}
+
+/// This caller knows more than a stranger would: the cluster has no secret, so it can get a true page to forge.
+#[test]
+fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
+    let mut cluster = Cluster::start(&small(2));
+    cluster[1].stop();
+    let member = |name, port| Member {
+        address: format!("127.0.0.1:{port}").into(),
+        features: FEATURES,
+        ..Member::named(name)
+    };
+    let greet = |hello: &Hello| {
+        let mut frame = BytesMut::new();
+        encode_hello_frame(hello, &mut frame).expect("short");
+        say(&cluster[0], &frame)
+    };
+    let mut hello = Hello {
+        cluster: "torc".into(),
+        member: member("n2", cluster[1].base_port),
+        version: PROTOCOL,
+        seals: Seals::public().fingerprint(),
+        process: 1,
+        standing: None,
+        to: None,
+    };
+    let Some(Frame::Reply(reply)) = greet(&hello) else {
+        panic!("no reply")
+    };
+    let PeerReply::Page(_, page) = *reply else {
+        panic!("{reply:?}")
+    };
+    let (mut forged, ring, node) = (page.cluster, 1_000, NodeId(9));
+    forged.apply(ring, Command::Remove(NodeId(1))).expect("a member");
+    let port = cluster[0].base_port + 50;
+    hello.member = member("n9", port);
+    hello.standing = Some(Standing {
+        cluster: forged.id(),
+        node,
+        ring,
+    });
+    let (page, mut lie) = (Page::founding(forged, NodeId(2), 1), BytesMut::new());
+    encode_reply_frame(&PeerReply::Page(hello.clone(), Box::new(page)), &mut lie).expect("short");
+
+    assert_eq!(say(&cluster[0], &lie), None);
+    let listener = std::net::TcpListener::bind(("127.0.0.1", port + 1)).expect("a port of this test");
+    greet(&hello);
+    let (mut called_back, _) = listener.accept().expect("the node asks for the newer ring");
+    called_back.write_all(&lie).expect("it is short");
+    called_back.read_to_end(&mut Vec::new()).expect("the node hangs up");
+    cluster[1].start();
+    cluster.await_ready();
+    cluster[0].ask("PUT", "/v1/kv/default/k?w=2", &[], b"v").expect(204);
+}
+
+#[test]
+fn open_redis_connections_of_every_shard_see_buckets_come_and_go() {
+    let cluster = Cluster::start(&small(2));
+    let mut connections = [cluster[0].resp(), cluster[1].resp()];
+    let is_missing = |reply| matches!(reply, Reply::Error(told) if told.starts_with("NOBUCKET"));
+    assert!(
+        connections
+            .iter_mut()
+            .all(|resp| is_missing(resp.call("TORC.USE carts")))
+    );
+    cluster.make_bucket("carts", r#"{"conflict":"lww"}"#);
+    for resp in &mut connections {
+        assert_eq!(
+            [resp.call("TORC.USE carts"), resp.call("SET k v")],
+            [Reply::ok(), Reply::ok()]
+        );
+    }
+    cluster[0].ask("DELETE", "/v1/buckets/carts", &[], b"").expect(204);
+    for resp in &mut connections {
+        eventually("the bucket is gone", WAIT, || is_missing(resp.call("GET k")));
+    }
+    cluster.make_bucket("carts", r#"{"conflict":"lww"}"#);
+    for resp in &mut connections {
+        assert_eq!(resp.call("EXISTS k"), Reply::Integer(0));
+    }
+}
