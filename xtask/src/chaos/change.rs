@@ -31,10 +31,11 @@ pub struct Begun<'a> {
 }
 
 impl Change {
-    /// The change itself, or its opposite if the cluster would get too large or too small.
+    /// The change itself, or another one if the cluster would get too large or too small.
     pub fn within_bounds(self, cluster: &Cluster) -> anyhow::Result<Self> {
         Ok(match self {
-            Self::Join if cluster.members().len() >= MEMBERS_MAX => Self::Leave,
+            // A replacement that is aborted is a join.
+            Self::Join | Self::Replace if cluster.members().len() >= MEMBERS_MAX => Self::Leave,
             Self::Leave if dispensable(cluster)? == 0 => Self::Join,
             change => change,
         })

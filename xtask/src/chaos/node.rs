@@ -181,12 +181,13 @@ impl Node {
     /// Replaces the faults in force; `{}` heals. `set` is asked anew for each try.
     pub fn faults(&self, set: impl Fn() -> Value) -> anyhow::Result<()> {
         patiently(STOP_TIME_MAX, || {
-            if self.standing() == Standing::Leaving && self.has_ended() {
-                return Ok(());
+            let answer = Client::new().json("POST", &self.url("/v1/faults"), Some(&set()));
+            // A node that is about to go has closed its port. A restart ends its faults too.
+            if answer.is_err() && self.standing() == Standing::Leaving {
+                self.kill();
+                return self.start();
             }
-            Client::new()
-                .json("POST", &self.url("/v1/faults"), Some(&set()))
-                .map(drop)
+            answer.map(drop)
         })
     }
 

@@ -47,7 +47,7 @@ pub fn run(options: &Options, cluster: &Cluster, tally: &Mutex<Tally>, marks: &m
     while cluster.seconds() < until_s && tally.lock().expect("no holder panics").broken_count == 0 {
         let trouble = deal(&mut troubles, &options.troubles, &mut draw);
         let change = match deal(&mut changes, &options.changes, &mut draw) {
-            Change::ReplaceDead if trouble.destroys() => Change::Replace,
+            Change::ReplaceDead if trouble.destroys() => Change::Replace.within_bounds(cluster)?,
             change => change.within_bounds(cluster)?,
         };
         let lasts = Duration::from_millis(draw.below(options.trouble_seconds * 1_000));
@@ -81,7 +81,7 @@ fn round(
     draw: &mut Draw,
 ) -> anyhow::Result<Mark> {
     let begun = change.begin(cluster, draw)?;
-    let view = await_moves(cluster, draw.below(101))?;
+    let view = await_moves(cluster, draw.one_of(&[0, 0, 1, 1, 20, 40, 70, 100]))?;
     let moves_left = view.moves();
     let is_aborted = draw.below(ABORTS_ONE_IN) == 0 && moves_left > 0;
     if is_aborted {

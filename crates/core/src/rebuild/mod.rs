@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::background::Runs;
 use crate::causality::Record;
+use crate::causality::codec;
 use crate::causality::codec::record_hash;
 use crate::id::{BucketId, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
@@ -261,7 +262,7 @@ impl Rebuild {
         let sizes = reply
             .records
             .iter()
-            .map(|(key, record)| key.as_bytes().len() + record.weight());
+            .map(|(key, record)| key.as_bytes().len() + codec::encode(record).len());
         let (records, bytes) = (reply.records.len() as u64, sizes.sum::<usize>() as u64);
         match aim {
             Aim::Restore => site.stats.rebuilt_records += records,
