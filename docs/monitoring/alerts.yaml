@@ -139,3 +139,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} turns clients away"
           action: "It has more in flight than it may: add nodes, or find who asks so much (hot_keys in /v1/status)."
+      - alert: TorcGroupWithoutMajority
+        expr: torc_group_majority == 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} reaches no majority of the voters: members and buckets can't change"
+          action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
+      - alert: TorcChangeBlocked
+        expr: torc_cluster_blocked == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} sees partitions that can't move"
+          action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."

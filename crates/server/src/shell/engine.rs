@@ -408,7 +408,7 @@ impl Engine {
             self.decisions.on_decided(command, *result);
         }
         self.measures.noticed(notice);
-        notices::log(notice, self.node.ring());
+        notices::log(notice, self.node.ring(), &self.common.ring());
     }
 }
 

@@ -16,11 +16,11 @@ use super::measures::Verdict;
 use super::steering;
 use super::waiters::Waiting;
 
-/// Logs an event of the core.
-pub fn log(notice: &Notice, ring: &Ring) {
+/// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision removes.
+pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
     match notice {
         Notice::Decided { index, command, result } => match result {
-            Ok(_) => steering::log(*index, command, ring),
+            Ok(_) => steering::log(*index, command, before),
             Err(why) => tracing::debug!(entry = index, %why, "the cluster group refuses a command"),
         },
         Notice::RingConflict { node } => tracing::error!(

@@ -3,6 +3,7 @@
 mod harness;
 
 mod anti_entropy;
+mod changes;
 mod commands;
 mod crashes;
 mod curl;

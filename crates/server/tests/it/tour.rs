@@ -43,7 +43,7 @@ fn steps(page: &str, section: &str, base_port: u16) -> Vec<Step> {
 
 fn with_ports(line: &str, base_port: u16) -> String {
     let mut line = line.to_owned();
-    for port in 7_010..7_040 {
+    for port in 7_010..7_050 {
         line = line.replace(&port.to_string(), &(base_port + port - 7_000).to_string());
     }
     line
@@ -52,15 +52,17 @@ fn with_ports(line: &str, base_port: u16) -> String {
 /// The words of an output; in place of one that differs from run to run, what it is.
 fn words(line: &str) -> Vec<&str> {
     let is_rate = line.ends_with("a second");
-    let is_row = line.starts_with(" n") && !line.ends_with("bytes_on_disk");
-    let count = line.split_whitespace().count();
-    let kind = |(at, word)| {
+    let all: Vec<&str> = line.split_whitespace().collect();
+    let kind = |(at, word): (usize, _)| {
         let word: &str = str::trim_matches(word, '"');
         let is_number = word.bytes().all(|byte| byte.is_ascii_digit());
         let is_hex = word.len() == 8 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
         let is_dot = word.starts_with('n') && word.contains('-') && word.contains(':');
         match word {
-            _ if is_row && at + 1 == count && (is_number || word == "-") => "(id or size)",
+            _ if all.get(at + 1) == Some(&"MiB") => "(id or size)",
+            _ if at > 0 && all[at - 1] == "epoch" => "(epoch)",
+            _ if at == 1 && is_number && line.starts_with(" n") => "(pid)",
+            "leader" => "voter",
             _ if is_hex => "(id or size)",
             _ if is_number && (is_rate || word.len() > 5) => "(id or size)",
             _ if is_dot => "(dot)",
@@ -114,17 +116,9 @@ fn the_tour_of_the_readme_works_as_it_stands_there() {
     let cluster = Dev::start(&data, base_port, &[]);
     // The last thing but one is said because the ports are others than those of the page.
     let table = cluster.lines.iter().filter(|line| !line.contains("TORC_ADDR"));
-    let without_pids = |line: &str| {
-        words(line)
-            .into_iter()
-            .enumerate()
-            .filter(|(at, _)| *at != 1)
-            .map(|word| word.1.to_owned())
-            .collect::<Vec<_>>()
-    };
     assert_eq!(
-        table.map(|line| without_pids(line)).collect::<Vec<_>>(),
-        first.shown.iter().map(|line| without_pids(line)).collect::<Vec<_>>()
+        table.map(|line| words(line)).collect::<Vec<_>>(),
+        first.shown.iter().map(|line| words(line)).collect::<Vec<_>>()
     );
 
     // Nobody types so fast that a busy machine has not yet ended the connections of the process that was killed.

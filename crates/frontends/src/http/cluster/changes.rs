@@ -7,7 +7,7 @@ use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
 use torc_core::id::NodeId;
 use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 
-use crate::http::cluster::{name_of, names_of};
+use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::object;
 use crate::http::problem::Problem;
 
@@ -124,7 +124,8 @@ fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
     }
     if waiting > 0 {
         warnings.push(format!(
-            "{waiting} partitions move later: they wait for nodes that are away or have yet to clear out."
+            "{} will move later, because nodes are away or have yet to clear out.",
+            partitions(waiting)
         ));
     }
     warnings
@@ -152,7 +153,8 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     } in losses.iter().filter(|loss| loss.partitions_lost > 0)
     {
         lines.push(format!(
-            "DATA LOSS: {partitions_lost} partitions of bucket '{bucket}' have no other copy."
+            "DATA LOSS: bucket '{bucket}' has no other copy of {}.",
+            partitions(*partitions_lost)
         ));
     }
     lines

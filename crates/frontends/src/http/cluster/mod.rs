@@ -42,3 +42,7 @@ fn name_of(cluster: &Cluster, node: NodeId) -> String {
 fn names_of(cluster: &Cluster, nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().map(|node| name_of(cluster, *node)).collect()
 }
+
+fn partitions(count: usize) -> String {
+    format!("{count} partition{}", if count == 1 { "" } else { "s" })
+}

@@ -5,7 +5,7 @@ use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refus
 use torc_core::id::NodeId;
 use torc_core::node::Node;
 
-use crate::http::cluster::{name_of, names_of};
+use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::problem::{Code, Problem};
 use crate::http::reply::HttpReply;
 
@@ -98,7 +98,7 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
     }
 }
 
-pub(super) fn wait_words(name: &str, duty: Duty, partitions: u32) -> Words {
+pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
     let (what, advice) = match duty {
         Duty::Give => ("is to give them, and is away", bring_back(name)),
         Duty::Take => ("is to take them, and is away", bring_back(name)),
@@ -109,7 +109,14 @@ pub(super) fn wait_words(name: &str, duty: Duty, partitions: u32) -> Words {
             format!("free space on {name}, or: torc cluster abort"),
         ),
     };
-    (format!("{partitions} partitions: {name} {what}"), advice)
+    (format!("{}: {name} {what}", partitions(count as usize)), advice)
+}
+
+pub(super) fn vote_words(name: &str) -> Words {
+    (
+        format!("a leaver keeps its vote while {name} is away"),
+        bring_back(name),
+    )
 }
 
 fn bring_back(name: &str) -> String {

@@ -6,7 +6,7 @@ use torc_core::cluster::{Cluster, Member, Phase, Share, Survey};
 use torc_core::id::NodeId;
 use torc_core::node::Node;
 
-use crate::http::cluster::refusals::{majority_words, obstacle_words, wait_words};
+use crate::http::cluster::refusals::{majority_words, obstacle_words, vote_words, wait_words};
 use crate::http::cluster::{name_of, names_of};
 
 /// Splits a member's address into host and base port.
@@ -115,6 +115,15 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
     }
     for ((node, duty), partitions) in cluster.waits(survey) {
         all.push(wait_words(&name_of(cluster, node), duty, partitions));
+    }
+    let is_held = |voter: &NodeId| cluster.member(*voter).is_some_and(Member::is_leaving);
+    if all.is_empty() && cluster.is_at_rest() && survey.voters.iter().any(is_held) {
+        let heirs = cluster.voters(&survey.voters, |_| false).into_iter();
+        all.extend(
+            heirs
+                .filter(|heir| survey.away.contains(heir))
+                .map(|heir| vote_words(&name_of(cluster, heir))),
+        );
     }
     all.into_iter()
         .map(|(message, advice)| Blocked { message, advice })

@@ -90,7 +90,8 @@ fn the_shells_documents_are_as_documented() {
         (&"00000001".into(), &"alive".into())
     );
     let body = held(&StatusView::default(), "Status");
-    for work in Work::ALL {
+    // Transfers have no runs.
+    for work in Work::ALL.into_iter().filter(|work| *work != Work::Transfers) {
         assert_eq!(body[work.name()]["run_going"], false, "{work:?}");
     }
     let mut status = StatusView {

@@ -37,6 +37,12 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         if let Err(why) = ask(node, "/readyz") {
             print_line(&not_ready(node, &why));
         }
+        if node["to_take"] != 0 && ask(node, "/v1/admin/transfers").is_ok_and(|pace| pace["paused"] == true) {
+            let name = shown(&node["name"]);
+            print_line(&format!(
+                "BLOCKED transfers are paused at {name}: run `torc admin transfers --resume` there"
+            ));
+        }
     }
     Ok(())
 }
@@ -98,6 +104,7 @@ pub(super) fn work(cluster: &Value) -> Vec<String> {
 fn progress(node: &Value) -> Option<String> {
     let [holds, to_take, to_give, to_clear] =
         ["holds", "to_take", "to_give", "to_clear"].map(|field| number(&node[field]));
+    let partitions = |count| format!("{count} partition{}", if count == 1 { "" } else { "s" });
     let mut parts = Vec::new();
     if to_take > 0 {
         let keeps = holds.saturating_sub(to_give);
@@ -112,10 +119,10 @@ fn progress(node: &Value) -> Option<String> {
     }
     if to_give > 0 {
         let verb = if node["state"] == "removed" { "replace" } else { "give" };
-        parts.push(format!("{to_give} partitions to {verb}"));
+        parts.push(format!("{} to {verb}", partitions(to_give)));
     }
     if to_clear > 0 {
-        parts.push(format!("{to_clear} partitions to clear out"));
+        parts.push(format!("{} to clear out", partitions(to_clear)));
     }
     let (name, state) = (shown(&node["name"]), shown(&node["state"]));
     (!parts.is_empty()).then(|| format!("{name} {state}: {}", parts.join(", ")))

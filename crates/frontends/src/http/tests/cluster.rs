@@ -1,0 +1,143 @@
+//! Orders about buckets and members, from the request to the cluster group's verdict.
+
+use serde_json::{Value, json};
+use torc_core::bucket::Bucket;
+use torc_core::cluster::{Cluster, Member, Survey};
+use torc_core::gossip::member::Usage;
+use torc_core::id::NodeId;
+use torc_core::limits::BUCKETS_MAX;
+use torc_core::ring::Ring;
+
+use crate::http::tests::documents::held;
+use crate::http::tests::hold::hold;
+use crate::http::tests::server::{Server, error, message};
+use crate::http::{BucketView, HttpReply, NodeRequest, Order, PlanView, Problem, RescueView, Route};
+
+fn four_nodes() -> Cluster {
+    let members = ["n1", "n2", "n3", "n4"].map(Member::named);
+    Cluster::found(7, 16, members.into(), Bucket::initial())
+}
+
+fn order(method: &str, target: &str, body: &Value) -> Result<Order, HttpReply> {
+    let method = method.parse().expect("a method");
+    match Server::new().route(&method, target, &[], body.to_string().as_bytes()) {
+        Route::Node(NodeRequest::Order(order)) => Ok(*order),
+        Route::Answer(reply) => Err(reply),
+        route => panic!("{route:?}"),
+    }
+}
+
+fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpReply> {
+    let Order::PutBucket(change) = order("PUT", &format!("/v1/buckets/{name}"), body)? else {
+        panic!("another order")
+    };
+    let command = change.command(cluster)?;
+    cluster.apply(cluster.epoch() + 1, command).map_err(Problem::from)?;
+    let ring = Ring::of(cluster.clone().into());
+    Ok(held(
+        &BucketView::of(ring.catalog().named(name).expect("it is there"), &ring),
+        "Bucket",
+    ))
+}
+
+#[test]
+fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
+    let mut cluster = four_nodes();
+    let settings = json!({ "storage": "memory", "ttl": 60, "w": 1, "placement": { "dc1": 2 } });
+    let mut bucket = put(&mut cluster, "cache", &settings).expect("it is sound");
+    assert_eq!(
+        json!([bucket["n"], bucket["w"], bucket["durability"], bucket["ttl"]]),
+        json!([2, "1", "buffered", 60])
+    );
+    assert_eq!(put(&mut cluster, "cache", &bucket).expect("nothing changes"), bucket);
+    for (field, value) in [
+        ("r", json!("all")),
+        ("ttl", Value::Null),
+        ("placement", json!("spread")),
+    ] {
+        bucket[field] = value.clone();
+        assert_eq!(
+            put(&mut cluster, "cache", &json!({ field: value })).expect(field),
+            bucket
+        );
+    }
+}
+
+#[test]
+fn a_bucket_that_cannot_be_is_refused_with_the_reason() {
+    for (name, body, status, words) in [
+        ("Upper", json!({}), 400, "a-z"),
+        ("b", json!({ "name": "c" }), 400, "renamed"),
+        ("b", json!({ "colour": 1 }), 400, "colour"),
+        ("b", json!({ "n": 0 }), 400, "'n' can be 1 to 9"),
+        ("b", json!({ "n": 10 }), 400, "'n' can be 1 to 9"),
+        ("b", json!({ "w": 4 }), 400, "'w' asks for more"),
+        ("b", json!({ "r": "most" }), 400, "'r' can be"),
+        ("b", json!({ "ttl": 0 }), 400, "'ttl'"),
+        ("b", json!({ "value_bytes_max": 9 << 20 }), 400, "8388608"),
+        ("b", json!({ "siblings_max": 0 }), 400, "'siblings_max'"),
+        (
+            "b",
+            json!({ "storage": "memory", "durability": "synced" }),
+            400,
+            "synced",
+        ),
+        ("b", json!({ "placement": {} }), 400, "'n'"),
+        ("b", json!({ "placement": { "dc1": 2 }, "n": 3 }), 400, "different"),
+        ("b", json!({ "placement": { "dc9": 1 } }), 409, "data centres"),
+        ("b", json!({ "mode": "consistent" }), 501, "consistent"),
+        ("default", json!({ "mode": "consistent" }), 409, "'mode'"),
+        ("default", json!({ "storage": "memory" }), 409, "'storage'"),
+        ("default", json!({ "durability": "buffered" }), 409, "'durability'"),
+        ("default", json!({ "n": 5 }), 409, "add nodes"),
+        ("default", json!({ "n": 4, "w": 4 }), 400, "copies (3)"),
+    ] {
+        let reply = put(&mut four_nodes(), name, &body).expect_err(words);
+        hold(&http::Method::PUT, "/v1/buckets/b", &reply);
+        assert!(
+            reply.status == status && message(&reply).contains(words),
+            "{body}: {reply:?}"
+        );
+    }
+}
+
+#[test]
+fn there_are_only_so_many_buckets() {
+    let mut buckets = vec![Bucket::initial().remove(0); BUCKETS_MAX - 1];
+    for (bucket, id) in buckets.iter_mut().zip(1..) {
+        (bucket.id.0, bucket.name) = (id, format!("b{id}").into());
+    }
+    let mut cluster = Cluster::found(7, 1, vec![Member::named("n1")], buckets);
+    put(&mut cluster, "last", &json!({})).expect("there is room for one");
+    let reply = put(&mut cluster, "more", &json!({})).expect_err("one too many");
+    assert_eq!(error(&reply), (409, "change_refused".into()));
+}
+
+#[test]
+fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
+    let mut cluster = four_nodes();
+    put(&mut cluster, "single", &json!({ "n": 1 })).expect("it is sound");
+    let usage = Usage {
+        data_bytes: 16_000,
+        room_bytes: u64::MAX,
+        ..Usage::default()
+    };
+    let survey = Survey {
+        away: [NodeId(4)].into(),
+        usage: (1..=3).map(|id| (NodeId(id), usage)).collect(),
+        ..Survey::default()
+    };
+    let Ok(Order::Plan(wish)) = order("POST", "/v1/cluster/plan", &json!({ "replace": { "n4": null } })) else {
+        panic!("another order")
+    };
+    let preview = wish.preview(&cluster, &survey).expect("it is a member");
+    let plan = held(&PlanView::of(&preview, &cluster, &survey, 100), "Plan");
+    assert_eq!([&plan["copies"], &plan["bytes"], &plan["seconds"]], [16, 16_000, 160]);
+    for told in [plan, held(&RescueView::of(&cluster, &[NodeId(4)]), "RescuePlan")] {
+        let warnings = told["warnings"].to_string();
+        assert!(
+            warnings.contains("bucket 'single' has no other copy of 4 partitions") && !warnings.contains("'default'"),
+            "{told}"
+        );
+    }
+}

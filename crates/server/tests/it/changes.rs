@@ -1,0 +1,232 @@
+//! An operator changes the members and buckets of a cluster that serves clients.
+
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use crate::harness::{Cluster, Load, Reply, Settings, done, err, eventually, torc_with};
+
+const SOON: Duration = Duration::from_secs(60);
+/// Commands go to the second node: the first one leads the group, and stories take it away.
+const ASKED: usize = 1;
+const PAUSE: &str = r#"{"paused":true}"#;
+const RESUME: &str = r#"{"paused":false}"#;
+
+fn start(nodes: u16) -> Cluster {
+    Cluster::start(&Settings {
+        nodes,
+        top: "partitions = 16",
+        ..Settings::default()
+    })
+}
+
+#[track_caller]
+fn run(cluster: &Cluster, line: &str) -> String {
+    done(&torc_with(cluster, ASKED, &Vec::from_iter(line.split(' ')), b""))
+}
+
+/// The command ends with 1, and says these words.
+#[track_caller]
+fn refused(cluster: &Cluster, line: &str, words: &str) {
+    let output = torc_with(cluster, ASKED, &Vec::from_iter(line.split(' ')), b"");
+    assert!(
+        output.status.code() == Some(1) && err(&output).contains(words),
+        "{output:?}"
+    );
+}
+
+#[track_caller]
+fn wait(cluster: &Cluster) {
+    run(cluster, "cluster wait --timeout 90");
+}
+
+fn await_status(cluster: &Cluster, words: &str) {
+    eventually(words, SOON, || run(cluster, "cluster status").contains(words));
+}
+
+fn add(cluster: &mut Cluster) {
+    let node = cluster.add();
+    node.start();
+    node.await_ready();
+}
+
+#[test]
+fn three_nodes_become_six_and_three_again_and_no_client_notices() {
+    let mut cluster = start(3);
+    let load = Load::start("default", [&cluster[1], &cluster[2]]);
+    (0..3).for_each(|_| cluster.add().start());
+    cluster.await_ready();
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds"), [8; 6]);
+    assert!(cluster[5].get("/metrics").metric("torc_copied_bytes_total") > 0.0);
+    load.await_writes(50);
+
+    refused(&cluster, "cluster leave n1 n4 n5 n6 --yes", "wants 3 copies");
+    refused(&cluster, "cluster leave n1 n4 n5", "--yes");
+    let told = done(&torc_with(&cluster, 0, &["cluster", "leave", "n1", "n4", "n5"], b"y\n"));
+    assert!(told.contains("24 copies") && told.contains("n1, n4, n5 left"), "{told}");
+    for at in [0, 3, 4] {
+        assert!(cluster[at].await_end().success());
+    }
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds"), [16; 3]);
+    assert_eq!(cluster[ASKED].members("voter"), [true; 3]);
+    load.finish().check(&cluster[5], "strict=true");
+}
+
+#[test]
+fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
+    let mut cluster = start(4);
+    let load = Load::start("default", [&cluster[1], &cluster[2]]);
+    let epoch = cluster[ASKED]
+        .ask("POST", "/v1/cluster/plan", &[], b"")
+        .expect(200)
+        .json()["epoch"]
+        .clone();
+    cluster[0].admin("transfers", PAUSE);
+    run(&cluster, "cluster leave n4 --yes --no-wait");
+    await_status(&cluster, "n4 leaving: 4 partitions to give");
+    await_status(&cluster, "BLOCKED transfers are paused at n1");
+    refused(&cluster, "cluster wait --timeout 0", "n1 serving: has 12 of 16");
+    refused(
+        &cluster,
+        &format!("cluster apply --epoch {epoch} --yes"),
+        "ring_changed",
+    );
+    refused(&cluster, "bucket set default --n 2 --yes", "still moving");
+
+    run(&cluster, "cluster abort --yes");
+    cluster[0].admin("transfers", RESUME);
+    wait(&cluster);
+    let written = load.finish();
+    cluster.kill_all();
+    cluster.start_all();
+    // Once this is decided, there is a new leader with a new steward.
+    run(&cluster, "bucket create other");
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].json("/v1/cluster")["state"], "aborted");
+    assert_eq!(cluster[ASKED].members("holds"), [12, 16, 16, 4]);
+
+    run(&cluster, "cluster apply --yes");
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds"), [12; 4]);
+    run(&cluster, "cluster set-capacity n4 4 --yes");
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds")[3], 16);
+    written.check(&cluster[3], "strict=true");
+}
+
+#[test]
+fn a_dead_node_is_replaced_by_an_empty_one() {
+    let mut cluster = start(3);
+    let load = Load::start("default", [&cluster[1], &cluster[2]]);
+    refused(&cluster, "cluster remove n1 --yes", "n1 is running");
+    run(&cluster, "cluster may-stop n1 --timeout 30");
+    cluster[0].kill();
+    add(&mut cluster);
+    await_status(
+        &cluster,
+        "BLOCKED 4 partitions: n1 is to give them, and is away: start n1",
+    );
+    refused(&cluster, "cluster may-stop n2", "wait for n1");
+    let told = run(&cluster, "cluster replace n1 --yes");
+    assert!(told.contains("Writes that only n1 held are lost"), "{told}");
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("name"), ["n2", "n3", "n4"]);
+    let written = load.finish();
+    wait(&cluster);
+    cluster[1].stop();
+    cluster[2].stop();
+    written.check(&cluster[3], "r=1");
+}
+
+#[test]
+fn without_a_majority_data_are_served_and_changes_wait_for_a_rescue() {
+    let mut cluster = start(3);
+    let written = Load::start("default", [&cluster[1], &cluster[2]]).finish();
+    written.check(&cluster[ASKED], "r=1&strict=true");
+    refused(&cluster, "cluster rescue --yes", "has a leader");
+    let create = |cluster: &Cluster| {
+        cluster[ASKED]
+            .ask("PUT", "/v1/buckets/late", &[], b"")
+            .expect(503)
+            .json()
+    };
+    for at in [0, 2] {
+        cluster[at].signal(Signal::STOP);
+    }
+    assert_eq!(
+        create(&cluster)["outcome"],
+        "unknown",
+        "it was proposed before their silence was noticed"
+    );
+    cluster[0].kill();
+    cluster[2].kill();
+    await_status(&cluster, "BLOCKED the cluster group has no majority without n1, n3");
+    assert_eq!(create(&cluster)["outcome"], "not_applied");
+    refused(&cluster, "cluster remove n1 --yes", "no majority without n1, n3");
+    written.check(&cluster[ASKED], "r=1");
+    run(&cluster, "put default lonely yes --r 1 --w 1");
+
+    eventually("a rescue is possible", SOON, || {
+        cluster[ASKED].get("/v1/cluster/rescue").status == 200
+    });
+    cluster[ASKED]
+        .ask("POST", "/v1/cluster/rescue", &[], br#"{"remove":["n1"]}"#)
+        .expect(409);
+    assert!(run(&cluster, "cluster rescue --yes").contains("removes n1, n3 for good"));
+    run(&cluster, "bucket create rescued");
+    (0..2).for_each(|_| add(&mut cluster));
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds"), [16; 3]);
+    cluster[ASKED].stop();
+    written.check(&cluster[3], "strict=true");
+    assert_eq!(cluster[4].get("/v1/kv/default/lonely").text(), "yes");
+}
+
+#[test]
+fn a_bucket_is_made_resized_dropped_and_made_again() {
+    let cluster = start(4);
+    run(&cluster, "bucket create carts --n 1");
+    for node in &cluster.nodes {
+        node.ask("PUT", &format!("/v1/kv/carts/{}", node.name), &[], b"old")
+            .expect(204);
+    }
+    refused(&cluster, "bucket create carts", "exists already");
+    refused(&cluster, "bucket set carts --conflict lww", "'conflict' can't change");
+    refused(&cluster, "cluster may-stop n1", "would fail without n1");
+    let load = Load::start("carts", [&cluster[0], &cluster[3]]);
+    for (change, n) in [("--n 4", 4), ("--placement dc1=2 --yes", 2)] {
+        run(&cluster, &format!("bucket set carts {change}"));
+        wait(&cluster);
+        assert_eq!(cluster[2].json("/v1/buckets/carts")["n"], n);
+        load.await_writes(50);
+    }
+    load.finish().check(&cluster[2], "strict=true");
+    run(&cluster, "bucket set carts --value-bytes-max 2");
+    cluster[2].ask("PUT", "/v1/kv/carts/k", &[], b"long").expect(413);
+
+    refused(&cluster, "bucket drop carts", "--yes");
+    run(&cluster, "bucket drop carts --yes");
+    assert_eq!(cluster[3].get("/v1/kv/carts/n1").json()["error"], "no_such_bucket");
+    run(&cluster, "bucket create carts --conflict lww");
+    run(&cluster, "put carts new value");
+    assert_eq!(run(&cluster, "list carts"), "new\n");
+}
+
+#[test]
+fn redis_clients_outlast_a_drop_of_their_bucket() {
+    let cluster = start(3);
+    let mut before = cluster[0].resp();
+    assert_eq!(before.call("SET k old"), Reply::ok());
+    run(&cluster, "bucket drop redis --yes");
+    let mut between = cluster[0].resp();
+    for client in [&mut before, &mut between] {
+        assert!(matches!(client.call("GET k"), Reply::Error(_)));
+    }
+    run(&cluster, "bucket create redis --conflict lww --durability buffered");
+    assert_eq!(cluster[2].resp().call("SET k new"), Reply::ok());
+    for client in [&mut before, &mut between] {
+        assert_eq!(client.call("GET k"), Reply::bulk("new"));
+    }
+}
