@@ -92,14 +92,18 @@ impl Plan {
                 }
             }
         }
-        plan.check_disks(conditions)?;
+        plan.check_disks(cluster, conditions)?;
         Ok(plan)
     }
 
-    fn check_disks(&self, conditions: &Conditions) -> Result<(), Obstacle> {
+    fn check_disks(&self, cluster: &Cluster, conditions: &Conditions) -> Result<(), Obstacle> {
+        // Goals of earlier plans need their room too.
+        let planned: BTreeSet<Place> = self.goals.iter().map(|(place, _)| *place).collect();
+        let kept = cluster.restless().filter(|(place, _)| !planned.contains(place));
+        let earlier: Vec<Move> = kept.flat_map(|(place, _)| cluster.moves(place)).collect();
         // What each node takes and gives.
         let mut bytes: BTreeMap<NodeId, (u64, u64)> = BTreeMap::new();
-        for Move { place, gives, takes } in &self.moves {
+        for Move { place, gives, takes } in self.moves.iter().chain(&earlier) {
             let size = conditions.partition_bytes.get(&place.placement).copied().unwrap_or(0);
             if let Some(node) = takes {
                 let taken = &mut bytes.entry(*node).or_default().0;
@@ -113,7 +117,8 @@ impl Plan {
         for (node, (taken, given)) in bytes {
             let bytes = taken.saturating_sub(given);
             let room = conditions.room.get(&node).copied().unwrap_or(u64::MAX);
-            if bytes > room {
+            // A plan that brings a node nothing more is not to blame for its disk.
+            if bytes > room && self.moves.iter().any(|next| next.takes == Some(node)) {
                 return Err(Obstacle::Full { node, bytes, room });
             }
         }

@@ -170,6 +170,31 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
     assert_eq!(Plan::new(&group.cluster, &conditions), Err(full));
 }
 
+/// Only the goals that a plan changed were counted, so two wishes in a row could fill a disk.
+#[test]
+fn moves_that_are_under_way_count_against_a_disk() {
+    let mut group = cluster(5, 1);
+    drain(&mut group, 5);
+    let Plan { expected, goals, .. } = plan(&group).expect("there is room");
+    group
+        .apply(Command::Plan { expected, goals })
+        .expect("it was made for this");
+    drain(&mut group, 4);
+    let placement = places(&group.cluster)[0].placement;
+    for node in [1, 2, 3].map(NodeId) {
+        let bytes = u64::from(PARTITIONS) - loads(&group.cluster)[&node].0 as u64;
+        let conditions = Conditions {
+            room: BTreeMap::from([(node, 0)]),
+            partition_bytes: BTreeMap::from([(placement, 1)]),
+            ..Conditions::default()
+        };
+        assert_eq!(
+            Plan::new(&group.cluster, &conditions),
+            Err(Obstacle::Full { node, bytes, room: 0 })
+        );
+    }
+}
+
 #[test]
 fn who_is_away_keeps_its_copies_and_gets_none() {
     let mut group = cluster(4, 1);

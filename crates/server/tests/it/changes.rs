@@ -168,9 +168,6 @@ fn without_a_majority_data_are_served_and_changes_wait_for_a_rescue() {
     written.check(&cluster[ASKED], "r=1");
     run(&cluster, "put default lonely yes --r 1 --w 1");
 
-    eventually("a rescue is possible", SOON, || {
-        cluster[ASKED].get("/v1/cluster/rescue").status == 200
-    });
     cluster[ASKED]
         .ask("POST", "/v1/cluster/rescue", &[], br#"{"remove":["n1"]}"#)
         .expect(409);

@@ -82,7 +82,7 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
     match obstacle {
         Obstacle::TooFewNodes { wanted, left } => (
             format!("a bucket wants {wanted} copies, and the nodes that stay can hold {left}"),
-            "add nodes, or lower the copies of buckets with `torc bucket set`".into(),
+            "add nodes, let fewer leave, or lower the copies of buckets with `torc bucket set`".into(),
         ),
         Obstacle::Full { node, bytes, room } => {
             let (name, bytes, room) = (name_of(cluster, node), bytes.div_ceil(1 << 20), room >> 20);

@@ -1,10 +1,13 @@
 //! `GET /v1/cluster`: the members as one node sees them, how far their moves are, and what is in the way. `docs/http.md`
 //! explains the fields.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use torc_core::cluster::{Cluster, Member, Phase, Share, Survey};
 use torc_core::id::NodeId;
 use torc_core::node::Node;
+use torc_core::ring::Ring;
 
 use crate::http::cluster::refusals::{majority_words, obstacle_words, vote_words, wait_words};
 use crate::http::cluster::{name_of, names_of};
@@ -78,9 +81,18 @@ impl ClusterView {
     pub fn of(name: &str, node: &Node, split: Split) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
         let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
+        let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
             let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
-            NodeRow::of(id, member, moves, node, &survey, split)
+            NodeRow::of(
+                id,
+                member,
+                moves,
+                counts.get(&id).copied().unwrap_or(0),
+                node,
+                &survey,
+                split,
+            )
         });
         let blocked = blocked(cluster, &survey);
         let can_move = cluster.is_moving(&survey) && survey.missing_majority().is_none();
@@ -102,6 +114,21 @@ impl ClusterView {
             nodes: rows.collect(),
         }
     }
+}
+
+/// How many partitions each node has of the bucket with the most copies.
+fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
+    let mut counts = BTreeMap::new();
+    if let Some(widest) = ring.catalog().iter().max_by_key(|bucket| bucket.n) {
+        for home in ring
+            .partitions()
+            .all()
+            .flat_map(|partition| ring.home_slice((partition, widest.id)))
+        {
+            *counts.entry(home.node).or_default() += 1;
+        }
+    }
+    counts
 }
 
 fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
@@ -131,10 +158,17 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
 }
 
 impl NodeRow {
-    fn of(id: NodeId, member: &Member, moves: MovesView, node: &Node, survey: &Survey, split: Split) -> Self {
+    fn of(
+        id: NodeId,
+        member: &Member,
+        moves: MovesView,
+        virtual_nodes: usize,
+        node: &Node,
+        survey: &Survey,
+        split: Split,
+    ) -> Self {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
         let (host, base_port) = split(&member.address).unwrap_or_default();
-        let widest = ring.catalog().iter().max_by_key(|bucket| bucket.n);
         let state = if member.is_gone {
             "removed"
         } else if member.is_leaving() {
@@ -159,7 +193,7 @@ impl NodeRow {
             },
             state,
             voter: survey.voters.contains(&id),
-            virtual_nodes: widest.map_or(0, |bucket| ring.partitions_of(id, bucket.id).count()),
+            virtual_nodes,
             bytes: usage.map(|usage| usage.data_bytes),
             busy_percent: usage.map(|usage| usage.busy_percent),
             disk_percent: usage.map(|usage| usage.disk_percent),

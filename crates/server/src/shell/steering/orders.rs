@@ -1,6 +1,7 @@
 //! Operators' orders: each is made into a command on the cluster as this node knows it, and proposed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
@@ -8,10 +9,14 @@ use tokio::time::Instant;
 use torc_core::background::Work;
 use torc_core::cluster::{Answer, Cluster, Command, Survey, Wish};
 use torc_core::id::NodeId;
+use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem, RescueView};
 
 use super::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until, until_known};
 use crate::shell::Shell;
+
+/// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
+const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
 static PLANNER: Semaphore = Semaphore::const_new(1);
@@ -53,7 +58,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             let (_, plan) = change(shell, make).await?;
             Ok(HttpReply::document(&plan))
         }
-        Order::PlanRescue => rescue_plan(shell).map(|(_, plan)| HttpReply::document(&plan)),
+        Order::PlanRescue => rescue_plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
         Order::Rescue(agreed) => rescue(shell, &agreed).await,
     }
 }
@@ -116,7 +121,9 @@ async fn change<T: Send + 'static>(
     }
 }
 
-fn rescue_plan(shell: &Shell) -> Result<(Vec<NodeId>, RescueView), Problem> {
+async fn rescue_plan(shell: &Shell) -> Result<(Vec<NodeId>, RescueView), Problem> {
+    let is_clear = |node: &Node| node.rescue_plan().is_ok() || node.survey().missing_majority().is_none();
+    until(shell, LEADERLESS_TIME_MAX, is_clear).await;
     let lost = shell.engine.borrow().node().rescue_plan();
     let lost = lost.map_err(|why| Problem::change_refused(why.to_string()))?;
     let plan = RescueView::of(shell.common.ring().cluster(), &lost);
@@ -124,7 +131,7 @@ fn rescue_plan(shell: &Shell) -> Result<(Vec<NodeId>, RescueView), Problem> {
 }
 
 async fn rescue(shell: &Shell, agreed: &[String]) -> Result<HttpReply, Problem> {
-    let (lost, plan) = rescue_plan(shell)?;
+    let (lost, plan) = rescue_plan(shell).await?;
     plan.confirm(agreed)?;
     tracing::warn!(removed = ?agreed, "an operator rescues the cluster group");
     let before = shell.common.ring().epoch().number;
