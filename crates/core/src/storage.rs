@@ -305,8 +305,6 @@ pub struct StoreHealth {
     pub slow: bool,
     /// It has met a damaged file, of which the next scrub will tell.
     pub is_damaged: bool,
-    /// Bytes in the store, for the others to know.
-    pub bytes: u64,
 }
 
 /// Why a store effect failed.

@@ -46,7 +46,6 @@ impl Watch {
                 slow: Instant::now() < slow_until || self.shared.is_out_of_service(),
                 is_damaged: !self.shared.tables.spoiled().is_empty(),
                 // Asked for where it is needed: adding it up takes longer than the rest.
-                bytes: 0,
             };
             if now != told {
                 told = now;

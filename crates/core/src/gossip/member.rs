@@ -42,8 +42,6 @@ pub struct Version {
 pub struct Load {
     /// Operations that it coordinates.
     pub operations: u32,
-    /// Bytes in its store.
-    pub store_bytes: u64,
     /// Its disk is full.
     pub full: bool,
     /// Its syncs are slow.

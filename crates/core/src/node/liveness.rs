@@ -129,7 +129,6 @@ impl Node {
     fn load(&self) -> Load {
         Load {
             operations: self.operations.len() as u32,
-            store_bytes: self.site.health.bytes,
             full: self.site.health.room != Room::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {

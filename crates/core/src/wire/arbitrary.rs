@@ -240,11 +240,10 @@ fn member_state() -> impl Strategy<Value = MemberState> {
         copied_bytes_per_second: bytes[2],
         is_ready,
     });
-    let load = (any::<(u32, u64, bool, bool)>(), prop::option::of(usage));
-    let load = load.prop_map(|((operations, store_bytes, full, slow), usage)| Load {
+    let load = (any::<(u32, bool, bool)>(), prop::option::of(usage));
+    let load = load.prop_map(|((operations, full, slow), usage)| Load {
         usage,
         operations,
-        store_bytes,
         full,
         slow,
     });

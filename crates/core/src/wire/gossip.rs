@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
-//! state:    version | operations | store bytes | full + slow × 2 + measured × 4, u8 | if measured: usage
+//! state:    version | operations | full + slow × 2 + measured × 4, u8 | if measured: usage
 //!           | if dead: first u32 | second u32
 //! usage:    busy u8 | disk u8 | ready u8 | data bytes | room bytes | copied bytes a second
 //! ```
@@ -142,7 +142,6 @@ fn push_states(states: &[MemberState]) -> Bytes {
     for state in states {
         push_version(state.node, state.version(), &mut out);
         push_varint(&mut out, u64::from(state.load.operations));
-        push_varint(&mut out, state.load.store_bytes);
         let full = if state.load.full { FULL } else { 0 };
         let slow = if state.load.slow { SLOW } else { 0 };
         out.push(full | slow | state.load.usage.map_or(0, |_| MEASURED));
@@ -181,7 +180,6 @@ fn one_state(list: &Bytes) -> Result<MemberState, WireError> {
 fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
     let (node, version) = version(cursor)?;
     let operations = u32::try_from(cursor.varint()?).map_err(|_| Malformed)?;
-    let store_bytes = cursor.varint()?;
     let flags = cursor.u8()?;
     if flags & !(FULL | SLOW | MEASURED) != 0 {
         return Err(WireError::Malformed);
@@ -201,7 +199,6 @@ fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
         heartbeat: version.heartbeat,
         load: Load {
             operations,
-            store_bytes,
             full: flags & FULL != 0,
             slow: flags & SLOW != 0,
             usage,

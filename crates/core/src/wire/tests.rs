@@ -9,7 +9,7 @@ use prost::Message as _;
 use crate::causality::{LwwRecord, Payload, Record, Value};
 use crate::command::{Command, Get, Options, Target};
 use crate::cursor::crc32c;
-use crate::gossip::member::{Incarnation, Load, MemberState, Witnesses};
+use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::id::{BucketId, Epoch, NodeId, OpId};
 use crate::key::RecordKey;
@@ -122,10 +122,16 @@ fn gossip_has_these_bytes_for_ever() {
         heartbeat: 300,
         load: Load {
             operations: 5,
-            store_bytes: 1 << 20,
             full: false,
             slow: true,
-            usage: None,
+            usage: Some(Usage {
+                busy_percent: 70,
+                disk_percent: 9,
+                data_bytes: 1 << 20,
+                room_bytes: 3,
+                copied_bytes_per_second: 4,
+                is_ready: true,
+            }),
         },
         death: None,
     };
@@ -153,11 +159,11 @@ fn gossip_has_these_bytes_for_ever() {
     for (talk, bytes) in [
         (
             digest,
-            "3f00000098a80d3a02080111080706050403020119181716151413121120ac02292827262524232221b2011b0801120d070000000302ac0205808040021a08080000000303ac02",
+            "44000000abf4d7c702080111080706050403020119181716151413121120ac02292827262524232221b2012008011212070000000302ac02050646090180804003041a08080000000303ac02",
         ),
         (
             delta,
-            "50000000f94bf3d602080111080706050403020119181716151413121120ac02292827262524232221b2012c08021222070000000302ac020580804002080000000303ac020580804002070000000900000022040a000000",
+            "5a00000088b2703502080111080706050403020119181716151413121120ac02292827262524232221b201360802122c070000000302ac0205064609018080400304080000000303ac0205064609018080400304070000000900000022040a000000",
         ),
         (
             report,

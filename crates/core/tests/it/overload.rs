@@ -19,7 +19,6 @@ const SLOW: StoreHealth = StoreHealth {
     room: Room::Enough,
     slow: true,
     is_damaged: false,
-    bytes: 0,
 };
 
 /// How a node finds that a peer answers reads.

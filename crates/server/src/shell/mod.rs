@@ -35,7 +35,6 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use anyhow::Context;
 use tokio::net::TcpListener;
@@ -61,8 +60,6 @@ pub use membership::Departure;
 use membership::Membership;
 use shards::Shards;
 
-/// How often the store's size is measured for the other nodes.
-const STORE_MEASURED_EVERY: Duration = Duration::from_secs(10);
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 4_096;
 
@@ -175,7 +172,6 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(keep_time(Rc::clone(shell)));
-    tokio::task::spawn_local(measure_store(Rc::clone(shell)));
     steering::start(shell);
     let membership = Membership::start(shell, peers);
     let accepting = tokio::task::spawn_local(farewell::accept_clients(
@@ -214,19 +210,6 @@ async fn keep_time(shell: Rc<Shell>) {
         let mut engine = shell.engine.borrow_mut();
         engine.begin_turn();
         engine.tick();
-    }
-}
-
-/// Keeps the other nodes told how large this node's store is.
-async fn measure_store(shell: Rc<Shell>) {
-    loop {
-        {
-            let mut engine = shell.engine.borrow_mut();
-            engine.begin_turn();
-            engine.measure_store();
-        }
-        shell.publish_store();
-        tokio::time::sleep(STORE_MEASURED_EVERY).await;
     }
 }
 

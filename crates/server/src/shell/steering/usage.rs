@@ -34,6 +34,7 @@ pub(super) async fn measure(shell: Rc<Shell>) {
         };
         let usage = usage(&shell.engine.borrow(), readings.back().unwrap_or(&last), &last);
         shell.engine.borrow_mut().set_usage(usage);
+        shell.publish_store();
         readings.push_front(last);
         readings.truncate(WINDOW);
         tokio::time::sleep(MEASURE_EVERY).await;
