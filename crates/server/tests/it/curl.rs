@@ -209,7 +209,7 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
         (&"lww".into(), &"available".into(), &3.into())
     );
     curl(two, &[], "/v1/buckets/nosuch").expect(404);
-    curl(two, &["-X", "PUT", "-d", "{}"], "/v1/buckets/carts").expect(501);
+    curl(two, &["-X", "PUT", "-d", "{}"], "/v1/buckets/carts").expect(201);
 
     eventually("all three are alive for one another", Duration::from_secs(10), || {
         let cluster = curl(three, &[], "/v1/cluster").expect(200).json();
