@@ -15,6 +15,8 @@ use crate::time::Time;
 
 /// Steps that become ready within so many milliseconds share an entry of the group's log.
 const GATHER_MS: u64 = 100;
+/// A proposal that is not decided after so many milliseconds counts as lost.
+const LOST_MS: u64 = 1_000;
 
 /// What a node is to a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -96,6 +98,8 @@ pub struct Moves {
     asked: BTreeMap<Token, Place>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
+    /// The first step of the last proposal, and when that was made.
+    proposed: Option<((cluster::Place, u64, Step), Time)>,
 }
 
 impl Moves {
@@ -120,6 +124,19 @@ impl Moves {
         !self.saving.contains_key(&place)
     }
 
+    /// True if these steps are to be proposed now. One proposal is under way at a time: every node works on every entry, so
+    /// repeats would make a slow group slower.
+    pub fn proposes(&mut self, steps: &[(cluster::Place, u64, Step)], now: Time) -> bool {
+        if self
+            .proposed
+            .is_some_and(|(step, at)| now < at.plus_ms(LOST_MS) && steps.contains(&step))
+        {
+            return false;
+        }
+        self.proposed = steps.first().map(|step| (*step, now));
+        self.proposed.is_some()
+    }
+
     /// A step may be ready.
     pub fn look_soon(&mut self, now: Time) {
         self.due = self.due.min(now.plus_ms(GATHER_MS));
@@ -132,6 +149,23 @@ mod tests {
 
     fn nodes(ids: &[u32]) -> Homes {
         ids.iter().map(|id| NodeId(*id)).collect()
+    }
+
+    /// Nodes repeated their steps ten times a second. On a busy machine that stalled them until requests failed.
+    #[test]
+    fn steps_wait_until_the_last_proposal_is_decided_or_lost() {
+        let (placement, partition) = (cluster::PlacementId(1), crate::id::PartitionId(0));
+        let [a, b] = [1, 2].map(|epoch| (cluster::Place { placement, partition }, epoch, Step::Switch));
+        let mut moves = Moves::default();
+        let looks = [
+            (&[a][..], 0),
+            (&[a, b], 100),
+            (&[b], 200),
+            (&[b], 300),
+            (&[b], 200 + LOST_MS),
+        ];
+        let proposed = looks.map(|(steps, ms)| moves.proposes(steps, Time(0).plus_ms(ms)));
+        assert_eq!(proposed, [true, false, true, false, true]);
     }
 
     #[test]

@@ -116,14 +116,20 @@ impl Cluster {
 
     /// Judges the command of the entry with this index. What is refused changes nothing.
     pub fn apply(&mut self, index: u64, command: Command) -> Result<Answer, Refusal> {
+        // Nearly all entries are steps. Each is taken whole or not at all, so they need no copy.
+        if let Command::Steps(steps) = command {
+            let answer = self.steps(index, steps)?;
+            self.forget_gone(index);
+            self.epoch = index;
+            return Ok(answer);
+        }
         // A copy takes less than a millisecond, and no refusal can leave half a command behind.
         let mut next = self.clone();
-        let is_step = matches!(command, Command::Steps(_));
         let answer = next.judge(index, command)?;
         next.forget_gone(index);
         if next != *self {
             next.epoch = index;
-            next.decided = if is_step { self.decided } else { index };
+            next.decided = index;
             *self = next;
         }
         Ok(answer)

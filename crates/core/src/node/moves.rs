@@ -157,7 +157,7 @@ impl Node {
                 }
             }
         }
-        if !steps.is_empty() {
+        if self.moves.proposes(&steps, self.site.now.time) {
             self.group.propose(&Command::Steps(steps), &mut self.site);
         }
     }
