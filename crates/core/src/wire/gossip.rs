@@ -3,8 +3,7 @@
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
-//! state:    version | operations | full + slow × 2 + measured × 4, u8 | if measured: usage
-//!           | if dead: first u32 | second u32
+//! state:    version | operations | full + slow × 2 + measured × 4, u8 | usage if measured | if dead: first u32 | second u32
 //! usage:    busy u8 | disk u8 | ready u8 | data bytes | room bytes | copied bytes a second
 //! ```
 
