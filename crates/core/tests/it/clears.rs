@@ -9,6 +9,7 @@ use torc_core::storage::BootState;
 use torc_core::time::{Hlc, Wall};
 
 use crate::cluster::{Cluster, REDIS, put};
+use crate::moves::goal;
 
 const STRICT: Options = Options {
     read: None,
@@ -117,4 +118,26 @@ fn a_clear_takes_a_few_partitions_at_a_time() {
     assert_eq!(cluster.reads_on_the_wire(), 8 * 2);
     cluster.run_for_ms(1_000);
     assert!(matches!(cluster.outcome(id), Some(Outcome::Written(_))));
+}
+
+/// The new home got all records but the head, and showed what had been cleared.
+#[test]
+fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
+    let mut cluster = Cluster::with_partitions(2, 1);
+    let [gives, takes] = [1, 2].map(NodeId);
+    cluster.loses_comparisons = true;
+    cluster.decide(goal(&[gives]));
+    cluster.come_to_rest();
+    cluster.put(gives, REDIS, "k", "old", None);
+    assert!(matches!(clear(&mut cluster, gives), Outcome::Written(_)));
+    let disk = cluster.disks.get_mut(&gives).expect("a disk");
+    disk.damaged = disk
+        .records
+        .keys()
+        .filter(|key| key.is_partition_head())
+        .cloned()
+        .collect();
+    cluster.decide(goal(&[takes]));
+    cluster.come_to_rest();
+    assert!(values(&mut cluster, takes, "k").is_empty());
 }
