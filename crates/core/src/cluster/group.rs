@@ -118,6 +118,12 @@ impl Group {
         self.ledger.raft().leader().map(|seat| seat.node)
     }
 
+    /// True if this node has heard of no leader for several elections.
+    #[must_use]
+    pub fn is_leaderless(&self, now: Time) -> bool {
+        self.leader().is_none() && self.led_at.plus_ms(LEADERLESS_MS) <= now
+    }
+
     /// Who votes, as far as this node knows.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
         self.ledger.raft().voters().iter().map(|voter| voter.node)
@@ -293,7 +299,7 @@ impl Group {
     /// # Errors
     /// Why there is no rescue.
     pub fn rescue_plan(&self, site: &Site) -> Result<Vec<NodeId>, NoRescue> {
-        if self.leader().is_some() || site.now.time < self.led_at.plus_ms(LEADERLESS_MS) {
+        if !self.is_leaderless(site.now.time) {
             return Err(NoRescue::HasLeader);
         }
         let is_ahead = |peer| site.peers.ring_number_of(peer) > self.cluster().epoch();

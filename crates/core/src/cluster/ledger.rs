@@ -308,7 +308,10 @@ impl Ledger {
             // A node answers to a wrong number with the right one.
             known.copied().unwrap_or(Seat { node, number: 0 })
         };
-        let wanted = self.cluster.voters(&nodes, is_away).into_iter();
+        let wanted = self
+            .cluster
+            .voters(&nodes, is_away, |node| !site.is_reachable(node))
+            .into_iter();
         let goal = Goal {
             voters: wanted.map(seat_of).collect(),
             learners: Vec::new(),

@@ -33,12 +33,9 @@ pub struct Plan {
 }
 
 /// Why there is no plan.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
     /// A node that is alive can't leave: its copies have no other place.
-    #[error(
-        "{wanted} copies need as many nodes, and there would be {left}: add nodes, or let the buckets have fewer copies"
-    )]
     TooFewNodes {
         /// Copies that the buckets want.
         wanted: u8,
@@ -46,7 +43,6 @@ pub enum Obstacle {
         left: u8,
     },
     /// A disk would be full.
-    #[error("a node would have to take {bytes} bytes more than it gives, and has room for {room}: add nodes or space")]
     Full {
         /// Whose disk.
         node: NodeId,
@@ -56,7 +52,6 @@ pub enum Obstacle {
         room: u64,
     },
     /// All that is left to do needs a node that does not answer.
-    #[error("a node that is to get copies is away")]
     Away {
         /// Which.
         node: NodeId,

@@ -7,7 +7,7 @@ use crate::bucket::Bucket;
 use crate::cluster::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
-    Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Step, Steward, Survey, Wish,
+    Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step, Steward, Survey, Wish,
 };
 use crate::gossip::member::Usage;
 use crate::id::{BucketId, NodeId};
@@ -67,7 +67,7 @@ impl World {
             self.now = self.now.plus_ms(TICK_MS);
             let cluster = Arc::new(self.group.cluster.clone());
             let chore = self.steward.look(self.now, &cluster, &self.survey);
-            self.survey.voters = cluster.voters(&self.survey.voters, |_| false);
+            self.survey.voters = cluster.voters(&self.survey.voters, |_| false, |_| false);
             (0..4).for_each(|_| self.step());
             if let Some(command) = chore.and_then(|chore| chore.work())
                 && self.random.below(10) >= self.lost_of_ten
@@ -112,6 +112,11 @@ impl World {
             Ok(Vec::new())
         );
         cluster.shares().values().map(|share| share.holds).collect()
+    }
+
+    fn kill(&mut self, node: u32) {
+        self.survey.away.insert(NodeId(node));
+        self.survey.dead.insert(NodeId(node));
     }
 
     fn measure(&mut self, node: u32, data_bytes: u64, room_bytes: u64) {
@@ -200,7 +205,7 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
         world.wish(|wish| wish.remove = names(&[2])),
         Err(Objection::Running("n2".into()))
     );
-    world.survey.away.insert(NodeId(2));
+    world.kill(2);
     assert_eq!(
         world.wish(|wish| wish.leave = names(&[2])),
         Err(Objection::Away("n2".into()))
@@ -212,6 +217,62 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
     world.pass_ms(60_000);
     world.join();
     assert_eq!((world.settle(), world.copied), (vec![12; 4], 12));
+}
+
+/// A node that restarted between the plan and the yes was removed for good, although the plan had let it hand over.
+#[test]
+fn only_a_dead_node_is_removed_and_only_if_that_was_agreed() {
+    let mut world = World::new(4, 1);
+    let replace = |world: &mut World, agreed: &[u32]| {
+        world.wish(|wish| {
+            wish.replace.insert("n2".into(), None);
+            wish.removes = Some(names(agreed).into_iter().collect());
+        })
+    };
+    world.survey.away.insert(NodeId(2));
+    assert_eq!(replace(&mut world, &[2]), Err(Objection::InDoubt("n2".into())));
+    world.kill(2);
+    assert_eq!(replace(&mut world, &[]), Err(Objection::Refused(Refusal::Stale)));
+    assert_eq!(replace(&mut world, &[2]), Ok(()));
+}
+
+#[test]
+fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
+    let mut world = World::new(3, 1);
+    for name in names(&[2, 3]) {
+        world
+            .wish(|wish| wish.replace = [(name, None)].into())
+            .expect("a successor comes");
+    }
+    for awaited in [2, 1] {
+        world.pass_ms(10_000);
+        assert_eq!(
+            (world.group.cluster.nodes_awaited(), world.survey.voters.len()),
+            (awaited, 3)
+        );
+        world.join();
+    }
+    assert_eq!((world.settle(), world.copied), (vec![16; 3], 32));
+}
+
+#[test]
+fn a_voter_that_is_down_goes_first_when_there_are_to_be_fewer() {
+    let (cluster, now) = (World::new(4, 1).group.cluster, [1, 2, 3, 4].map(NodeId));
+    let keeps_first = |now: &[NodeId]| cluster.voters(now, |_| false, |node| node == now[0]).contains(&now[0]);
+    assert!(!keeps_first(&now) && keeps_first(&now[..3]));
+}
+
+#[test]
+fn a_dead_node_is_removed_even_if_its_copies_find_no_room() {
+    let mut world = World::new(4, 1);
+    (1..=3).for_each(|node| world.measure(node, 1_200, 0));
+    world.kill(4);
+    world.wish(|wish| wish.remove = names(&[4])).expect("it is lost anyway");
+    world.pass_ms(20_000);
+    assert!(matches!(
+        world.group.cluster.phase(),
+        Phase::Blocked(Obstacle::Full { .. })
+    ));
 }
 
 #[test]
@@ -286,7 +347,7 @@ fn disturb(world: &mut World) {
         3 => drop(world.wish(|wish| wish.leave = names(&[node]))),
         4 => drop(world.wish(|wish| wish.capacity = BTreeMap::from([(format!("n{node}"), number.into())]))),
         5 => {
-            world.survey.away.insert(NodeId(node));
+            world.kill(node);
             drop(world.wish(|wish| wish.remove = names(&[node])));
         }
         6 => world.survey.away = [NodeId(node)].into(),

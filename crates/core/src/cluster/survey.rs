@@ -14,12 +14,18 @@ use crate::ring::Ring;
 pub struct Survey {
     /// Members that this node can't reach.
     pub away: BTreeSet<NodeId>,
+    /// Those of them that gossip calls dead.
+    pub dead: BTreeSet<NodeId>,
     /// Members whose disks take no more values.
     pub full: BTreeSet<NodeId>,
     /// What each member said last, this node included.
     pub usage: BTreeMap<NodeId, Usage>,
     /// The voters of the cluster group.
     pub voters: Vec<NodeId>,
+    /// Those of them that are away or were removed.
+    pub missing_voters: Vec<NodeId>,
+    /// No leader was heard of for several elections. Voters that have lost their disks answer, and can't vote.
+    pub is_leaderless: bool,
 }
 
 /// Why requests would fail without a node.
@@ -32,12 +38,22 @@ pub struct Needed<'a> {
 }
 
 impl Survey {
-    /// The voters that are out of reach, if the others are no majority.
+    /// True if this node reaches more than half of the voters.
     #[must_use]
-    pub fn missing_majority(&self) -> Option<Vec<NodeId>> {
-        let voters = self.voters.iter().copied();
-        let missing: Vec<NodeId> = voters.filter(|voter| self.away.contains(voter)).collect();
-        (missing.len() * 2 >= self.voters.len()).then_some(missing)
+    pub fn reaches_majority(&self) -> bool {
+        self.missing_voters.len() * 2 < self.voters.len()
+    }
+
+    /// True unless it is known that the cluster group decides nothing now.
+    #[must_use]
+    pub fn can_decide(&self) -> bool {
+        self.reaches_majority() && !self.is_leaderless
+    }
+
+    /// True if a member does not answer, and may only be restarting or behind one broken link.
+    #[must_use]
+    pub fn is_in_doubt(&self, node: NodeId) -> bool {
+        self.away.contains(&node) && !self.dead.contains(&node)
     }
 
     /// The bytes of all members together.

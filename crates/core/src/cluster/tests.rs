@@ -379,7 +379,7 @@ fn voters_are_few_and_far_apart_and_stay() {
                 .apply(u64::from(number), Command::Join(NodeId(number), member))
                 .expect("it is new");
         }
-        let voters = cluster.voters(&[], |_| false);
+        let voters = cluster.voters(&[], |_| false, |_| false);
         assert_eq!(voters.len(), [1, 1, 3, 3, 5][count.min(5) as usize - 1]);
         let dc_of = |node: &NodeId| {
             cluster
@@ -395,10 +395,10 @@ fn voters_are_few_and_far_apart_and_stay() {
             nodes.sort_unstable();
             nodes
         };
-        let again = cluster.voters(&voters, |_| false);
+        let again = cluster.voters(&voters, |_| false, |_| false);
         assert_eq!(sorted(again), sorted(voters.clone()), "nothing has changed");
         let away = voters[0];
-        let others = cluster.voters(&voters, |node| node == away);
+        let others = cluster.voters(&voters, |node| node == away, |_| false);
         assert_eq!(others.contains(&away), count as usize == voters.len(), "{others:?}");
     }
 }

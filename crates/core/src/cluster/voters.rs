@@ -14,13 +14,19 @@ pub fn voters_wanted(members: usize) -> usize {
 }
 
 impl Cluster {
-    /// Who is to vote, if these do now. Who is away for long is replaced if there is somebody else.
+    /// Who is to vote, if these do now. Who is away for long is replaced if there is somebody else. A node that is only
+    /// down keeps its vote, but is the first to lose it when there are to be fewer.
     #[must_use]
-    pub fn voters(&self, now: &[NodeId], is_away: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+    pub fn voters(
+        &self,
+        now: &[NodeId],
+        is_away: impl Fn(NodeId) -> bool,
+        is_down: impl Fn(NodeId) -> bool,
+    ) -> Vec<NodeId> {
         let mut left: Vec<(NodeId, &Member)> = self.members().filter(|(_, member)| !member.is_gone).collect();
-        // A leaver is removed only once it does not vote.
+        // A leaver counts until it is drained. It is removed only once it does not vote.
         if self.holder_count() > 0 {
-            left.retain(|(_, member)| member.may_hold());
+            left.retain(|(id, member)| member.may_hold() || self.parts().any(|part| part.names(*id)));
         }
         let mut chosen: Vec<(NodeId, &Member)> = Vec::new();
         let wanted = voters_wanted(left.len());
@@ -31,7 +37,14 @@ impl Cluster {
             };
             let rank = |(id, member): &(NodeId, &Member)| {
                 let distance = (beside(member, false), beside(member, true));
-                (is_away(*id), distance, !now.contains(id), *id)
+                (
+                    is_away(*id),
+                    member.is_leaving(),
+                    distance,
+                    !now.contains(id),
+                    is_down(*id),
+                    *id,
+                )
             };
             let best = (0..left.len()).min_by_key(|at| rank(&left[*at]));
             chosen.extend(best.map(|at| left.remove(at)));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Plan, Refusal, Survey};
 use crate::id::NodeId;
+use crate::limits::CLUSTER_MEMBERS_MAX;
 
 /// See the module. An empty wish asks for a plan of what is left to do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -14,13 +15,15 @@ pub struct Wish {
     pub leave: Vec<String>,
     /// Lost nodes that go at once.
     pub remove: Vec<String>,
-    /// Nodes that leave or, if they are away, are removed. A successor that is named gets the node's capacity. Otherwise the
+    /// Nodes that leave or, if they are dead, are removed. A successor that is named gets the node's capacity. Otherwise the
     /// successor is a node that is joining, or the next one that joins.
     pub replace: BTreeMap<String, Option<String>>,
     /// New capacities.
     pub capacity: BTreeMap<String, u32>,
     /// Nothing is planned until there are so many nodes.
     pub expect_nodes: u32,
+    /// The nodes that the operator has agreed to remove at once. A node may die after its replacement was planned.
+    pub removes: Option<BTreeSet<String>>,
 }
 
 /// What would come of a wish.
@@ -36,6 +39,8 @@ pub struct Preview {
     pub awaited: u32,
     /// The members that it removes at once.
     pub removed: Vec<NodeId>,
+    /// Why their copies can't be replaced yet.
+    pub obstacle: Option<Obstacle>,
 }
 
 /// Why a wish is not proposed.
@@ -49,6 +54,8 @@ pub enum Objection {
     Running(String),
     /// It is to leave or to succeed another, but it does not answer.
     Away(String),
+    /// It is to be removed or replaced, and neither answers nor is known to be dead.
+    InDoubt(String),
     /// There would be no plan.
     Obstacle(Obstacle),
     /// The group would refuse it.
@@ -86,20 +93,28 @@ impl Wish {
             removed,
             vacant,
         } = self.resolve(cluster, survey)?;
+        let names = removed.iter().map(|id| cluster.members[id].name.to_string()).collect();
+        if self.removes.as_ref().is_some_and(|agreed| *agreed != names) {
+            return Err(Objection::Refused(Refusal::Stale));
+        }
         let (expected, mut after) = (cluster.epoch, cluster.clone());
         after
             .wish(expected, &capacities, &removed, 0)
             .map_err(Objection::Refused)?;
         let present = after.holder_count();
-        for old in vacant.iter().filter_map(|id| cluster.member(*id)) {
-            after.add_member(Member {
-                name: format!("(successor of {})", old.name).into(),
-                capacity: old.capacity.max(1),
-                ..old.clone()
-            });
+        // Earlier wishes go on waiting for their nodes, unless this one is only about that.
+        let is_about_waiting = self.expect_nodes > 0 || (capacities.is_empty() && removed.is_empty());
+        let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
+        for member in cluster.nodes_to_come(pending, &vacant) {
+            after.add_member(member);
         }
         let wanted = after.holder_count().max(self.expect_nodes);
-        let plan = Plan::new(&after, &survey.conditions(cluster)).map_err(Objection::Obstacle)?;
+        let (plan, obstacle) = match Plan::new(&after, &survey.conditions(cluster)) {
+            Ok(plan) => (plan, None),
+            // A dead node is lost whether or not its copies have another place.
+            Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (Plan::default(), Some(obstacle)),
+            Err(obstacle) => return Err(Objection::Obstacle(obstacle)),
+        };
         after.plan(expected, expected, plan.goals).map_err(Objection::Refused)?;
         let command = Command::Wish {
             expected,
@@ -112,11 +127,22 @@ impl Wish {
             after,
             waiting: plan.waiting.len(),
             awaited: wanted - present,
+            obstacle,
             removed,
         })
     }
 
+    /// A node that is to be removed or replaced, and of which it is not known yet whether it lives.
+    #[must_use]
+    pub fn in_doubt(&self, cluster: &Cluster, survey: &Survey) -> Option<&String> {
+        let mut going = self.remove.iter().chain(self.replace.keys());
+        going.find(|name| cluster.named(name).is_some_and(|id| survey.is_in_doubt(id)))
+    }
+
     fn resolve(&self, cluster: &Cluster, survey: &Survey) -> Result<Resolved, Objection> {
+        if let Some(name) = self.in_doubt(cluster, survey) {
+            return Err(Objection::InDoubt(name.clone()));
+        }
         let mut named = BTreeSet::new();
         let mut find = |name: &String| match cluster.named(name) {
             Some(id) if named.insert(id) => Ok((id, survey.away.contains(&id))),
@@ -156,13 +182,33 @@ impl Wish {
             resolved.capacities.push((find(name)?.0, *capacity));
         }
         let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !survey.away.contains(*id);
-        let spare = cluster.members.keys().filter(is_spare).count();
+        let going = cluster
+            .members()
+            .filter(|(id, member)| !member.may_hold() && !named.contains(id))
+            .count();
+        let spare = cluster.members.keys().filter(is_spare).count().saturating_sub(going);
         resolved.vacant.truncate(resolved.vacant.len().saturating_sub(spare));
         Ok(resolved)
     }
 }
 
 impl Cluster {
+    /// Made-up members for so many nodes that are awaited already, and for the successors of these. Each is like one that goes.
+    fn nodes_to_come(&self, pending: u32, vacant: &[NodeId]) -> Vec<Member> {
+        let going = self.members.values().filter(|member| !member.may_hold());
+        let earlier = going
+            .chain(self.members.values().cycle())
+            .take((pending as usize).min(CLUSTER_MEMBERS_MAX));
+        let models = earlier.chain(vacant.iter().filter_map(|id| self.member(*id)));
+        let made_up = |(model, number): (&Member, u32)| Member {
+            name: format!("(new node {number})").into(),
+            capacity: model.capacity.max(1),
+            is_gone: false,
+            ..model.clone()
+        };
+        models.zip(1..).map(made_up).collect()
+    }
+
     /// What the buckets lose if these members are removed, together with removed ones whose copies are not replaced yet.
     #[must_use]
     pub fn losses(&self, removed: &[NodeId]) -> Vec<Loss> {

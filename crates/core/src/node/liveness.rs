@@ -9,6 +9,7 @@ use crate::gossip::Output;
 use crate::gossip::member::{Load, Usage};
 use crate::gossip::talk::Talk;
 use crate::id::NodeId;
+use crate::liveness::Liveness;
 use crate::message::Message;
 use crate::storage::{Room, StoreHealth};
 
@@ -109,6 +110,8 @@ impl Node {
     pub fn survey(&self) -> Survey {
         let mut survey = Survey {
             voters: self.group.voters().collect(),
+            missing_voters: self.group.voters().filter(|id| !self.is_reachable(*id)).collect(),
+            is_leaderless: self.group.is_leaderless(self.site.now.time),
             ..Survey::default()
         };
         for id in self.ring().members().iter().map(|member| member.id) {
@@ -119,6 +122,7 @@ impl Node {
                 self.load_of(id).unwrap_or_default()
             };
             survey.away.extend((!is_own && !self.is_reachable(id)).then_some(id));
+            survey.dead.extend((self.liveness(id) == Liveness::Dead).then_some(id));
             survey.full.extend(load.full.then_some(id));
             survey.usage.extend(load.usage.map(|usage| (id, usage)));
         }

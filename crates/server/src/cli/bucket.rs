@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
-use super::{Session, percent, print_line};
+use super::{Session, cluster, percent, print_line};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -128,7 +128,16 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
         BucketCommand::Set(settings) => {
             ask_about_fewer_copies(settings, session)?;
-            put(settings, "if-match", session)
+            put(settings, "if-match", session)?;
+            let moves_data = settings.n.is_some() || settings.placement.is_some();
+            // The bucket is changed, whatever is in the way of its moves.
+            if moves_data
+                && !session.json
+                && let Err(why) = cluster::plan(&json!({}), session)
+            {
+                why.report(false);
+            }
+            Ok(())
         }
         BucketCommand::Drop { name, consent } => {
             session.json_of(&path(name))?;

@@ -25,7 +25,6 @@ use super::exposition::TEXT_TYPE;
 
 use super::notices::name;
 use super::{Shell, faults, metrics, steering};
-use crate::config::split_address;
 
 /// The answer to a request that is not about records. Only orders have to wait.
 pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
@@ -36,7 +35,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> Htt
         NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.common.ring())),
         NodeRequest::Cluster => {
             let name = &shell.common.config.cluster;
-            HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node(), split_address))
+            HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
         }
         NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
         // Boxed, or every request of every client would carry this large future.

@@ -181,6 +181,34 @@ fn without_a_majority_data_are_served_and_changes_wait_for_a_rescue() {
     assert_eq!(cluster[4].get("/v1/kv/default/lonely").text(), "yes");
 }
 
+/// All voters answered, so nothing said why no change was ever decided.
+#[test]
+fn a_group_whose_voters_have_lost_their_disks_asks_for_a_rescue() {
+    let mut cluster = start(3);
+    // Every voter has this decision, and so knows who votes.
+    run(&cluster, "bucket create before");
+    cluster.kill_all();
+    for at in [0, 2] {
+        std::fs::remove_dir_all(&cluster[at].dir).expect("its directory");
+    }
+    cluster.start_all();
+    await_status(&cluster, "BLOCKED the cluster group finds no leader");
+    refused(&cluster, "bucket create after", "torc cluster rescue");
+    run(&cluster, "cluster rescue --yes");
+    run(&cluster, "bucket create after");
+}
+
+#[test]
+fn a_node_that_nobody_has_heard_since_a_restart_can_be_removed() {
+    let mut cluster = start(4);
+    cluster.kill_all();
+    (0..3).for_each(|at| cluster[at].start());
+    (0..3).for_each(|at| cluster[at].await_ready());
+    run(&cluster, "cluster remove n4 --yes");
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("holds"), [16; 3]);
+}
+
 #[test]
 fn a_bucket_is_made_resized_dropped_and_made_again() {
     let cluster = start(4);
@@ -194,7 +222,7 @@ fn a_bucket_is_made_resized_dropped_and_made_again() {
     refused(&cluster, "cluster may-stop n1", "would fail without n1");
     let load = Load::start("carts", [&cluster[0], &cluster[3]]);
     for (change, n) in [("--n 4", 4), ("--placement dc1=2 --yes", 2)] {
-        run(&cluster, &format!("bucket set carts {change}"));
+        assert!(run(&cluster, &format!("bucket set carts {change}")).contains("Plan at epoch"));
         wait(&cluster);
         assert_eq!(cluster[2].json("/v1/buckets/carts")["n"], n);
         load.await_writes(50);

@@ -155,7 +155,9 @@ impl Settings {
     }
 
     fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
-        let spread = Wanted::Copies(self.n.or(self.n_wanted).unwrap_or(old.copies()));
+        // Beside `n_wanted`, `n` is what GET has shown: the copies that there were.
+        let n = self.n_wanted.or(self.n);
+        let spread = Wanted::Copies(n.unwrap_or(old.copies()));
         let wanted = match &self.placement {
             Some(PlacementView::ByDc(by_dc)) => {
                 Wanted::ByDc(by_dc.iter().map(|(dc, n)| (dc.as_str().into(), *n)).collect())
@@ -169,9 +171,9 @@ impl Settings {
             None if matches!(old, Wanted::ByDc(_)) => old,
             None => spread,
         };
-        if self.n.iter().chain(&self.n_wanted).any(|n| *n != wanted.copies()) {
+        if n.is_some_and(|n| n != wanted.copies()) {
             return Err(Problem::bad_request(
-                "'n', 'n_wanted' and the bucket's 'placement' say different numbers of copies; give only 'n', or a new 'placement'",
+                "'n' and the bucket's 'placement' say different numbers of copies; give only a new 'placement'",
             ));
         }
         Ok(wanted)

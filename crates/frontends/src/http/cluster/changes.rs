@@ -1,12 +1,13 @@
 //! Changes of the members: what is asked, and what it would move and lose.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
 use torc_core::id::NodeId;
 use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 
+use crate::http::cluster::refusals::obstacle_words;
 use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::object;
 use crate::http::problem::Problem;
@@ -20,6 +21,7 @@ struct WishBody {
     capacity: BTreeMap<String, u32>,
     expect_nodes: u32,
     epoch: Option<u64>,
+    removes: Option<BTreeSet<String>>,
 }
 
 /// A wish, and the epoch of the plan that the client has seen.
@@ -45,6 +47,7 @@ pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
         replace: body.replace,
         capacity: body.capacity,
         expect_nodes: body.expect_nodes,
+        removes: body.removes,
     };
     Ok((wish, body.epoch))
 }
@@ -64,6 +67,7 @@ pub(crate) fn parse_rescue(body: &[u8]) -> Result<Vec<String>, Problem> {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PlanView {
     epoch: u64,
+    removes: Vec<String>,
     copies: u32,
     bytes: u64,
     seconds: u64,
@@ -96,6 +100,7 @@ impl PlanView {
         });
         Self {
             epoch: cluster.epoch(),
+            removes: names_of(cluster, &preview.removed),
             copies: taken().sum(),
             bytes: bytes_of(taken().sum()),
             seconds: bytes_of(taken().max().unwrap_or(0)).div_ceil(bytes_per_second.max(1)),
@@ -116,6 +121,9 @@ fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
                 "Bucket '{name}' wants {wanted} copies, and will have {copies} until more nodes join."
             ));
         }
+    }
+    if let Some((what, advice)) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
+        warnings.push(format!("The lost copies can't be replaced yet: {what}; {advice}."));
     }
     if awaited > 0 {
         warnings.push(format!(

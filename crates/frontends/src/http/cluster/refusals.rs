@@ -1,8 +1,7 @@
 //! Why the cluster does not change, in words that say what to do.
 
 use http::StatusCode;
-use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refusal};
-use torc_core::id::NodeId;
+use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refusal, Survey};
 use torc_core::node::Node;
 
 use crate::http::cluster::{name_of, names_of, partitions};
@@ -16,11 +15,11 @@ impl Problem {
         Self::new(Code::ChangeRefused, message)
     }
 
-    /// 503: these voters are out of reach, and the others are no majority.
+    /// 503, if the cluster group decides nothing now.
     #[must_use]
-    pub fn no_majority(cluster: &Cluster, missing: &[NodeId]) -> Self {
-        let (what, advice) = majority_words(cluster, missing);
-        Self::new(Code::Unavailable, format!("{what}; {advice}"))
+    pub fn of_group(cluster: &Cluster, survey: &Survey) -> Option<Self> {
+        let (what, advice) = group_words(cluster, survey)?;
+        Some(Self::new(Code::Unavailable, format!("{what}; {advice}")))
     }
 
     /// Why a wish is not proposed.
@@ -37,6 +36,9 @@ impl Problem {
             )),
             Objection::Away(name) => Self::change_refused(format!(
                 "{name} does not answer, so it can neither give nor take copies; start it, or if it is lost: torc cluster remove {name}"
+            )),
+            Objection::InDoubt(name) => Self::change_refused(format!(
+                "{name} does not answer this node, but is not known to be dead; ask again later, or ask another node"
             )),
             Objection::Obstacle(obstacle) => {
                 let (what, advice) = obstacle_words(cluster, obstacle);
@@ -70,12 +72,17 @@ impl From<Refusal> for Problem {
 /// What is in the way, and what to do.
 pub(super) type Words = (String, String);
 
-pub(super) fn majority_words(cluster: &Cluster, missing: &[NodeId]) -> Words {
-    let names = names_of(cluster, missing).join(", ");
-    (
+pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Words> {
+    if survey.reaches_majority() {
+        let what = "the cluster group finds no leader, so members and buckets can't change";
+        let advice = "start all nodes, or if most voters have lost their disks: torc cluster rescue";
+        return survey.is_leaderless.then(|| (what.into(), advice.into()));
+    }
+    let names = names_of(cluster, &survey.missing_voters).join(", ");
+    Some((
         format!("the cluster group has no majority without {names}, so members and buckets can't change"),
         format!("start {names}, or if that is impossible: torc cluster rescue"),
-    )
+    ))
 }
 
 pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {

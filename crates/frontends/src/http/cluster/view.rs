@@ -5,15 +5,13 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use torc_core::cluster::{Cluster, Member, Phase, Share, Survey};
+use torc_core::handshake::split_address;
 use torc_core::id::NodeId;
 use torc_core::node::Node;
 use torc_core::ring::Ring;
 
-use crate::http::cluster::refusals::{majority_words, obstacle_words, vote_words, wait_words};
+use crate::http::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
 use crate::http::cluster::{name_of, names_of};
-
-/// Splits a member's address into host and base port.
-type Split = fn(&str) -> Option<(&str, u16)>;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -78,24 +76,16 @@ pub struct GroupView {
 impl ClusterView {
     /// As this node sees the cluster of this name.
     #[must_use]
-    pub fn of(name: &str, node: &Node, split: Split) -> Self {
+    pub fn of(name: &str, node: &Node) -> Self {
         let (cluster, survey) = (node.ring().cluster(), node.survey());
         let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
             let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
-            NodeRow::of(
-                id,
-                member,
-                moves,
-                counts.get(&id).copied().unwrap_or(0),
-                node,
-                &survey,
-                split,
-            )
+            NodeRow::of(id, member, moves, counts.get(&id).copied().unwrap_or(0), node, &survey)
         });
         let blocked = blocked(cluster, &survey);
-        let can_move = cluster.is_moving(&survey) && survey.missing_majority().is_none();
+        let can_move = cluster.is_moving(&survey) && survey.can_decide();
         Self {
             cluster: name.into(),
             ring_epoch: cluster.epoch(),
@@ -132,11 +122,7 @@ fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
 }
 
 fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
-    let mut all = Vec::from_iter(
-        survey
-            .missing_majority()
-            .map(|missing| majority_words(cluster, &missing)),
-    );
+    let mut all = Vec::from_iter(group_words(cluster, survey));
     if let Phase::Blocked(obstacle) = cluster.phase() {
         all.push(obstacle_words(cluster, obstacle));
     }
@@ -145,7 +131,9 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
     }
     let is_held = |voter: &NodeId| cluster.member(*voter).is_some_and(Member::is_leaving);
     if all.is_empty() && cluster.is_at_rest() && survey.voters.iter().any(is_held) {
-        let heirs = cluster.voters(&survey.voters, |_| false).into_iter();
+        let heirs = cluster
+            .voters(&survey.voters, |_| false, |node| survey.away.contains(&node))
+            .into_iter();
         all.extend(
             heirs
                 .filter(|heir| survey.away.contains(heir))
@@ -158,17 +146,9 @@ fn blocked(cluster: &Cluster, survey: &Survey) -> Vec<Blocked> {
 }
 
 impl NodeRow {
-    fn of(
-        id: NodeId,
-        member: &Member,
-        moves: MovesView,
-        virtual_nodes: usize,
-        node: &Node,
-        survey: &Survey,
-        split: Split,
-    ) -> Self {
+    fn of(id: NodeId, member: &Member, moves: MovesView, virtual_nodes: usize, node: &Node, survey: &Survey) -> Self {
         let (ring, usage) = (node.ring(), survey.usage.get(&id));
-        let (host, base_port) = split(&member.address).unwrap_or_default();
+        let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let state = if member.is_gone {
             "removed"
         } else if member.is_leaving() {
@@ -237,7 +217,7 @@ impl GroupView {
             ring_epoch: cluster.epoch(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),
             voters: names_of(cluster, &survey.voters),
-            has_majority: survey.missing_majority().is_none(),
+            has_majority: survey.can_decide(),
         }
     }
 }

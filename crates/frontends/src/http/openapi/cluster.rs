@@ -102,6 +102,7 @@ fn cluster() -> Value {
 fn change() -> Value {
     let mut fields = wholes(&["expect_nodes", "epoch"]);
     fields.extend([
+        ("removes", list(&text())),
         ("leave", list(&text())),
         ("remove", list(&text())),
         ("replace", by_name(&text_or_null())),
@@ -114,6 +115,10 @@ fn plan() -> Value {
     let mut node = wholes(&["holds", "to_take", "to_give"]);
     node.push(("name", text()));
     let mut fields = wholes(&["epoch", "copies", "bytes", "seconds", "bytes_per_second"]);
-    fields.extend([("nodes", list(&object(&node, &[]))), ("warnings", list(&text()))]);
+    fields.extend([
+        ("nodes", list(&object(&node, &[]))),
+        ("removes", list(&text())),
+        ("warnings", list(&text())),
+    ]);
     object(&fields, &[])
 }

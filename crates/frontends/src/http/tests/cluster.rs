@@ -43,6 +43,8 @@ fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpRep
 #[test]
 fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
     let mut cluster = four_nodes();
+    let wide = put(&mut cluster, "wide", &json!({ "n": 5 })).expect("it may wait for a fifth node");
+    assert_eq!(put(&mut cluster, "wide", &wide).expect("nothing changes"), wide);
     let settings = json!({ "storage": "memory", "ttl": 60, "w": 1, "placement": { "dc1": 2 } });
     let mut bucket = put(&mut cluster, "cache", &settings).expect("it is sound");
     assert_eq!(
@@ -124,6 +126,7 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
     };
     let survey = Survey {
         away: [NodeId(4)].into(),
+        dead: [NodeId(4)].into(),
         usage: (1..=3).map(|id| (NodeId(id), usage)).collect(),
         ..Survey::default()
     };

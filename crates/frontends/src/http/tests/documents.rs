@@ -83,7 +83,7 @@ fn the_ring_names_homes_then_stand_ins() {
 
 #[test]
 fn the_shells_documents_are_as_documented() {
-    let cluster = ClusterView::of("torc", &Server::new().node, |host| Some((host, 7_010)));
+    let cluster = ClusterView::of("torc", &Server::new().node);
     let body = held(&cluster, "Cluster");
     assert_eq!(
         (&body["nodes"][0]["id"], &body["nodes"][0]["liveness"]),

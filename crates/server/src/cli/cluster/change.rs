@@ -50,7 +50,8 @@ fn plan_of(wish: &Value, session: &mut Session) -> Result<Value, Failure> {
     session.send(Intent::Read, Method::POST, "/v1/cluster/plan", &[], wish)
 }
 
-pub(super) fn plan(wish: &Value, session: &mut Session) -> Result<(), Failure> {
+/// Shows what a wish would move, with all that is left to move anyway.
+pub fn plan(wish: &Value, session: &mut Session) -> Result<(), Failure> {
     let plan = plan_of(wish, session)?;
     session.tell(&plan, &plan_text(&plan));
     Ok(())
@@ -62,6 +63,7 @@ pub(super) fn begin(mut wish: Value, consent: &Consent, session: &mut Session) -
         session.tell(&plan, &plan_text(&plan));
         consent.ask("Begin?", session.json)?;
         // The yes is for this plan, and no other.
+        wish["removes"] = plan["removes"].clone();
         if wish["epoch"].is_null() {
             wish["epoch"] = plan["epoch"].clone();
         }

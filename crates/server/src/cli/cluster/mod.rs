@@ -11,6 +11,7 @@ use super::Session;
 use super::consent::Consent;
 use super::failure::Failure;
 use change::WishArgs;
+pub use change::plan;
 use wait::WaitArgs;
 
 /// `torc cluster`.

@@ -17,8 +17,8 @@ pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_group_majority",
-            "1 if this node reaches a majority of the voters",
-            survey.missing_majority().is_none(),
+            "1 if this node reaches a majority of the voters, and they elect a leader",
+            survey.can_decide(),
         ),
         (
             "torc_cluster_settled",

@@ -14,8 +14,8 @@ use torc_frontends::http::{Code, Problem};
 use crate::shell::Shell;
 use crate::shell::notices::name;
 
-/// How long a request waits for voters to connect: a node that has just started has none in reach.
-const MAJORITY_TIME_MAX: Duration = Duration::from_secs(2);
+/// How long a request waits for voters to connect and elect: a node that has just started has none in reach.
+const MAJORITY_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long it waits for the decision: several elections.
 pub(super) const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
 /// How long it then waits for the other nodes to hear of it: a silent one is out of reach by then.
@@ -62,8 +62,7 @@ pub(super) async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Nod
 }
 
 fn lack_of_majority(node: &Node) -> Option<Problem> {
-    let missing = node.survey().missing_majority()?;
-    Some(Problem::no_majority(node.ring().cluster(), &missing))
+    Problem::of_group(node.ring().cluster(), &node.survey())
 }
 
 /// Refuses before anything is proposed, so that the client knows that nothing will change.
@@ -158,7 +157,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::Conclude {
             obstacle: Some(why), ..
         } => {
-            tracing::warn!(entry, %why, "the change is blocked: see `torc cluster status`");
+            tracing::warn!(entry, ?why, "the change is blocked: see `torc cluster status`");
         }
         Command::Steps(_) => {}
     }

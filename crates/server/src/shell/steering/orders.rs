@@ -15,6 +15,8 @@ use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, Pla
 use super::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until, until_known};
 use crate::shell::Shell;
 
+/// How long a removal waits for gossip to say whether a silent node is dead.
+const DOUBT_TIME_MAX: Duration = Duration::from_secs(30);
 /// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
 const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
 
@@ -33,6 +35,13 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         .background()
         .pace(Work::Transfers)
         .bytes_per_second;
+    if let Order::Plan(wish) | Order::Change(wish, _) = &order {
+        let is_known = |node: &Node| wish.in_doubt(node.ring().cluster(), &node.survey()).is_none();
+        until(shell, DOUBT_TIME_MAX, |node| {
+            is_known(node) || !node.survey().can_decide()
+        })
+        .await;
+    }
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => change(shell, move |_, _| Ok((Command::Drop(id), ()))).await.map(done),
@@ -122,7 +131,7 @@ async fn change<T: Send + 'static>(
 }
 
 async fn rescue_plan(shell: &Shell) -> Result<(Vec<NodeId>, RescueView), Problem> {
-    let is_clear = |node: &Node| node.rescue_plan().is_ok() || node.survey().missing_majority().is_none();
+    let is_clear = |node: &Node| node.rescue_plan().is_ok() || node.survey().can_decide();
     until(shell, LEADERLESS_TIME_MAX, is_clear).await;
     let lost = shell.engine.borrow().node().rescue_plan();
     let lost = lost.map_err(|why| Problem::change_refused(why.to_string()))?;
