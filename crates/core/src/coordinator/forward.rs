@@ -135,7 +135,8 @@ impl Forward {
             return self.plan_anew(site);
         }
         match event {
-            Event::Look if wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
+            // The only home is waited for: the next command could go nowhere else either.
+            Event::Look if self.n > 1 && wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
             // The home has a bug: nobody can tell what it did.
             Event::Forwarded(from, outcome) if from == at && !is_answer_to(&self.command, &outcome) => {
                 self.fail_silent(site)

@@ -1,6 +1,7 @@
 //! A home that says nothing any more, though its connections are up: a process that stands still, a host that hangs.
 
 use bytes::Bytes;
+use torc_core::bucket::{Bucket, Conflict};
 use torc_core::command::{Command, Options, UpdateKey};
 use torc_core::effect::Input;
 use torc_core::id::{NodeId, RequestId};
@@ -100,4 +101,22 @@ fn a_node_that_stood_still_itself_gives_up_no_home() {
     cluster.run_for_ms(100);
     let outcome = cluster.outcome(asked);
     assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
+}
+
+#[test]
+fn the_only_home_is_waited_for_although_it_says_nothing() {
+    let bucket = Bucket {
+        n: 1,
+        ..Bucket::available(REDIS, "redis", Conflict::Lww)
+    };
+    let mut cluster = Cluster::with_buckets(2, 1, vec![bucket]);
+    let (homes, others) = cluster.preference_list(REDIS, "k");
+    let asked = set(&mut cluster, others[0], "a");
+    let late = cluster.hold_back(homes[0]);
+    cluster.down.push(homes[0]);
+    cluster.run_for_ms(1_000);
+    cluster.down.clear();
+    cluster.wire.extend(late);
+    cluster.deliver();
+    assert!(matches!(cluster.outcome(asked), Some(Outcome::Updated(..))));
 }

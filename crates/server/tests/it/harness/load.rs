@@ -99,10 +99,13 @@ fn run(prefix: &str, mut writer: Http, mut reader: Http, shared: &Shared) -> Wri
     for turn in (0_u64..).take_while(|_| !shared.is_over.load(Ordering::Relaxed)) {
         let path = format!("{prefix}-{}", if turn % 2 == 0 { turn % (2 * HOT_KEYS) } else { turn });
         let before = written.read(&mut reader, &path, STRICT);
-        let context = Vec::from_iter(before.header("torc-context").map(|context| ("torc-context", context)));
+        let mut headers = Vec::from_iter(before.header("torc-context").map(|context| ("torc-context", context)));
+        // On a starved machine a home may fall silent. With an id the next home takes the write; without, it ends `unknown`.
+        let id = turn.to_string();
+        headers.push(("torc-request-id", &id));
         let value = (before.status == 404 || turn % 7 > 0).then(|| turn.to_string());
         let (method, body) = value.as_deref().map_or(("DELETE", ""), |value| ("PUT", value));
-        let answer = writer.send(method, &format!("{path}?{STRICT}"), &context, body.as_bytes());
+        let answer = writer.send(method, &format!("{path}?{STRICT}"), &headers, body.as_bytes());
         answer.expect("an answer").expect(204);
         written.0.insert(path, value);
         shared.writes.fetch_add(1, Ordering::Relaxed);
