@@ -37,7 +37,7 @@ enum Task {
 fn main() -> ExitCode {
     let Torc { common, task } = Torc::parse();
     let result = match task {
-        Task::Dev(args) => dev::run(&args),
+        Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         Task::Bench(args) => bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),

@@ -123,6 +123,13 @@ impl Door<'_> {
         }
     }
 
+    /// True if this node is leaving and no partition needs it. Only then is its removal an orderly end.
+    #[must_use]
+    pub fn has_handed_over(&self) -> bool {
+        let is_leaving = self.cluster.member(self.id).is_some_and(Member::is_leaving);
+        is_leaving && !self.cluster.parts().any(|part| part.names(self.id))
+    }
+
     /// What to propose if the cluster knows this node by another address or release.
     #[must_use]
     pub fn description(&self) -> Option<Command> {

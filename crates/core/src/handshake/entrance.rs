@@ -3,6 +3,8 @@
 //! A node *follows* the process that answers at the first address of its list. A node founds only if it is that process itself
 //! and all others on its list follow it. So lists that differ never make two clusters with a common member, and a first node
 //! that has lost its disk founds nothing while another one knows the cluster or is silent.
+//!
+//! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
 
 use crate::cluster::{Admission, Member, Page};
 use crate::handshake::{Hello, Origin, Reply, check, is_sound};
@@ -14,6 +16,7 @@ use crate::seal::Seals;
 pub struct Entrance {
     own: Hello,
     follows: Option<u64>,
+    seeker: Option<Member>,
 }
 
 /// What follows from a round.
@@ -33,17 +36,31 @@ impl Entrance {
     /// Of a node that says this of itself.
     #[must_use]
     pub fn new(own: Hello) -> Self {
-        Self { own, follows: None }
+        Self {
+            own,
+            follows: None,
+            seeker: None,
+        }
     }
 
     /// What it says to a caller. It refuses nobody for good: without a cluster, nothing says which of the two is wrong.
-    #[must_use]
-    pub fn reply(&self, caller: &Hello, seals: &Seals, origin: Origin) -> Reply {
+    pub fn reply(&mut self, caller: &Hello, seals: &Seals, origin: Origin) -> Reply {
         match check(&self.own, caller, seals, origin) {
             Err(rejection) => Reply::Wait(rejection.to_string()),
-            Ok(()) if caller.standing.is_some() => Reply::Wait("it has not joined yet".into()),
+            Ok(()) if caller.standing.is_some() => {
+                if caller.to.is_some() && seals.takes(caller.seals) {
+                    self.seeker = Some(caller.member.clone());
+                }
+                Reply::Wait("it has not joined yet".into())
+            }
             Ok(()) => Reply::NoCluster(self.own.clone(), self.follows),
         }
+    }
+
+    /// The last member that has looked for a peer here. It is to be asked after those of the list.
+    #[must_use]
+    pub fn seeker(&self) -> Option<&Member> {
+        self.seeker.as_ref()
     }
 
     /// The id that a reply gives to this node, and the page that says so.
@@ -84,6 +101,9 @@ impl Entrance {
             if let Err(why) = self.count(reply, &mut founders) {
                 waits.push(format!("{address}: {why}"));
             }
+        }
+        if let Some(Member { name, .. }) = &self.seeker {
+            waits.push(format!("'{name}', whose cluster has a member at this node's address"));
         }
         if waits.is_empty() {
             Next::Found(founders.iter().map(|hello| hello.member.clone()).collect())

@@ -66,11 +66,11 @@ fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<Verdict, 
 
 /// One round of the node at `at`. Places beyond `nodes` don't answer.
 fn round(nodes: &mut [Entrance], at: usize, list: &[usize]) -> Next {
-    let reply = |node: &Entrance| node.reply(&newcomer(9), &Seals::public(), Origin::Network);
+    let reply = |node: &mut Entrance| node.reply(&newcomer(9), &Seals::public(), Origin::Network);
     let ask = |&to: &usize| {
         (
             format!("place {to}"),
-            nodes.get(to).map(reply).ok_or("silent".to_owned()),
+            nodes.get_mut(to).map(reply).ok_or("silent".to_owned()),
         )
     };
     let replies: Vec<_> = list.iter().map(ask).collect();
@@ -106,6 +106,39 @@ fn a_node_founds_alone_only_if_it_lists_nobody_else() {
         assert_eq!(round(&mut nodes, 0, list), Next::Found(vec![newcomer(1).member]));
     }
     assert!(waits_for(&round(&mut nodes, 0, &[1]), "silent"));
+}
+
+#[test]
+fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
+    let (mut entrance, caller) = (Entrance::new(newcomer(1)), member(2, 1, Some(1)));
+    entrance.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
+    assert!(matches!(entrance.on_round(&[]), Next::Found(_)));
+    entrance.reply(&caller, &Seals::public(), Origin::Network);
+    assert!(waits_for(&entrance.on_round(&[]), "'n2'"));
+}
+
+/// A leaver that was removed by force said that it had left, and its directory was taken for worthless.
+#[test]
+fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
+    let mut cluster = page(CLUSTER_ID, &[]).cluster;
+    cluster
+        .apply(cluster.epoch() + 1, Command::Join(NodeId(5), newcomer(5).member))
+        .expect("a newcomer");
+    for (number, has_handed_over) in [(2, false), (5, true)] {
+        let (id, expected) = (NodeId(number), cluster.epoch());
+        let member = Member {
+            capacity: 0,
+            ..newcomer(number).member
+        };
+        cluster
+            .apply(expected + 1, Command::Describe { expected, id, member })
+            .expect("a member");
+        let cluster = &cluster;
+        assert_eq!(
+            at_n2(|door| Door { id, cluster, ..door }.has_handed_over()),
+            has_handed_over
+        );
+    }
 }
 
 #[test]

@@ -59,7 +59,7 @@ pub async fn answer(
 ///
 /// # Errors
 /// No such cluster runs, or a node does not come up.
-pub async fn add(args: &DevArgs) -> anyhow::Result<ExitCode> {
+pub async fn add(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let base_port = args
         .dir
         .as_deref()
@@ -91,6 +91,10 @@ pub async fn add(args: &DevArgs) -> anyhow::Result<ExitCode> {
             );
         }
         sleep(ready::POLL).await;
+    }
+    if as_json {
+        println!("{}", serde_json::json!({ "nodes": started }));
+        return Ok(ExitCode::SUCCESS);
     }
     if !started.is_empty() {
         cluster_file::print(&started);

@@ -61,10 +61,10 @@ pub struct DevArgs {
 ///
 /// # Errors
 /// What kept it from starting; nothing is left running.
-pub fn run(args: &DevArgs) -> anyhow::Result<ExitCode> {
+pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     if args.add {
-        return runtime.block_on(control::add(args));
+        return runtime.block_on(control::add(args, as_json));
     }
     let plan = Plan::make(args)?;
     runtime.block_on(Supervisor::new(plan, args.restart).run())

@@ -225,7 +225,11 @@ fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
     // A dead node can't tell the supervisor that it was removed.
     assert_eq!(dev.end(Signal::INT), Some(0));
     let dev = Dev::start(&dir, base, &[]);
-    done(&torc(&add));
+    let added = done(&torc(&[&add[..], &["--json"]].concat()));
+    assert_eq!(
+        serde_json::from_str::<Value>(&added).expect("JSON")["nodes"][0]["name"],
+        "n5"
+    );
     kill_process(dev.pids()[1], Signal::KILL).expect("a node of ours");
     eventually("n3 is removed and dropped", Duration::from_secs(60), || {
         torc(&["--addr", dev.text(0, "http"), "cluster", "remove", "n3", "--yes"]);

@@ -87,6 +87,13 @@ fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
     cluster[0].await_ready();
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
     has_all(&cluster[0], "1");
+
+    // With an empty directory it founded a second cluster, although its peers kept calling.
+    cluster[0].stop();
+    std::fs::remove_dir_all(&cluster[0].dir).expect("its directory");
+    cluster[0].start_with(&["--join="]);
+    cluster[0].await_ready();
+    has_all(&cluster[0], "3");
 }
 
 #[test]

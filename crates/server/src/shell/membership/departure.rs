@@ -11,7 +11,7 @@ const FILE: &str = "removed";
 /// How a node ceased to be a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Departure {
-    /// It was asked to hand over what it held.
+    /// It has handed over all that it held.
     Left,
     /// The cluster gave it up.
     Removed,

@@ -16,7 +16,8 @@ use crate::config::peer_address;
 
 /// The first wait before a peer is called again; doubled up to `RETRY_TIME_MAX`.
 const RETRY_TIME_MIN: Duration = Duration::from_millis(20);
-const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
+/// The longest wait between two calls.
+pub const RETRY_TIME_MAX: Duration = Duration::from_millis(500);
 /// How often a node that misses a peer asks elsewhere.
 const SEEK_EVERY: Duration = Duration::from_secs(1);
 
@@ -25,7 +26,8 @@ const SEEK_EVERY: Duration = Duration::from_secs(1);
 enum Source {
     /// From the ring or the configuration.
     Trusted,
-    /// From a caller. Nobody at such an address can end this node.
+    /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is ignored.
+    /// Other pages are taken: such a caller is trusted like any peer.
     Claimed,
 }
 

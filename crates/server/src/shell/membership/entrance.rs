@@ -16,9 +16,10 @@ use torc_core::storage::{LogChange, StoreOp, StoreReply};
 use torc_store::Opened;
 
 use super::call::{Call, Stranger};
+use super::dial::RETRY_TIME_MAX;
 use super::lobby::Lobby;
 use super::{Departure, remembered};
-use crate::config::Config;
+use crate::config::{Config, peer_address};
 use crate::shell::completions::Completions;
 use crate::shell::stop::Stop;
 use crate::shell::{Ports, seed};
@@ -27,7 +28,9 @@ use crate::shell::{Ports, seed};
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
 const ROUND_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Nodes that are started together find one another in this time. After it, the log and clients are told what the node waits for.
-const QUIET_TIME: Duration = Duration::from_secs(1);
+const QUIET_TIME: Duration = Duration::from_secs(2);
+/// A node listens so long before it founds alone. If it is a member that has lost its disk, its peers call in this time.
+const LISTEN_TIME: Duration = RETRY_TIME_MAX.saturating_add(Duration::from_millis(200));
 const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
 /// Gives a store that knows no cluster its first page. `None`: the node was asked to stop before that.
@@ -115,16 +118,22 @@ async fn find_cluster(
     entrance: &RefCell<Entrance>,
     lobby: &Lobby,
 ) -> anyhow::Result<LogChange> {
-    let addresses = addresses(config)?;
+    let listed = addresses(config)?;
     let (began, mut told_at) = (Instant::now(), Instant::now());
     let mut pause = ROUND_PAUSE_MIN;
     loop {
+        let seeker = entrance.borrow().seeker().and_then(peer_address);
+        let mut addresses = listed.clone();
+        addresses.extend(seeker.filter(|address| !listed.contains(address)));
         let round = ask_all(&addresses, hello, entrance).await;
         let next = entrance.borrow_mut().on_round(&round);
         match next {
             Next::Join(id, page) => {
                 tracing::info!(cluster = config.cluster, id = id.0, "this node has joined its cluster");
                 return Ok(page.log_of(id, seed()));
+            }
+            Next::Found(members) if members.len() == 1 && began.elapsed() < LISTEN_TIME => {
+                pause = LISTEN_TIME.saturating_sub(began.elapsed());
             }
             Next::Found(members) => {
                 tracing::info!(
@@ -145,7 +154,7 @@ async fn find_cluster(
             }
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(ROUND_PAUSE_MAX);
+        pause = (pause * 2).clamp(ROUND_PAUSE_MIN, ROUND_PAUSE_MAX);
     }
 }
 
@@ -196,7 +205,7 @@ async fn answer_nodes(listener: &TcpListener, entrance: &Rc<RefCell<Entrance>>, 
         let entrance = Rc::clone(entrance);
         callers.spawn_local(async move {
             let caller = stranger.hello().await?;
-            let reply = entrance.borrow().reply(&caller, &seals, stranger.origin());
+            let reply = entrance.borrow_mut().reply(&caller, &seals, stranger.origin());
             stranger.reply(&reply).await.map(drop)
         });
     }

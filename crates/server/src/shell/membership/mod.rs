@@ -40,8 +40,8 @@ pub struct Membership {
     moved: RefCell<BTreeMap<NodeId, String>>,
     /// The last caller that this node does not know yet: the number of its ring, and its address.
     ahead: Cell<Option<(u64, String)>>,
-    /// This node's capacity in the last ring that had it as a member.
-    capacity: Cell<u32>,
+    /// What the last ring said that had this node as a member.
+    has_handed_over: Cell<bool>,
     departure: Cell<Option<Departure>>,
     departed: Notify,
     /// A link has ended.
@@ -57,7 +57,7 @@ impl Membership {
             own: config.hello(seed()),
             moved: RefCell::default(),
             ahead: Cell::default(),
-            capacity: Cell::new(config.capacity),
+            has_handed_over: Cell::new(false),
             departure: Cell::default(),
             departed: Notify::new(),
             unlinked: Notify::new(),
@@ -87,10 +87,10 @@ impl Membership {
         let mut known = BTreeSet::new();
         loop {
             let ring = common.ring();
-            let Some(own) = ring.member(common.id) else {
+            if ring.member(common.id).is_none() {
                 return self.depart();
-            };
-            self.capacity.set(own.capacity);
+            }
+            self.has_handed_over.set(self.door(&ring).has_handed_over());
             let members: BTreeSet<NodeId> = ring.members().iter().map(|member| member.id).collect();
             for &peer in members.difference(&known).filter(|id| **id != common.id) {
                 spawn_local(dial::keep_link(Rc::clone(&self), peer));
@@ -123,7 +123,7 @@ impl Membership {
     }
 
     fn depart(&self) {
-        let departure = if self.capacity.get() == 0 {
+        let departure = if self.has_handed_over.get() {
             Departure::Left
         } else {
             Departure::Removed
