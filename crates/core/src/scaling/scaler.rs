@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::{Cluster, Command, Member, Phase, Survey};
+use crate::cluster::{Cluster, Command, Member, Obstacle, Phase, Survey, Wish};
 use crate::id::NodeId;
 use crate::scaling::{Decision, History, Limits, Load, decide};
 use crate::time::Time;
@@ -62,6 +62,8 @@ pub struct Order {
 pub enum Action {
     /// Propose this to the cluster group. If it gets lost, it comes again.
     Propose(Command),
+    /// Try this with [`Wish::preview`], and propose it if there is a plan for it. It comes again only after another quiet time.
+    Drain(Wish),
     /// Tell the executor, and call [`Scaler::on_executed`] if that succeeds.
     Execute(Order),
 }
@@ -123,7 +125,11 @@ impl Scaler {
             }
             return None;
         }
-        let decision = decide(&self.history, &self.limits_of(cluster));
+        let present = self.members.len();
+        let decision = match decide(&self.history, &self.limits_of(cluster)) {
+            Decision::Scale(nodes) if nodes > present => Decision::Scale(nodes),
+            other => lacks_room(cluster).map_or(other, Decision::Look),
+        };
         // A number does not say in which data centre nodes are to come or go.
         let dcs: BTreeSet<_> = living(cluster).map(|(_, member)| &member.dc).collect();
         let applies = self.mode == Mode::Apply && dcs.len() == 1;
@@ -135,7 +141,11 @@ impl Scaler {
         });
         match decision {
             _ if !applies || now < self.acts_from => None,
-            Decision::Scale(nodes) => Some(Action::Propose(wish(nodes, cluster))),
+            Decision::Scale(nodes) if nodes > present => Some(Action::Propose(growth(nodes, cluster))),
+            Decision::Scale(nodes) => {
+                self.history = History::new(self.limits.times);
+                Some(Action::Drain(shrinkage(nodes, cluster)))
+            }
             Decision::Stay | Decision::Look(_) => self.order(now, cluster).map(Action::Execute),
         }
     }
@@ -199,9 +209,17 @@ fn living(cluster: &Cluster) -> impl Iterator<Item = (NodeId, &Member)> {
     cluster.members().filter(|(_, member)| !member.is_gone)
 }
 
+/// The node for whose disk a change waits, while nothing moves. More nodes may cure that.
+fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
+    let Phase::Blocked(Obstacle::Full { node, .. }) = cluster.phase() else {
+        return None;
+    };
+    cluster.is_at_rest().then_some(node)
+}
+
 /// Why the load of this moment is no measure.
 fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
-    if cluster.phase() != Phase::Settled {
+    if !cluster.is_settled() && lacks_room(cluster).is_none() {
         let staying = living(cluster).filter(|(_, member)| member.may_hold()).count();
         return Some(State::Changing(staying + cluster.nodes_awaited() as usize));
     }
@@ -229,16 +247,24 @@ fn loads(cluster: &Cluster, survey: &Survey) -> Vec<Load> {
     living(cluster).filter_map(load).collect()
 }
 
-/// One wish for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
-fn wish(nodes: usize, cluster: &Cluster) -> Command {
-    let mut members: Vec<_> = living(cluster)
-        .map(|(id, member)| (ordinal(&member.name), id))
-        .collect();
-    members.sort_unstable();
+/// It is not tried first: there may be no plan until the nodes have come.
+fn growth(nodes: usize, cluster: &Cluster) -> Command {
+    let leaving = living(cluster).filter(|(_, member)| member.is_leaving()).count();
     Command::Wish {
         expected: cluster.epoch(),
-        capacities: members.iter().skip(nodes).map(|(_, id)| (*id, 0)).collect(),
+        capacities: Vec::new(),
         removed: Vec::new(),
-        awaited: if nodes > members.len() { nodes as u32 } else { 0 },
+        awaited: (nodes - leaving) as u32,
+    }
+}
+
+/// One wish for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
+fn shrinkage(nodes: usize, cluster: &Cluster) -> Wish {
+    let mut members: Vec<_> = living(cluster).collect();
+    members.sort_by_key(|(id, member)| (ordinal(&member.name), *id));
+    let leave = members.iter().skip(nodes).map(|(_, member)| member.name.to_string());
+    Wish {
+        leave: leave.collect(),
+        ..Wish::default()
     }
 }

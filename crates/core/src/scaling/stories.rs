@@ -18,6 +18,8 @@ struct World {
     scalers: [Scaler; 2],
     leader: usize,
     now: Time,
+    /// On the disk of each node, which holds a megabyte.
+    room_bytes: u64,
     executor_fails: bool,
     orders: Vec<Order>,
 }
@@ -48,6 +50,7 @@ impl World {
             scalers: [(); 2].map(|()| scaler(mode, Time(0))),
             leader: 0,
             now: Time(0),
+            room_bytes: 1 << 30,
             executor_fails: false,
             orders: Vec::new(),
         }
@@ -73,6 +76,8 @@ impl World {
             let busy_percent = (load / self.cluster.members().count()).min(100) as u8;
             let usage = Usage {
                 busy_percent,
+                data_bytes: 1 << 20,
+                room_bytes: self.room_bytes,
                 is_ready: true,
                 ..Usage::default()
             };
@@ -94,6 +99,11 @@ impl World {
     fn look(&mut self, at: usize) {
         match self.scalers[at].look(self.now, at == self.leader, &self.cluster, &self.survey) {
             Some(Action::Propose(command)) => self.apply(command),
+            Some(Action::Drain(wish)) => {
+                if let Ok(preview) = wish.preview(&self.cluster, &self.survey) {
+                    self.apply(preview.command);
+                }
+            }
             Some(Action::Execute(order)) => {
                 assert!(
                     order.nodes >= self.cluster.members().count(),
@@ -200,4 +210,25 @@ fn a_leader_that_was_paused_gives_no_order_at_once() {
     assert_eq!(world.orders, []);
     world.pass(2, 150);
     assert_eq!(world.ordered(), [3]);
+}
+
+#[test]
+fn no_node_leaves_if_the_others_lack_room() {
+    let mut world = World::new(Mode::Apply, &["a", "b", "c", "d"]);
+    world.room_bytes = 0;
+    world.pass(100, 10);
+    assert!(world.cluster.is_settled());
+    assert_eq!(world.ordered(), [4]);
+}
+
+/// It waited for the ring to settle, which only more nodes could bring about.
+#[test]
+fn a_change_that_waits_for_room_does_not_keep_the_cluster_from_growing() {
+    let mut world = World::new(Mode::Apply, &THREE);
+    world.room_bytes = 0;
+    world.join(&Member::named("t-3"));
+    world.pass(100, 10);
+    assert_eq!(world.state(), State::Hot(NodeId(4)));
+    world.pass(40, 400);
+    assert_eq!(world.ordered(), [4, 8]);
 }

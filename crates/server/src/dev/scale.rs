@@ -6,7 +6,7 @@ use toml::{Table, Value};
 
 use super::plan::NODES_MAX;
 
-/// Short enough to watch: a cluster grows and shrinks again within about a minute.
+/// Short enough to watch.
 const SECONDS: [(&str, i64); 3] = [
     ("grow_after_seconds", 5),
     ("rest_seconds", 10),

@@ -5,6 +5,7 @@ mod executor;
 use std::rc::Rc;
 use std::time::Duration;
 
+use torc_core::cluster::Wish;
 use torc_core::scaling::{Action, Order, Scaler, State};
 use torc_frontends::http::ScalingView;
 
@@ -32,6 +33,7 @@ pub(super) async fn drive(shell: Rc<Shell>) {
     while !shell.common.is_draining() {
         match look(&shell, &mut scaler) {
             Some(Action::Propose(command)) => shell.engine.borrow_mut().propose(command),
+            Some(Action::Drain(wish)) => drain(&shell, wish).await,
             Some(Action::Execute(order)) => execute(&shell, &mut scaler, &order).await,
             None => {}
         }
@@ -51,6 +53,16 @@ fn look(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
         scaling.failure = None;
     }
     action
+}
+
+async fn drain(shell: &Shell, wish: Wish) {
+    let (ring, survey) = (shell.common.ring(), shell.engine.borrow().node().survey());
+    match tokio::task::spawn_blocking(move || wish.preview(ring.cluster(), &survey)).await {
+        Ok(Ok(preview)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(preview.command),
+        Ok(Ok(_)) => {}
+        Ok(Err(objection)) => tracing::warn!(?objection, "autoscaler: all nodes stay: there is no plan for fewer"),
+        Err(error) => tracing::error!(%error, "no plan could be made"),
+    }
 }
 
 async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
