@@ -30,8 +30,9 @@ pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world:
     let home = world.index_of(hint.home);
     let holders = key.homes.iter().filter(|&&home| holds(home)).count();
     // A home that has left since is not waited for.
-    let is_served = holds(home) || !key.homes.contains(&home);
-    let w = answers_of(key.bucket.w, key.homes.len() as u8);
+    let is_served = holds(home) || !key.homes.contains(&home) || world.is_removed(home);
+    let living = key.homes.iter().filter(|home| !world.is_removed(**home)).count();
+    let w = answers_of(key.bucket.w, key.homes.len() as u8).min(living as u8);
     if is_served && holders >= usize::from(w) {
         return Ok(());
     }
