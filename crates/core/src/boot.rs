@@ -8,7 +8,7 @@ use crate::id::{BucketId, NodeId, PartitionId, Place, Token};
 use crate::message::{Boot, BootReply, Generations, Message};
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
-use crate::storage::{BootState, CleanMarker, Generation, Meta, PeerMemory, StoreOp};
+use crate::storage::{BootState, CleanMarker, Generation, Holding, Meta, PeerMemory, StoreOp};
 use crate::time::Time;
 
 /// How long a node that was stopped cleanly is not ready for want of confirmations, in milliseconds.
@@ -36,7 +36,7 @@ pub struct Boots {
     confirmed: BTreeSet<NodeId>,
     /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has joined since.
     witnesses: BTreeSet<NodeId>,
-    /// Places of which the disk held hints, and since which epoch of each.
+    /// Places of which the disk held hints or an unfinished copy, and since which epoch of each.
     kept_since: Vec<(PartitionId, BucketId, u64)>,
     started: Time,
     peers: BTreeMap<NodeId, PeerMemory>,
@@ -58,7 +58,13 @@ impl Boots {
     #[must_use]
     pub fn new(state: &BootState, site: &Site) -> Self {
         let members = site.places.members().iter().map(|member| member.id);
-        let kept: BTreeSet<Place> = state.hints.iter().map(|hint| site.places.place_of(&hint.key)).collect();
+        let copying = state
+            .holdings
+            .iter()
+            .filter(|held| held.1 == Holding::Copying)
+            .map(|held| held.0);
+        let hinted = state.hints.iter().map(|hint| site.places.place_of(&hint.key));
+        let kept: BTreeSet<Place> = hinted.chain(copying).collect();
         let since = |(partition, bucket)| (partition, bucket, site.generation(partition, bucket).epoch.0);
         Self {
             witnesses: members.filter(|node| *node != site.id).collect(),
@@ -247,7 +253,7 @@ impl Boots {
         self.lineage.len() > 1
     }
 
-    /// Hints of these places are still kept: the others are nobody's concern any more.
+    /// Something of these places is still kept: the others are nobody's concern any more.
     pub fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
         self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
     }

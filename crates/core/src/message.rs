@@ -478,7 +478,7 @@ pub struct Boot {
     pub must_learn: bool,
     /// The reap generations that it has promised, where there are any.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
-    /// Places of which its disk held hints, and since which epoch of each.
+    /// Places of which its disk held hints or an unfinished copy, and since which epoch of each.
     pub kept_since: Vec<(PartitionId, BucketId, u64)>,
 }
 

@@ -42,7 +42,7 @@ use crate::replica::{Asker, Replica};
 use crate::ring::Ring;
 use crate::scrub::Scrub;
 use crate::site::{Local, Site};
-use crate::storage::{BootState, StoreReply};
+use crate::storage::{BootState, Holding, StoreReply};
 use crate::time::{HlcClock, Now, Time};
 
 /// How often an idle node says something to its peers, in milliseconds.
@@ -346,7 +346,9 @@ impl Node {
         }
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
-        self.boots.retain_kept(|place| self.hints.has_for(place, &self.site));
+        self.boots.retain_kept(|place| {
+            self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
+        });
         self.boots.go_on(&mut self.site);
         self.reaping.on_tick(&mut self.site);
         self.mend();

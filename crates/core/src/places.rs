@@ -146,6 +146,15 @@ impl Places {
         self.ring.homes(place)
     }
 
+    /// How many of these homes can ever answer: the others were removed.
+    #[must_use]
+    pub fn living(&self, homes: &[Home]) -> usize {
+        homes
+            .iter()
+            .filter(|home| self.ring.member(home.node).is_some())
+            .count()
+    }
+
     /// The homes of a record, in order.
     #[must_use]
     pub fn homes_of(&self, key: &RecordKey) -> Homes {

@@ -511,6 +511,16 @@ impl Site {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
+    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that reaps under this epoch or a
+    /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
+    pub fn begin_keeping(&mut self, place: Place) {
+        let (own, epoch) = (self.generation(place.0, place.1), self.places.epoch_at(place));
+        if own.epoch != epoch {
+            let reaped = 0;
+            self.keep_generation(place.0, place.1, Generation { epoch, reaped, ..own });
+        }
+    }
+
     /// Keeps a generation durably; the answer comes under the token.
     pub fn keep_generation(&mut self, partition: PartitionId, bucket: BucketId, generation: Generation) -> Token {
         self.generations.insert((partition, bucket), generation);

@@ -40,6 +40,7 @@ impl Cluster {
             }
         }
         moves.extend(coming.into_iter().map(|takes| (None, Some(takes))));
+        going.sort_by_key(|node| !self.was_removed(*node));
         moves.extend(going.into_iter().map(|gives| (Some(gives), None)));
         let pair = |(gives, takes)| Move { place, gives, takes };
         moves.into_iter().map(pair).collect()

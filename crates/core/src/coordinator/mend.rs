@@ -21,7 +21,7 @@ impl Mend {
     /// Asks the homes; `None` if there are no others, or this node is no home any more.
     pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
         let homes = site.places.homes_of(&key);
-        if homes.len() < 2 || homes.iter().all(|home| home.node != site.id) {
+        if site.places.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
             site.damage.on_mended(&key, Mended::Never, site.now.time);
             return None;
         }
@@ -40,7 +40,7 @@ impl Mend {
         let answered = self.round.answered();
         let mended = if self.round.has_counted(site.id) {
             Mended::Readable
-        } else if answered.answered + 1 == answered.n {
+        } else if usize::from(answered.answered) + 1 == site.places.living(&site.places.homes_of(&self.key)) {
             self.round.repair(site);
             Mended::Sent
         } else {

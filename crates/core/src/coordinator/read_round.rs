@@ -347,7 +347,7 @@ impl ReadRound {
         let merged = self.merge(&self.answers);
         let clears = self.clears();
         for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node)) {
-            let mendable = answer.damaged.iter().filter(|key| self.may_mend(key));
+            let mendable = answer.damaged.iter().filter(|key| self.may_mend(key, site));
             // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.
             let empty: Records = mendable
                 .filter(|key| merged.record(key).is_none())
@@ -357,7 +357,7 @@ impl ReadRound {
                 .records
                 .iter()
                 .filter(|record| !self.holds(answer, record))
-                .filter(|record| !answer.damaged.contains(&record.0) || self.may_mend(&record.0))
+                .filter(|record| !answer.damaged.contains(&record.0) || self.may_mend(&record.0, site))
                 .cloned()
                 .chain(empty)
                 .chain(clears.iter().filter(|clear| !self.holds(answer, clear)).cloned())
@@ -388,14 +388,14 @@ impl ReadRound {
 
     /// A damaged record is mended only from all other homes together: until then what its home had acknowledged is unknown.
     /// Homes whose record is damaged too have nothing to add, but one home at least must know the record.
-    fn may_mend(&self, key: &RecordKey) -> bool {
+    fn may_mend(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();
             !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
         };
         let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node));
         let mut answers = of_homes.map(|(_, answer)| answer);
-        answers.clone().count() == usize::from(self.tally.n())
+        answers.clone().count() >= site.places.living(&self.homes)
             && answers.clone().all(speaks_of)
             && answers.any(|answer| !answer.damaged.contains(key))
     }

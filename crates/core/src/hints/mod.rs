@@ -331,7 +331,10 @@ impl Hints {
         record: &Arc<Record>,
         site: &mut Site,
     ) -> Option<(Arc<Record>, Wall)> {
-        self.begin_keeping(site.places.place_of(key), site);
+        let place = site.places.place_of(key);
+        if !self.has_for(place, site) {
+            site.begin_keeping(place);
+        }
         let now = site.now.wall;
         let of_home = self.kept.entry(home).or_default();
         let Some(hint) = of_home.get_mut(key) else {

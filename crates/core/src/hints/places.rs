@@ -8,7 +8,6 @@ use crate::id::Place;
 use crate::key::RecordKey;
 use crate::quorum::Home;
 use crate::site::Site;
-use crate::storage::Generation;
 
 impl Hints {
     /// True if there may be a hint for a place: what it says may be older than what its homes agree on.
@@ -34,23 +33,6 @@ impl Hints {
     pub fn old_places(&self, site: &Site) -> BTreeSet<Place> {
         let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
         kept.map(|(key, _)| site.places.place_of(key)).collect()
-    }
-
-    /// The disk notes the epoch before it takes the first hint of a place. A home that reaps under this epoch or a later one has
-    /// asked this node. So a disk that holds the hint and lacks that promise is an old one.
-    pub(super) fn begin_keeping(&self, place: Place, site: &mut Site) {
-        let (own, epoch) = (site.generation(place.0, place.1), site.places.epoch_at(place));
-        if own.epoch != epoch && !self.has_for(place, site) {
-            site.keep_generation(
-                place.0,
-                place.1,
-                Generation {
-                    epoch,
-                    reaped: 0,
-                    ..own
-                },
-            );
-        }
     }
 
     /// The ring has changed: hints that could not be sent may have other homes now.

@@ -80,6 +80,10 @@ impl Node {
         if self.rebuild.begin(place, aim, &self.site) {
             self.on_pulled(place, aim);
         } else if self.site.holdings.of(place) != Some(meanwhile) {
+            // Its hints may be older than the copy.
+            if aim == Aim::FirstCopy && !self.hints.has_for(place, &self.site) {
+                self.site.begin_keeping(place);
+            }
             self.hold(place, Some(meanwhile));
         }
     }
