@@ -1,5 +1,7 @@
 //! How the ring changes in a run: the part of the scenario that [`crate::operator`] carries out.
 
+use std::ops::Range;
+
 use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::causality::ContextLimits;
 use torc_core::id::BucketId;
@@ -10,6 +12,8 @@ use crate::scenario::{FaultKind, Scenario, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
 pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
+/// Those of them in which clients also delete their keys, and nodes forget them.
+pub const REAPING_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 /// In all runs from this seed on, the ring changes and nothing else goes wrong.
 pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// Of its own, so that it moves nothing else.
@@ -116,7 +120,8 @@ impl Scenario {
         self.hostile_us = self.hostile_us.min(30_000_000);
         self.rest_us = 1_000_000;
         if let Some(plan) = &mut self.reaping {
-            plan.away = plan.away.map(|_| chance.index(hosts));
+            plan.away = plan.away.filter(|_| chance.percent(50)).map(|_| chance.index(hosts));
+            plan.faulty_us = plan.faulty_us.min(300_000_000);
         }
         // No other bucket in memory can be given another n.
         for bucket in self

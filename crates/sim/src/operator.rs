@@ -1,16 +1,18 @@
 //! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it removes lost
 //! nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many get lost.
 
-use torc_core::cluster::{Command, Copies, Homes, Part, Phase, Place, Steward};
+use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, Phase, Place, Steward};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
+use torc_core::time::Time;
 
 use crate::chance::Chance;
 use crate::changes::{Deed, RingPlan};
 use crate::scenario::FaultKind;
 use crate::scratch;
+use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, World};
 
@@ -21,12 +23,22 @@ const TEND_US: u64 = 250_000;
 /// Shortest and longest time between two deeds while clients rest, in microseconds: reaping needs minutes without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 
+/// How long a host is away that was caught in a move, in microseconds: longer than reaping takes.
+const CAUGHT_US: u64 = 230_000_000;
+
+/// How long a removed node may go on running in the calm, in microseconds.
+const RETURN_US: u64 = 10_000_000;
+
 /// See the module.
 #[derive(Debug)]
 pub struct Operator {
     chance: Chance,
     /// By host.
     stewards: Vec<Steward>,
+    /// A host was caught in the middle of a move.
+    has_caught: bool,
+    /// No deed is done before then.
+    idle_until_us: u64,
     until_us: u64,
 }
 
@@ -40,6 +52,8 @@ impl Operator {
         Self {
             chance: Chance::new(world.scenario.seed, STREAM),
             stewards: world.hosts.iter().map(|_| Steward::default()).collect(),
+            has_caught: false,
+            idle_until_us: 0,
             until_us,
         }
     }
@@ -53,7 +67,9 @@ impl Operator {
             let is_late = self.chance.percent(35) && !leads(host, world);
             world.hosts[host].hears_late_us = u64::from(is_late) * self.chance.below(plan.late_us_max);
         }
-        if let Some(command) = self.draw(&plan, world) {
+        if world.now_us >= self.idle_until_us
+            && let Some(command) = self.draw(&plan, world)
+        {
             self.propose(command, world);
         }
         let (low, high) = if world.now_us < world.scenario.hostile_us {
@@ -179,6 +195,7 @@ impl Operator {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
         if world.now_us < world.scenario.hostile_us {
             scratch::ask(&mut self.chance, world);
+            self.catch(world);
         }
         if self.chance.percent(25) {
             rescue(self.chance.index(world.hosts.len()), world);
@@ -193,13 +210,36 @@ impl Operator {
         }
     }
 
+    /// Shortly before clients delete their keys, a host that is no home of what it holds goes away for minutes. Or its disk is
+    /// copied, and comes back when the keys are forgotten.
+    fn catch(&mut self, world: &mut World) {
+        if self.has_caught || world.scenario.reaping.is_none() || world.now_us < world.scenario.hostile_us / 2 {
+            return;
+        }
+        let holds_for_others = |host: &usize| {
+            let disk = &world.hosts[*host].disk;
+            disk.hints() > 0 || disk.all_names().iter().any(|name| !world.takes_writes(*host, name))
+        };
+        let Some(host) = world.standing(Standing::Wanted).find(holds_for_others) else {
+            return;
+        };
+        self.has_caught = true;
+        if self.chance.percent(60) || world.hosts.iter().any(|host| host.has_old_disk) {
+            self.idle_until_us = world.now_us + CAUGHT_US;
+            world.kill(host, Death::Process, CAUGHT_US);
+        } else {
+            world.scenario.restored = host;
+            world.hosts[host].copy = Some(world.hosts[host].disk.copy());
+        }
+    }
+
     fn run_steward(&mut self, host: usize, world: &mut World) {
         let this = &world.hosts[host];
         let Some(node) = this.node.as_ref().filter(|_| leads(host, world) && !this.is_paused) else {
             self.stewards[host] = Steward::default();
             return;
         };
-        let now = torc_core::time::Time(world.now_us);
+        let now = Time(world.now_us);
         let chore = self.stewards[host].look(now, node.ring().cluster(), &node.survey());
         if let Some(command) = chore.and_then(|chore| chore.work()) {
             world.step(host, Input::Propose(Box::new(command)));
@@ -218,14 +258,14 @@ impl Operator {
         for host in 0..world.hosts.len() {
             if world.is_removed(host)
                 && world.hosts[host].standing != Standing::Gone
-                && world.now_us > self.until_us + 10_000_000
+                && world.now_us > self.until_us + RETURN_US
             {
                 world.destroy(host);
             }
         }
         let is_stuck = matches!(
             world.ring.cluster().phase(),
-            Phase::Aborted | Phase::Blocked(torc_core::cluster::Obstacle::TooFewNodes { .. })
+            Phase::Aborted | Phase::Blocked(Obstacle::TooFewNodes { .. })
         );
         is_stuck.then(|| {
             wish(

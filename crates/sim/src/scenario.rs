@@ -8,7 +8,7 @@ use torc_core::limits::{RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
 use torc_core::quorum::QuorumSize;
 
 use crate::chance::Chance;
-use crate::changes::{MOVING_SEEDS_FROM, RingPlan};
+use crate::changes::{REAPING_SEEDS, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -208,15 +208,13 @@ impl Scenario {
         }
         let mut contexts = Chance::new(seed, 11);
         let mut reaping = Chance::new(seed, 7);
-        let reaping = reaping
-            .percent(if seed >= MOVING_SEEDS_FROM { 25 } else { 15 })
-            .then(|| ReapingPlan {
-                every_us: reaping.pick(&[2_000_000, 10_000_000]),
-                faulty_us: reaping.between(200, 600) * 1_000_000,
-                away: reaping.percent(40).then(|| reaping.index(nodes)),
-                hints_are_paused: reaping.percent(60),
-                keys_live_on: contexts.percent(60),
-            });
+        let reaping = (reaping.percent(15) || REAPING_SEEDS.contains(&seed)).then(|| ReapingPlan {
+            every_us: reaping.pick(&[2_000_000, 10_000_000]),
+            faulty_us: reaping.between(200, 600) * 1_000_000,
+            away: reaping.percent(40).then(|| reaping.index(nodes)),
+            hints_are_paused: reaping.percent(60),
+            keys_live_on: contexts.percent(60),
+        });
         let contexts = draw_contexts(&mut contexts, reaping.is_some());
         let mut clears = Chance::new(seed, CLEARS_STREAM);
         let is_calm = faults.is_empty();

@@ -18,7 +18,11 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
             continue;
         }
         let holders = history.holders(id, world).len();
-        if holders < usize::from(places::least(put.size, &key.homes, world.scenario.dcs)) {
+        let stays = |home: &&usize| world.hosts[**home].standing == Standing::Wanted;
+        if holders
+            < usize::from(places::least(put.size, &key.homes, world.scenario.dcs))
+                .min(key.homes.iter().filter(stays).count())
+        {
             let words = format!(
                 "put {id} of {:?} was acknowledged at w={}, and of its homes {:?} only {holders} hold it",
                 key.name,

@@ -457,7 +457,10 @@ impl Disk {
         ] {
             self.log.push_back(entry);
         }
-        self.sync_in_background();
+        // A store whose first sync fails does not open.
+        if self.mode != SyncMode::Lying {
+            self.make_durable(self.log.len());
+        }
         found
     }
 
