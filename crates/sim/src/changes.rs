@@ -112,6 +112,9 @@ impl Scenario {
         }
         let spares = if deeds.contains(&D::Join) { 2 } else { 0 };
         self.beside_faults(deeds, spares, chance);
+        if chance.percent(40) {
+            self.let_copies_differ();
+        }
         let hosts = self.hosts();
         self.dcs = 1;
         self.restored = chance.index(hosts);
@@ -131,6 +134,14 @@ impl Scenario {
         {
             bucket.durability = Durability::Buffered;
         }
+    }
+
+    /// Many writes miss a home, and little mends that: a move that reads too few homes finds nothing to cover up for it.
+    fn let_copies_differ(&mut self) {
+        self.compares_late = true;
+        self.network.loss = 100;
+        self.load.keys = 24;
+        self.load.strict = 100;
     }
 
     fn calm_all_but_the_ring(&mut self, chance: &mut Chance) {

@@ -61,7 +61,7 @@ pub struct Key {
     pub target: Target,
     /// Hosts of its homes.
     pub homes: Vec<usize>,
-    /// Who may stand in for them, or ever could.
+    /// Who may stand in for them. Where the ring changes, any host may still keep a hint.
     pub stand_ins: Vec<usize>,
     /// Since when one of its homes is changing.
     pub changing_since_us: Option<u64>,

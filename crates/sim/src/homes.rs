@@ -28,11 +28,10 @@ impl History {
         let homes = part.readers().iter().map(|node| world.index_of(*node)).collect();
         let before: Vec<usize> = std::mem::replace(&mut key.homes, homes);
         let has_changed = before.len() != key.homes.len() || before.iter().any(|home| !key.homes.contains(home));
-        for host in part.stand_ins.iter().map(|node| world.index_of(*node)) {
-            if !key.stand_ins.contains(&host) {
-                key.stand_ins.push(host);
-            }
-        }
+        key.stand_ins = match world.scenario.ring {
+            Some(_) => (0..world.hosts.len()).collect(),
+            None => part.stand_ins.iter().map(|node| world.index_of(*node)).collect(),
+        };
         // A copy was lost after the home that goes may have been read. That is as if it had been lost after the change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
         key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));

@@ -3,7 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use torc_core::background::{PaceChange, Work};
+use torc_core::background::Work;
 use torc_core::effect::Notice;
 use torc_core::id::RequestId;
 use torc_core::node::Node;
@@ -148,6 +148,9 @@ impl Run {
 
     fn play(&mut self) -> Result<(), Violation> {
         self.go_on_until(self.hostile_until_us)?;
+        if self.world.scenario.compares_late {
+            (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
+        }
         // Clients rest, while now and then something goes on going wrong, for as long as it takes to forget something.
         let faulty_us = self.world.scenario.reaping.as_ref().map_or(0, |plan| plan.faulty_us);
         self.go_on_for(faulty_us)?;
@@ -195,7 +198,7 @@ impl Run {
         }
         for host in 0..self.world.hosts.len() {
             if is_hostile && plan.hints_are_paused {
-                self.pause_hints(host, true);
+                self.world.pause_work(host, Work::Hints, true);
             }
             self.world.reap(host);
         }
@@ -217,15 +220,6 @@ impl Run {
             self.world
                 .kill(host, Death::Process, self.hostile_until_us / 2 + AWAY_US);
         }
-    }
-
-    /// Nobody hands over what this host keeps for others, or it does again.
-    fn pause_hints(&mut self, host: usize, paused: bool) {
-        let change = PaceChange {
-            paused: Some(paused),
-            ..PaceChange::default()
-        };
-        self.world.control(host, Work::Hints, change);
     }
 
     /// Lets everything happen until a time.
@@ -402,7 +396,7 @@ impl Run {
             world.tell_health(host);
         }
         for host in 0..self.world.hosts.len() {
-            self.pause_hints(host, false);
+            self.world.pause_work(host, Work::Hints, false);
         }
         self.look()?;
         let late_us = self.world.scenario.network.tail_us_max.max(CLOCKS_SETTLE_US);

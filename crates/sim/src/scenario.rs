@@ -182,6 +182,8 @@ pub struct Scenario {
     pub reaping: Option<ReapingPlan>,
     /// Whether and how the ring changes.
     pub ring: Option<RingPlan>,
+    /// Anti-entropy is paused while clients work.
+    pub compares_late: bool,
     /// What contexts may hold: in some runs so little that they are pruned and folded.
     pub contexts: ContextLimits,
 }
@@ -275,6 +277,7 @@ impl Scenario {
             rest_us: Chance::new(seed, REST_STREAM).pick(&[60, 60, 300, 1_200]) * 1_000_000,
             reaping,
             ring: None,
+            compares_late: false,
             contexts,
         };
         if Chance::new(seed, 8).percent(RESTARTS_PERCENT) {

@@ -75,6 +75,9 @@ impl World {
         let at = now_us + self.scenario.disk.interval_us;
         self.schedule(at, Event::Background(host, boot));
         self.tell_health(host);
+        if self.scenario.compares_late && now_us < self.scenario.hostile_us {
+            self.pause_work(host, Work::AntiEntropy, true);
+        }
         for peer in 0..self.hosts.len() {
             if peer != host {
                 self.connect(host, peer);
@@ -223,6 +226,15 @@ impl World {
                 ..PaceChange::default()
             },
         );
+    }
+
+    /// An operator pauses a host's background work, or lets it go on.
+    pub fn pause_work(&mut self, host: usize, work: Work, paused: bool) {
+        let change = PaceChange {
+            paused: Some(paused),
+            ..PaceChange::default()
+        };
+        self.control(host, work, change);
     }
 
     /// An operator changes how a host's background work goes.
