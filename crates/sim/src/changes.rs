@@ -99,6 +99,10 @@ impl Scenario {
                 .filter(|_| chance.percent(50)),
         );
         if chance.percent(65) {
+            // A bucket gets another n only while nothing of it moves.
+            if chance.percent(40) {
+                deeds = vec![D::Resize; 3];
+            }
             deeds.extend(
                 [D::Resize, D::Leave, D::Lose, D::GiveUp]
                     .iter()

@@ -83,6 +83,12 @@ impl Operator {
         );
     }
 
+    /// Partitions move once more, in the calm.
+    pub fn move_again(&mut self, world: &mut World) {
+        let command = self.plan(Self::moved, world);
+        self.propose(command, world);
+    }
+
     fn draw(&mut self, plan: &RingPlan, world: &mut World) -> Option<Command> {
         let host = self.chance.index(world.hosts.len());
         let expected = world.ring.epoch().number;

@@ -177,6 +177,9 @@ impl Run {
     /// Everything dead is forgotten; then the one disk that is ever replaced is replaced by the copy of long ago.
     fn reap_in_calm(&mut self) -> Result<(), Violation> {
         self.go_on_for(REAP_US)?;
+        if self.world.scenario.ring.is_some() {
+            self.move_after_reaping()?;
+        }
         let host = self.world.scenario.restored;
         if self.world.hosts[host].copy.is_some() {
             self.world.restore(host, 1_000_000);
@@ -185,6 +188,17 @@ impl Run {
         }
         self.become_whole()?;
         self.heal_unread()
+    }
+
+    /// New homes and stand-ins have promised nothing to reaping. All nodes meet anew, and compare their promises.
+    fn move_after_reaping(&mut self) -> Result<(), Violation> {
+        self.operator.move_again(&mut self.world);
+        self.go_on_for(ROUND_US)?;
+        self.become_whole()?;
+        for host in 0..self.world.hosts.len() {
+            (0..host).for_each(|peer| self.world.connect(host, peer));
+        }
+        self.go_on_for(ROUND_US)
     }
 
     /// Operators look for what may be forgotten, again and again.
