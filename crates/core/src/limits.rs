@@ -126,6 +126,8 @@ pub const PULL_RECORDS_MAX: u32 = 250;
 pub const PULL_BYTES_MAX: usize = 1 << 20;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
 pub const PULLS_MAX: usize = 4;
+/// The same for a rebuild. The node counts for no read meanwhile, and even an empty partition takes a round trip.
+pub const PULLS_MAX_REBUILDING: usize = 16;
 /// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
 pub const PULLS_GIVEN_MAX: usize = 32;
 /// Fewest and most partitions of a ring.

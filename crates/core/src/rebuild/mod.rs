@@ -15,7 +15,7 @@ use crate::causality::codec;
 use crate::causality::codec::record_hash;
 use crate::id::{BucketId, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
-use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX};
+use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
 use crate::message::{Message, Pull, PullReply};
 use crate::rebuild::sources::Sources;
 pub use crate::rebuild::sources::{Aim, Lack};
@@ -149,7 +149,12 @@ impl Rebuild {
         if site.is_unsettled || site.out_of_service {
             return;
         }
-        while self.pulling.len() + merging < PULLS_MAX
+        let pulls_max = if self.begun.is_empty() {
+            PULLS_MAX
+        } else {
+            PULLS_MAX_REBUILDING
+        };
+        while self.pulling.len() + merging < pulls_max
             && let Some((aim, place, from, range)) = self.choose(site)
         {
             let pulling = Pulling {
