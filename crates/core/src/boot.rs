@@ -350,9 +350,9 @@ fn is_foreign(known: &PeerMemory, boot: &Boot) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{is_foreign, remember};
-    use crate::message::Boot;
-    use crate::storage::PeerMemory;
+    use super::*;
+    use crate::id::Epoch;
+    use crate::reaping::tests::alone;
 
     fn boot(incarnation: u64, lineage: &[u64], settled: bool) -> Boot {
         Boot {
@@ -408,6 +408,30 @@ mod tests {
             (boot(11, &[11, 28, 29, 31], false), false),
         ]);
         assert_eq!(known.heard, [31, 0, 0, 0]);
+    }
+
+    /// The ring has changed since the homes forgot something, so it does not say who stood in then.
+    #[test]
+    fn a_disk_is_old_if_it_has_kept_hints_since_before_a_reaping_that_it_does_not_know() {
+        let mut site = alone();
+        let (partition, bucket) = (PartitionId(3), BucketId(1));
+        let (pinned, reaped, epoch) = (2, 2, Epoch(7));
+        site.keep_generation(partition, bucket, Generation { pinned, reaped, epoch });
+        let is_old = |since, pinned| {
+            let (kept_since, pinned) = (vec![(partition, bucket, since)], vec![(partition, bucket, pinned)]);
+            is_behind(
+                NodeId(9),
+                &Boot {
+                    kept_since,
+                    pinned,
+                    ..boot(1, &[11], false)
+                },
+                &site,
+            )
+        };
+        assert!(is_old(7, 1));
+        assert!(!is_old(7, 2), "it knows its promise");
+        assert!(!is_old(8, 0), "it came later, and has promised nothing");
     }
 
     #[test]

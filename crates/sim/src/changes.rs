@@ -6,6 +6,7 @@ use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::causality::ContextLimits;
 use torc_core::id::BucketId;
 use torc_core::limits::RUNNING_MAX_DEFAULT;
+use torc_core::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::scenario::{FaultKind, Scenario, draw_network};
@@ -184,6 +185,21 @@ impl Scenario {
             n: 3,
             ..Bucket::available(BucketId(2), "redis", Conflict::Lww)
         };
+        if moves && chance.percent(60) {
+            self.rely_on_single_homes(chance);
+        }
+    }
+
+    /// One home is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments open.
+    fn rely_on_single_homes(&mut self, chance: &mut Chance) {
+        for bucket in &mut self.buckets {
+            (bucket.n, bucket.r, bucket.w) = (chance.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
+        }
+        self.disk.sync_us = chance.pick(&[(50, 300), (5_000, 50_000)]);
+        self.load.strict = 100;
+        self.load.keys = 12;
+        self.load.think_us_max = 20_000;
+        self.partitions = self.partitions.min(4);
     }
 
     /// The ring changes, and nothing else goes wrong.

@@ -2,10 +2,13 @@
 //! key is read at all homes, the checkers judge.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use torc_core::background::Work;
+use torc_core::causality::Record;
 use torc_core::effect::Notice;
 use torc_core::id::RequestId;
+use torc_core::key::RecordKey;
 use torc_core::node::Node;
 use torc_core::outcome::Outcome;
 use torc_core::storage::Room;
@@ -319,26 +322,7 @@ impl Run {
                 self.on_forgotten(forgot, host, &changed);
                 Ok(())
             }
-            Happening::Removed(host, name, record) => {
-                let is_settling = self.world.hosts[host].node.as_ref().is_some_and(Node::is_settling);
-                let this = &self.world.hosts[host];
-                if is_settling
-                    || (this.has_old_disk && this.disk.is_clearing(self.world.ring.partitions().place_of(&name)))
-                {
-                    // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
-                    self.redis.on_lost(&name);
-                    self.crowd.on_lost(&name, &mut self.world);
-                    let before = Records::from([(name, record)]);
-                    self.history.on_lost(host, &before, Loss::Known, &self.world);
-                    return Ok(());
-                }
-                // Who is no home any more clears out.
-                if !self.world.takes_writes(host, &name) {
-                    return Ok(());
-                }
-                self.history.on_reaped(&name, &record);
-                reaping::check_removed(&self.history, host, &name, &record, &self.world)
-            }
+            Happening::Removed(host, name, record) => self.on_removed(host, name, record),
             Happening::Delivered(host, hint) => {
                 hints::check_delivered(&self.history, host, &hint, &self.world)?;
                 self.history.on_hint_gone(&hint.key, &self.world);
@@ -376,6 +360,25 @@ impl Run {
                 Ok(())
             }
         }
+    }
+
+    fn on_removed(&mut self, host: usize, name: RecordKey, record: Arc<Record>) -> Result<(), Violation> {
+        let (this, place) = (&self.world.hosts[host], self.world.ring.partitions().place_of(&name));
+        let is_clearing = this.disk.is_clearing(place);
+        if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
+            // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
+            self.redis.on_lost(&name);
+            self.crowd.on_lost(&name, &mut self.world);
+            let before = Records::from([(name, record)]);
+            self.history.on_lost(host, &before, Loss::Known, &self.world);
+            return Ok(());
+        }
+        // A node that reads don't ask may clear out: it has left, or begins its copy anew.
+        if is_clearing && self.world.ring.homes(place).iter().all(|home| home.node != this.id) {
+            return Ok(());
+        }
+        self.history.on_reaped(&name, &record);
+        reaping::check_removed(&self.history, host, &name, &record, &self.world)
     }
 
     fn on_forgotten(&mut self, forgot: Forgot, host: usize, changed: &Changed) {

@@ -49,9 +49,10 @@ impl History {
             let siblings = record.as_siblings().map_or(&[][..], |record| &record.siblings[..]);
             siblings.iter().any(|sibling| sibling.0 == dot)
         };
-        let at_home = |&home: &usize| world.believed(home, &key.name).is_some_and(|record| shows(record));
+        // A node that has not heard of a change still reads the home that goes.
+        let at_home = |home: usize| world.vouched_for(home, &key.name).is_some_and(|record| shows(record));
         let kept = |&host: &usize| world.kept(host, &key.name).any(shows);
-        key.homes.iter().any(at_home) || key.stand_ins.iter().any(kept)
+        (0..world.hosts.len()).any(at_home) || key.stand_ins.iter().any(kept)
     }
 
     /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first had replaced? Only its own
