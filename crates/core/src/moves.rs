@@ -65,7 +65,8 @@ pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Opti
         return Some(Step::Clear(node));
     }
     let lives = |node: &NodeId| !cluster.was_removed(*node);
-    let Some(change) = part.change else {
+    let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Newcomer;
+    let Some(change) = part.change.filter(|_| !is_second) else {
         // Homes go without a successor when all newcomers have come.
         let is_own = |(at, next): &(usize, Move)| next.takes == Some(node) || (*at == 0 && next.takes.is_none());
         part.goal.as_ref().filter(|goal| goal.contains(&node))?;

@@ -119,11 +119,35 @@ pub enum Mutant {
     DecisionForgotten,
     /// Who does not vote in the cluster group never asks what it has decided.
     NewsUnasked,
+    /// A copy that was called off stays on the disk.
+    CopyKept,
+    /// Dead records are forgotten while a newcomer copies their partition.
+    ReapUnderGoal,
+    /// Dead records are forgotten before a former home or stand-in has cleared out.
+    ReapBesideFormer,
+    /// A former stand-in says that it has cleared out while it keeps a hint.
+    HintsStray,
+    /// A new home does not take over what was promised to reaping.
+    NewHomeIsOld,
+    /// A second change of a partition begins before the first has ended.
+    TwoAtOnce,
+    /// A page without records does not count for a first copy.
+    EmptyNeverArrives,
+    /// A giver that is merely away is taken for gone.
+    GoneUnsaid,
+    /// Without a complete giver, a taker reads only one home.
+    LostGiverUnread,
+    /// Homes that stay do not read the one that goes without a successor.
+    ShrinkUnread,
+    /// A node without a vote names its last leader for ever.
+    LostLeaderNamed,
+    /// A node that has cleared out merges the late answer of a comparison.
+    FormerTakesWrites,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 54] = [
+    pub const ALL: [Self; 66] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -178,6 +202,18 @@ impl Mutant {
         Self::LeaverNotTold,
         Self::DecisionForgotten,
         Self::NewsUnasked,
+        Self::CopyKept,
+        Self::ReapUnderGoal,
+        Self::ReapBesideFormer,
+        Self::HintsStray,
+        Self::NewHomeIsOld,
+        Self::TwoAtOnce,
+        Self::EmptyNeverArrives,
+        Self::GoneUnsaid,
+        Self::LostGiverUnread,
+        Self::ShrinkUnread,
+        Self::LostLeaderNamed,
+        Self::FormerTakesWrites,
     ];
 }
 

@@ -137,7 +137,12 @@ impl Places {
     /// True if nothing moves in a place, and nobody has to clear out there: only then may something be forgotten.
     #[must_use]
     pub fn is_at_rest(&self, place: Place) -> bool {
-        self.part(place).is_some_and(Part::is_at_rest) && self.is_in_time(self.epoch_at(place), place)
+        let rests = |part: &Part| {
+            part.change.is_none()
+                && (part.goal.is_none() || active(Mutant::ReapUnderGoal))
+                && (part.former.is_empty() || active(Mutant::ReapBesideFormer))
+        };
+        self.part(place).is_some_and(rests) && self.is_in_time(self.epoch_at(place), place)
     }
 
     /// The homes of a place, in order; none of a place that there is not, which clients and peers may name.

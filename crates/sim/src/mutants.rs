@@ -6,7 +6,7 @@ use std::thread;
 
 use torc_core::mutants::{Mutant, plant};
 
-use crate::changes::CALM_SEEDS_FROM;
+use crate::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
 use crate::checkers::Violation;
 use crate::claims;
 use crate::run::run;
@@ -78,6 +78,18 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::WriteBackOneSide
         | Mutant::ComparedEarly
         | Mutant::LeaverNotTold => run(CALM_SEEDS_FROM + seed, 0).violation,
+        Mutant::CopyKept
+        | Mutant::HintsStray
+        | Mutant::TwoAtOnce
+        | Mutant::EmptyNeverArrives
+        | Mutant::GoneUnsaid
+        | Mutant::LostGiverUnread
+        | Mutant::ShrinkUnread
+        | Mutant::LostLeaderNamed
+        | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
+        Mutant::ReapUnderGoal | Mutant::ReapBesideFormer | Mutant::NewHomeIsOld => {
+            run(REAPING_SEEDS.start + seed, 0).violation
+        }
         _ => run(seed, 0).violation,
     }
 }

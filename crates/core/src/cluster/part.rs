@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 
 use crate::cluster::{Copies, Refusal, Step};
 use crate::id::NodeId;
+use crate::mutants::{Mutant, active};
 
 /// Distinct nodes, in order.
 pub type Homes = SmallVec<[NodeId; 3]>;
@@ -176,7 +177,9 @@ impl Part {
     pub(super) fn step(&mut self, step: Step) -> Result<(), Refusal> {
         let stage = self.change.map(|change| change.stage);
         match (step, stage) {
-            (Step::Join { gives, takes }, None) if self.may_change(gives, takes) => {
+            (Step::Join { gives, takes }, _)
+                if (stage.is_none() || active(Mutant::TwoAtOnce)) && self.may_change(gives, takes) =>
+            {
                 let stage = Stage::Joining;
                 self.change = Some(Change { gives, takes, stage });
             }

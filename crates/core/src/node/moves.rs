@@ -7,6 +7,7 @@ use crate::cluster::{self, Command, Part, Step};
 use crate::id::{NodeId, Place, Token};
 use crate::leftovers::Extent;
 use crate::moves::{Role, inherits, next_step, role_of};
+use crate::mutants::{Mutant, active};
 use crate::rebuild::Aim;
 use crate::ring::Ring;
 use crate::storage::{Holding, Room};
@@ -51,7 +52,7 @@ impl Node {
         self.site
             .places
             .part(place)
-            .is_some_and(|part| inherits(self.site.id, part))
+            .is_some_and(|part| inherits(self.site.id, part) && !active(Mutant::ShrinkUnread))
     }
 
     /// Begins what this node's role in a place asks for, given what it holds there.
@@ -62,6 +63,7 @@ impl Node {
             return;
         }
         match (self.role(place), self.site.holdings.of(place)) {
+            (Role::Former, Some(Holding::Copying)) if active(Mutant::CopyKept) => self.hold(place, None),
             // It is taken up again when it is clear.
             (_, Some(Holding::Clearing)) | (Role::Former | Role::Nobody, None) => {}
             (Role::Home, Some(Holding::Complete)) if self.inherits(place) => {
@@ -173,6 +175,7 @@ impl Node {
             Role::Home if self.inherits(place) => {
                 self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)
             }
+            Role::Former if active(Mutant::HintsStray) => self.site.holdings.of(place).is_none(),
             Role::Former => self.site.holdings.of(place).is_none() && !self.hints.has_for(place, &self.site),
             Role::Home => self.site.holdings.is_complete(place),
             Role::Leaving | Role::Nobody => true,

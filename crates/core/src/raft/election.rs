@@ -2,6 +2,7 @@
 //! merely cut off, or removed, ends no reign when it returns. A member votes once a term, only for a log that has all of
 //! its own, and says so once the vote is on its disk; a candidate asks once its own vote is on its disk.
 
+use crate::mutants::{Mutant, active};
 use crate::raft::message::{Ballot, Effect, Election, Position, Seat, Talk};
 use crate::raft::{Raft, Role, agreed};
 use crate::time::Time;
@@ -21,7 +22,9 @@ impl Raft {
             self.role = Role::Trying { yes: vec![self.seat] };
             self.ask(Election::Trial, out);
             self.count_votes(now, out);
-        } else if let Role::Following(following) = &mut self.role {
+        } else if let Role::Following(following) = &mut self.role
+            && !active(Mutant::LostLeaderNamed)
+        {
             // Else it would tell others for ever of a leader that is gone.
             following.leader = None;
         }

@@ -17,6 +17,7 @@ use crate::id::{BucketId, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
 use crate::message::{Message, Pull, PullReply};
+use crate::mutants::{Mutant, active};
 use crate::rebuild::sources::Sources;
 pub use crate::rebuild::sources::{Aim, Lack};
 use crate::site::Site;
@@ -236,6 +237,10 @@ impl Rebuild {
             self.rest(aim, place, Some(from), site);
             return false;
         }
+        if active(Mutant::EmptyNeverArrives) && aim == Aim::FirstCopy && reply.records.is_empty() {
+            self.rest(aim, place, None, site);
+            return false;
+        }
         take_over(place, reply.generation, site);
         self.count(aim, reply, site);
         let end = site.places.partitions().range(place).end;
@@ -337,7 +342,7 @@ impl Rebuild {
 /// Who is to be a home takes over what the homes have promised of the partition. A home that has lost something must find out what.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
-    let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying);
+    let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
     if is_newcomer && (given.pinned > own.pinned || given.reaped > own.reaped) {
         let last = if given.reaped > own.reaped { given } else { own };
         let pinned = given.pinned.max(own.pinned);

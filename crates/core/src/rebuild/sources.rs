@@ -4,6 +4,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::id::{NodeId, Place};
+use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::time::Time;
 
@@ -86,6 +87,7 @@ impl Sources {
         }
         others.sort_by_key(|home| home.dc != own_dc);
         let needed = match aim {
+            Aim::CatchUp if active(Mutant::LostGiverUnread) => 1,
             Aim::CatchUp => others.len(),
             Aim::Restore => {
                 let w = site
@@ -112,10 +114,10 @@ impl Sources {
 
     /// Whom to ask now, and from where on.
     pub fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
-        let mut wanted = self
-            .givers
-            .iter()
-            .filter(|giver| self.leaver.is_none_or(|leaver| leaver == giver.node));
+        let mut wanted = self.givers.iter().filter(|giver| {
+            self.leaver
+                .is_none_or(|leaver| leaver == giver.node || (active(Mutant::GoneUnsaid) && !site.peers.is_up(leaver)))
+        });
         let giver =
             wanted.find(|giver| giver.due <= site.now.time && site.peers.is_up(giver.node) && is_free(giver.node))?;
         Some((giver.node, giver.next.clone()))

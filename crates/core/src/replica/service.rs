@@ -554,7 +554,10 @@ fn sent_stamp(change: &Change) -> Option<Stamp> {
 /// True if the partition is as it was when the changes were planned, and this node takes its writes.
 fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let place = changes.first().map(|change| site.places.place_of(&change.0));
-    place.is_none_or(|place| site.places.is_in_time(asker.epoch, place) && site.places.is_home(site.id, place))
+    place.is_none_or(|place| {
+        site.places.is_in_time(asker.epoch, place)
+            && (site.places.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
+    })
 }
 
 fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {

@@ -91,3 +91,27 @@ fn a_crowd_is_judged_by_all_fields_of_a_large_hash() {
 fn who_waits_for_a_new_ring_is_answered_in_time() {
     is_clean(111);
 }
+
+/// The voters' majority was lost. A node without a vote went on naming the old leader to all who asked, so no node offered a rescue.
+#[test]
+fn a_node_without_a_vote_forgets_a_leader_that_is_lost() {
+    is_clean(1_000_000_035);
+}
+
+/// A node asked for records in a comparison, left the partition and cleared it out. Then the answer came, and it kept the records.
+#[test]
+fn a_node_that_has_cleared_out_takes_no_late_answer() {
+    is_clean(1_000_000_003);
+}
+
+/// A taker found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for reaping.
+#[test]
+fn a_taker_may_begin_its_copy_anew() {
+    is_clean(1_500_000_022);
+}
+
+/// A SET read at a giver that had not heard of the switch. The checker looked only at the new home for what it could have found.
+#[test]
+fn a_put_that_reads_first_may_read_the_home_that_goes() {
+    is_clean(1_000_003_180);
+}
