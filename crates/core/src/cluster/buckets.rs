@@ -182,6 +182,7 @@ impl Cluster {
         if !self.has_nodes_for(&wanted) {
             return Err(Refusal::TooFewNodes);
         }
+        check_quorums(&bucket, wanted.placed(&self.holders()))?;
         let placement = match self.placement_for(&wanted) {
             Some(id) => id,
             None => self.place(index, wanted, homes)?,

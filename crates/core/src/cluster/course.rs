@@ -100,11 +100,28 @@ impl Cluster {
         for &id in removed {
             self.remove(index, id)?;
         }
+        if capacities.is_empty() && !removed.is_empty() && awaited == 0 {
+            self.keep_needed_leavers();
+        }
         if self.holder_count() == 0 {
             return Err(Refusal::TooFewNodes);
         }
         self.course.phase = Phase::Wished { awaited };
         Ok(Answer::Done)
+    }
+
+    /// Members were lost. If the others are too few now, nobody leaves: there would be no plan that replaces the lost copies.
+    pub(super) fn keep_needed_leavers(&mut self) {
+        if self
+            .placements
+            .values()
+            .all(|placement| self.check_room_for(placement).is_ok())
+        {
+            return;
+        }
+        for (id, member) in self.members.iter_mut().filter(|(_, member)| member.is_leaving()) {
+            member.capacity = self.course.capacities_before.remove(id).unwrap_or(1);
+        }
     }
 
     pub(super) fn set_capacity(&mut self, id: NodeId, capacity: u32) -> Result<(), Refusal> {

@@ -160,7 +160,7 @@ impl Cluster {
     }
 
     /// Whether no copy of a node that lives would be lost. Where there are fewer nodes than copies, each node has one.
-    fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
+    pub(super) fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         let living = |part: &Part| part.next_homes().iter().filter(is_there).count();
         let now = placement.parts.iter().map(living).max().unwrap_or(0) as u8;

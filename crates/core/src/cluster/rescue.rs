@@ -40,6 +40,7 @@ impl Cluster {
         for &node in lost {
             next.mark_gone(index, node);
         }
+        next.keep_needed_leavers();
         next.forget_gone(index);
         next.change_parts(index, |part| part.epoch = index);
         next.last_node += IDS_SKIPPED;

@@ -166,6 +166,16 @@ fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
     assert_eq!(world.settle(), [12; 4]);
 }
 
+/// The leave no longer fitted, so there was no plan at all, and half of the keys lacked a quorum.
+#[test]
+fn a_leaver_stays_if_a_rescue_leaves_too_few_nodes() {
+    let mut world = World::new(4, 1);
+    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    world.group.cluster = world.group.cluster.rescued(NodeId(4), &[NodeId(1), NodeId(2)]);
+    world.group.index = world.group.cluster.epoch();
+    assert_eq!(world.settle(), [16; 2]);
+}
+
 #[test]
 fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
     let mut world = World::new(4, 1);

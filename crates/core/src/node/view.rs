@@ -85,11 +85,21 @@ impl Node {
             }
             return Err(told);
         }
-        let up = 1 + self.site.peers.up().count();
-        let members = self.site.places.members().len();
+        // If another data centre is lost, a load balancer must still find the nodes of this one.
+        let places = &self.site.places;
+        let near = || {
+            places
+                .members()
+                .iter()
+                .filter(|member| places.dc_of(member.id) == places.own_dc())
+        };
+        let (up, members) = (
+            near().filter(|member| self.is_reachable(member.id)).count(),
+            near().count(),
+        );
         if up < members / 2 + 1 {
             return Err(format!(
-                "{up} of {members} nodes are connected, which is less than a majority"
+                "{up} of {members} nodes of this data centre are connected, which is less than a majority"
             ));
         }
         // Whoever stops the next node once this one is ready counts on those that are left to use one another.

@@ -249,3 +249,14 @@ fn a_home_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
         assert!(matches!(outcome, Outcome::Written(_)), "{key}: {outcome:?}");
     }
 }
+
+#[test]
+fn a_node_is_ready_while_it_reaches_most_of_its_own_data_centre() {
+    let mut cluster = Cluster::over_data_centres(&[2, 2], 4, Bucket::initial());
+    cluster.run_for_ms(10_000);
+    let names = cluster.names.clone();
+    names[2..].iter().for_each(|node| cluster.cut(*node));
+    assert_eq!(cluster.nodes[&names[0]].readiness(), Ok(()));
+    cluster.cut(names[1]);
+    assert!(cluster.nodes[&names[0]].readiness().is_err());
+}

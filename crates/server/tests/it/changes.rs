@@ -75,6 +75,17 @@ fn three_nodes_become_six_and_three_again_and_no_client_notices() {
 }
 
 #[test]
+fn two_nodes_say_that_copies_are_missing_and_refuse_a_quorum_of_three() {
+    let cluster = start(2);
+    await_status(&cluster, "Bucket default has 2 of 3 copies");
+    refused(
+        &cluster,
+        "bucket create wide --n 3 --w 3",
+        "more answers than there are copies",
+    );
+}
+
+#[test]
 fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
     let mut cluster = start(4);
     let load = Load::start("default", [&cluster[1], &cluster[2]]);

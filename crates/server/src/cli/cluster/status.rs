@@ -30,6 +30,17 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     for line in work(&cluster) {
         print_line(&line);
     }
+    let buckets = session.json_of("/v1/buckets")?;
+    for bucket in items(&buckets["buckets"]).filter(|bucket| state == "settled" && bucket["mode"] == "available") {
+        let (name, has, wants) = (
+            shown(&bucket["name"]),
+            number(&bucket["n"]),
+            number(&bucket["n_wanted"]),
+        );
+        if has < wants {
+            print_line(&format!("Bucket {name} has {has} of {wants} copies: add nodes."));
+        }
+    }
     if state == "aborted" {
         print_line("Shares may be uneven, and lost copies are not replaced. `torc cluster apply` goes on.");
     }

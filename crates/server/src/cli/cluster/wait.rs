@@ -70,7 +70,10 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
         }
         let what = left.words.join("; ");
         if started.elapsed() >= Duration::from_secs(args.timeout) {
-            let message = format!("after {} s: {what}. Nothing is lost; wait again", args.timeout);
+            let message = format!(
+                "after {} s: {what}. The cluster goes on; see `torc cluster status`",
+                args.timeout
+            );
             return Err(Failure::local("timeout", message));
         }
         progress.show(left.count, what);
