@@ -352,7 +352,7 @@ fn is_foreign(known: &PeerMemory, boot: &Boot) -> bool {
 mod tests {
     use super::*;
     use crate::id::Epoch;
-    use crate::reaping::tests::alone;
+    use crate::site::tests::alone;
 
     fn boot(incarnation: u64, lineage: &[u64], settled: bool) -> Boot {
         Boot {

@@ -168,7 +168,8 @@ mod tests {
     use super::*;
     use crate::causality::{LwwRecord, Record};
     use crate::id::{BucketId, PartitionId};
-    use crate::reaping::tests::{NoCopies, alone};
+    use crate::reaping::tests::NoCopies;
+    use crate::site::tests::alone;
 
     /// It was asked for again in the same step, and in every other while the store could not read it.
     #[test]

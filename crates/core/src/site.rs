@@ -662,3 +662,6 @@ impl Site {
         self.notice(Notice::NewLife { reason });
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

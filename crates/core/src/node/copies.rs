@@ -75,7 +75,7 @@ impl Node {
         self.replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.note_damage(key));
         page.records
-            .retain(|(key, record)| !giving.held.contains(&fingerprint(key, record)));
+            .retain(|(key, record)| giving.held.is_empty() || !giving.held.contains(&fingerprint(key, record)));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
         let place = self.site.places.partitions().touched(&giving.range);
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));

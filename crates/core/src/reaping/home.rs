@@ -369,7 +369,8 @@ mod tests {
     use super::*;
     use crate::effect::Effect;
     use crate::id::{BucketId, PartitionId};
-    use crate::reaping::tests::{NoCopies, alone};
+    use crate::reaping::tests::NoCopies;
+    use crate::site::tests::alone;
 
     fn tokens(site: &mut Site) -> Vec<Token> {
         let effects = std::iter::from_fn(|| site.out.pop());

@@ -523,7 +523,7 @@ fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &m
 mod tests {
     use super::*;
     use crate::id::{BucketId, PartitionId};
-    use crate::reaping::tests::alone;
+    use crate::site::tests::alone;
 
     const PLACE: Place = (PartitionId(3), BucketId(1));
     const KEEPER: NodeId = NodeId(99);

@@ -348,22 +348,8 @@ fn carry_out_alone(goal: Goal, found: Vec<Found>, copies: &mut impl Copies, site
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::bucket::Bucket;
-    use crate::cluster::{Cluster, Member};
     use crate::key::RecordKey;
-    use crate::ring::Ring;
-    use crate::time::{Hlc, HlcClock, Now, Wall};
-
-    /// A node that is its whole cluster.
-    pub(crate) fn alone() -> Site {
-        let cluster = Cluster::found(1, 16, vec![Member::named("n1")], Bucket::initial());
-        let ring = Arc::new(Ring::of(Arc::new(cluster)));
-        let now = Now {
-            time: Time(1_000_000),
-            wall: Wall(1_700_000_000_000),
-        };
-        Site::new(NodeId(1), ring, HlcClock::default(), 1, now)
-    }
+    use crate::time::Hlc;
 
     pub(crate) struct NoCopies;
 

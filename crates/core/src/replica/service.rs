@@ -12,11 +12,12 @@ use crate::change::{self, Change, Changed};
 use crate::damage::Mended;
 use crate::entropy::trees::Delta;
 use crate::event::Event;
-use crate::id::{Epoch, NodeId, OpId, Place, Token};
+use crate::id::{OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::map::FastMap;
-use crate::message::{Attempt, Message, Refusal, Space, WriteReply, WriteResult};
+use crate::message::{Attempt, Message, Space, WriteReply, WriteResult};
 use crate::mutants::{Mutant, active};
+use crate::replica::Asker;
 use crate::replica::clears::{Cleared, above_clear};
 use crate::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::replica::reads::ReadJob;
@@ -25,42 +26,6 @@ use crate::ring::Partitions;
 use crate::site::{Site, is_of_a_write};
 use crate::storage::{StoreError, StoreOp, StoreReply, Write};
 use crate::time::Hlc;
-
-/// Who asked the replica for something.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Asker {
-    /// This node or another.
-    pub node: NodeId,
-    /// Its operation.
-    pub op: OpId,
-    /// Which of the operation's reads or writes.
-    pub attempt: u16,
-    /// Of the partition, when that was planned.
-    pub epoch: Epoch,
-}
-
-impl Asker {
-    /// An operation of `node`.
-    #[must_use]
-    pub fn new(node: NodeId, Attempt { op, number, epoch }: Attempt) -> Self {
-        Self {
-            node,
-            op,
-            attempt: number,
-            epoch,
-        }
-    }
-
-    /// Says that nothing was done, as the ring has changed since that was planned, or here not yet.
-    pub fn refuse(self, site: &mut Site) {
-        let Self { node, op, attempt, .. } = self;
-        if node == site.id {
-            site.notify(op, Event::Refused(node, attempt, Refusal::WrongEpoch));
-        } else {
-            site.refuse(node, Some(op), attempt, Refusal::WrongEpoch);
-        }
-    }
-}
 
 /// What a store effect was for.
 #[derive(Debug)]

@@ -14,8 +14,9 @@ use crate::id::{CommitId, OpId, Place};
 use crate::key::RecordKey;
 use crate::life::Lineage;
 use crate::message::{Space, WriteResult};
+use crate::replica::Asker;
 use crate::replica::held::Current;
-use crate::replica::service::{Asker, Committer, Replica};
+use crate::replica::service::{Committer, Replica};
 use crate::site::Site;
 use crate::storage::{AtHand, Write};
 

@@ -1,0 +1,103 @@
+//! What a simulated disk answers to reads, scans and scrubs.
+
+use std::sync::Arc;
+
+use torc_core::bucket::StorageClass;
+use torc_core::key::RecordKey;
+use torc_core::storage::{Page, Range, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
+
+use super::Disk;
+
+impl Disk {
+    /// Answers a read.
+    #[must_use]
+    pub fn read(&self, op: &StoreOp) -> StoreReply {
+        if self.is_out_of_service {
+            return StoreReply::Failed(StoreError::OutOfService);
+        }
+        match op {
+            StoreOp::Get { key, class } => {
+                if *class == StorageClass::Disk && self.is_unreadable(key) {
+                    return StoreReply::Failed(StoreError::Damaged);
+                }
+                StoreReply::Record(self.records(*class).get(key).cloned())
+            }
+            StoreOp::Scan {
+                range,
+                class,
+                records_max,
+                bytes_max,
+                may_wait: _,
+            } => match self.scan(range, *class, *records_max, *bytes_max) {
+                Ok(page) => StoreReply::Page(page),
+                Err(error) => StoreReply::Failed(error),
+            },
+            StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(self.scrub(from, *bytes_max)),
+            StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) | StoreOp::Discard(_) => {
+                unreachable!("a read")
+            }
+        }
+    }
+
+    fn scan(&self, range: &Range, class: StorageClass, records_max: u32, bytes_max: usize) -> Result<Page, StoreError> {
+        let mut page = Page::default();
+        let mut bytes = 0;
+        for (key, record) in self.records(class) {
+            let name = key.as_bytes();
+            if range.end.as_ref().is_some_and(|end| name >= &end[..]) {
+                break;
+            }
+            if name < &range.start[..] || key.bucket() != range.bucket {
+                continue;
+            }
+            let is_full = page.records.len() >= records_max as usize || bytes >= bytes_max;
+            if is_full && !page.records.is_empty() {
+                page.next = Some(key.to_bytes());
+                break;
+            }
+            if class == StorageClass::Disk && self.damaged.contains(key) {
+                if self.is_spoiled(key) {
+                    return Err(StoreError::Damaged);
+                }
+                page.damaged.push(key.clone());
+                continue;
+            }
+            bytes += record.weight();
+            page.records.push((key.clone(), Arc::clone(record)));
+        }
+        Ok(page)
+    }
+
+    pub(super) fn is_spoiled(&self, key: &RecordKey) -> bool {
+        let within = |part: &Spoiled| (&part.first[..]..=&part.last[..]).contains(&key.as_bytes());
+        self.spoiled.iter().any(within)
+    }
+
+    pub(super) fn is_unreadable(&self, key: &RecordKey) -> bool {
+        self.damaged.contains(key) || (self.is_spoiled(key) && !self.applied.contains_key(key))
+    }
+
+    /// A part of a scrub: so many bytes' worth of records in their order.
+    fn scrub(&self, from: &[u8], bytes_max: u64) -> Scrubbed {
+        let mut part = Scrubbed::default();
+        if from.is_empty() {
+            part.spoiled = self.spoiled.clone();
+        }
+        for (key, record) in &self.applied {
+            if key.as_bytes() < from {
+                continue;
+            }
+            if part.bytes >= bytes_max {
+                part.next = Some(key.to_bytes());
+                break;
+            }
+            part.bytes += record.weight() as u64;
+            if self.damaged.contains(key) && !self.is_spoiled(key) {
+                part.damaged.push(key.clone());
+            } else {
+                part.records += 1;
+            }
+        }
+        part
+    }
+}
