@@ -16,7 +16,7 @@ fn some_runs_prune_contexts() {
 #[test]
 fn some_runs_fold_contexts() {
     assert!(
-        [34, 37, 70, 86]
+        [34, 37, 1_500_000_003, 1_500_000_009]
             .map(|seed| how_often(": folds ", seed))
             .iter()
             .sum::<usize>()
