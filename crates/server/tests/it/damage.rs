@@ -36,11 +36,12 @@ fn written() -> Cluster {
             .expect("an answer")
             .expect(204);
     }
-    // A table is written of each segment of the log that is full.
+    // A table is written of each segment of the log that is full. One key fills it, so a rebuild has little filler to copy.
     let filler = vec![0; 500_000];
-    for at in 0..140 {
-        let target = format!("/v1/kv/default/filler{at}?w=3");
-        http.send("PUT", &target, &[], &filler).expect("an answer").expect(204);
+    for _ in 0..140 {
+        http.send("PUT", "/v1/kv/redis/filler?w=3", &[], &filler)
+            .expect("an answer")
+            .expect(204);
     }
     eventually("tables are written", MEND_TIME_MAX, || {
         (0..3).all(|node| metric(&cluster, node, "torc_store_flushes_total") >= 1.0)

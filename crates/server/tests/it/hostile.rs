@@ -10,7 +10,7 @@ use torc_core::causality::{ClientContext, Context, token};
 use torc_core::seal::Seals;
 use torc_core::time::Hlc;
 
-use crate::harness::{Cluster, Reply, Settings, resident_kib};
+use crate::harness::{Cluster, Reply, Settings, eventually, resident_kib};
 
 /// Not random, so that a failure comes again; every byte value occurs.
 fn noise(seed: u64, length: usize) -> Vec<u8> {
@@ -226,9 +226,17 @@ fn one_connection_too_many_is_told_so() {
         tables: "[limits]\nconnections_max = 4",
         ..Settings::default()
     });
-    let held: Vec<TcpStream> = (0..4)
-        .map(|_| TcpStream::connect(cluster[0].resp_address()).expect("the node takes clients"))
-        .collect();
+    // The connection that asked whether the node is ready may still count.
+    let mut held = Vec::new();
+    eventually("four clients are served", Duration::from_secs(10), || {
+        let mut client = TcpStream::connect(cluster[0].resp_address()).expect("the node takes clients");
+        let mut answer = [0; 7];
+        let asked = client
+            .write_all(b"PING\r\n")
+            .and_then(|()| client.read_exact(&mut answer));
+        held.extend((asked.is_ok() && answer == *b"+PONG\r\n").then_some(client));
+        held.len() == 4
+    });
     let told = |address: &str| {
         let deadline = Instant::now() + Duration::from_secs(10);
         loop {
