@@ -11,7 +11,7 @@ use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
 use torc_core::storage::{Room, StoreHealth};
 
-use crate::cluster::{Cluster, DEFAULT, PAUSE, RESUME, delete, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, put};
 
 const STRICT: Options = Options {
     read: None,
@@ -264,4 +264,34 @@ fn quorums_by_number_do_not_fall_before_the_copies_have() {
     );
     let refusal = cluster.apply(100, command).expect_err("three homes remain for a while");
     assert!(refusal.to_string().contains("could miss writes"), "{refusal}");
+}
+
+/// A giver that has not heard of the switch still answers reads, so it must go on getting every write.
+#[test]
+fn a_change_does_not_end_before_the_giver_knows_that_reads_ask_others() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| stage(cluster) == Some(Stage::Joining));
+    cluster.uninformed = vec![gives];
+    cluster.run_for_ms(6_000);
+    assert_eq!(stage(&cluster), Some(Stage::Leaving));
+    cluster.uninformed.clear();
+    cluster.come_to_rest();
+}
+
+/// The write would become durable, and be acknowledged, behind the newcomer's last look.
+#[test]
+fn a_giver_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
+    let (mut cluster, [gives, ..], takes) = cluster();
+    cluster.decide(goal(&[gives]));
+    cluster.come_to_rest();
+    cluster.asleep = vec![gives];
+    assert_eq!(cluster.ask_at_hand(gives, put(REDIS, "k", "v", None, STRICT)), None);
+    let before = cluster.ring().epoch();
+    cluster.decide(goal(&[takes]));
+    cluster.run_for_ms(1_000);
+    assert_eq!(cluster.nodes[&gives].ring().epoch(), before);
+    cluster.wake();
+    cluster.come_to_rest();
+    assert_eq!(held(&cluster, takes), 1);
 }
