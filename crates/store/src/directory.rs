@@ -38,15 +38,19 @@ pub(crate) fn tables_dir(dir: &Path) -> PathBuf {
 #[derive(Debug)]
 pub(crate) struct Directory {
     dir: PathBuf,
-    lock: File,
+    _lock: Lock,
     /// A store is being made in it.
     pub is_new: bool,
 }
 
-impl Drop for Directory {
+/// The locked file.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
     fn drop(&mut self) {
         // To close it does not do if a child that this process has just forked still has it open.
-        let _ = self.lock.unlock();
+        let _ = self.0.unlock();
     }
 }
 
@@ -55,7 +59,7 @@ impl Directory {
     pub fn claim(options: &StoreOptions) -> Result<Self, OpenError> {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
-        let lock = lock(&dir)?;
+        let _lock = lock(&dir)?;
         let is_new = !is_ours(options)?;
         if is_new {
             let make = || -> io::Result<()> {
@@ -69,7 +73,7 @@ impl Directory {
             };
             make().map_err(OpenError::io(&dir))?;
         }
-        Ok(Self { dir, lock, is_new })
+        Ok(Self { dir, _lock, is_new })
     }
 
     /// The store is made, and durable: it must be there from now on.
@@ -134,7 +138,7 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
     options.create(true).truncate(false).read(true).write(true).open(path)
 }
 
-fn lock(dir: &Path) -> Result<File, OpenError> {
+fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let path = dir.join("lock");
     let mut file = open(&path).map_err(OpenError::io(&path))?;
     match file.try_lock() {
@@ -153,7 +157,7 @@ fn lock(dir: &Path) -> Result<File, OpenError> {
     let named = file
         .set_len(0)
         .and_then(|()| writeln!(file, "process {}", std::process::id()));
-    named.map_err(OpenError::io(path)).map(|()| file)
+    named.map_err(OpenError::io(path)).map(|()| Lock(file))
 }
 
 /// True if the directory holds this node's data, false if it holds none.
