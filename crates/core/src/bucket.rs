@@ -12,7 +12,7 @@ use crate::quorum::QuorumSize;
 pub enum Mode {
     /// Leaderless: never refuses a write while enough replicas can take it.
     Available,
-    /// A Raft group per partition: linearizable, refuses what a majority has not agreed to.
+    /// One Raft group: linearizable, refuses what a majority has not agreed to.
     Consistent,
 }
 
@@ -92,17 +92,22 @@ impl Bucket {
         }
     }
 
+    /// A consistent bucket with the same defaults.
+    #[must_use]
+    pub fn consistent(id: BucketId, name: &str) -> Self {
+        Self {
+            mode: Mode::Consistent,
+            ..Self::available(id, name, Conflict::Lww)
+        }
+    }
+
     /// What every new cluster has: `default`, `redis` and `strong`, with ids 1, 2 and 3.
     #[must_use]
     pub fn initial() -> Vec<Self> {
-        let strong = Self {
-            mode: Mode::Consistent,
-            ..Self::available(BucketId(3), "strong", Conflict::Lww)
-        };
         vec![
             Self::available(BucketId(1), "default", Conflict::Siblings),
             Self::available(BucketId(2), "redis", Conflict::Lww),
-            strong,
+            Self::consistent(BucketId(3), "strong"),
         ]
     }
 
@@ -116,23 +121,46 @@ impl Bucket {
     }
 }
 
-/// All buckets, by id and by name.
+/// The names of the buckets that Redis clients reach by number.
+pub type Databases = BTreeMap<u8, Arc<str>>;
+
+/// All buckets, by id, by name, and by the number of a Redis database.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Catalog {
     by_id: BTreeMap<BucketId, Arc<Bucket>>,
     by_name: BTreeMap<Arc<str>, BucketId>,
+    databases: Databases,
 }
 
 impl Catalog {
     /// A catalog of these buckets. Two with one id or one name: the later replaces the earlier, so `config` refuses them first.
     #[must_use]
     pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
-        let mut catalog = Self::default();
+        let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());
         for bucket in buckets {
             catalog.by_name.insert(bucket.name.clone(), bucket.id);
             catalog.by_id.insert(bucket.id, Arc::new(bucket));
         }
         catalog
+    }
+
+    /// The same catalog with other buckets for these databases.
+    #[must_use]
+    pub fn with_databases(mut self, databases: &Databases) -> Self {
+        self.databases.extend(databases.clone());
+        self
+    }
+
+    /// All Redis databases that have a bucket.
+    #[must_use]
+    pub fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
+    /// The name of the bucket that `SELECT number` reaches. That bucket may have been dropped.
+    #[must_use]
+    pub fn database(&self, number: u64) -> Option<&Arc<str>> {
+        self.databases.get(&number.try_into().ok()?)
     }
 
     /// The bucket with this id.

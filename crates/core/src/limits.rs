@@ -18,6 +18,8 @@ pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
 pub const SIBLINGS_MAX_MAX: u32 = 10_000;
 /// Most buckets of a cluster: a node keeps a mark for each partition of each, and a move copies them one by one.
 pub const BUCKETS_MAX: usize = 256;
+/// How many databases a Redis client can `SELECT`: as many as Redis has by default.
+pub const DATABASES_MAX: u8 = 16;
 /// Most placements of a cluster: each lists all partitions in the cluster's state, and has Merkle trees of its own.
 pub const PLACEMENTS_MAX: usize = 32;
 /// Highest capacity of a member: enough to give it in gigabytes.

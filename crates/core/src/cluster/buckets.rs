@@ -1,10 +1,11 @@
 //! Buckets come, go, and change their settings and their number of copies.
 
-use crate::bucket::{Bucket, Durability, StorageClass};
+use crate::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
 use crate::id::{BucketId, NodeId};
 use crate::limits::{
-    BUCKETS_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
+    BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
+    VALUE_BYTES_MAX_MAX,
 };
 use crate::quorum::{DcId, Home, QuorumSize};
 use crate::ring::Wanted;
@@ -29,6 +30,11 @@ pub enum Flaw {
     /// A memory bucket has no disk to sync.
     #[error("a bucket in memory can't be synced; leave 'durability' out, or keep the bucket on disk")]
     SyncedMemory,
+    /// A setting that only available buckets have.
+    #[error(
+        "a consistent bucket keeps one value for a key and answers only what a majority has on disk; leave '{0}' out, or use an available bucket"
+    )]
+    OnlyAvailable(&'static str),
     /// A setting under which the bucket's records were written.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
@@ -63,10 +69,26 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
             return Err(Flaw::Range(name, max));
         }
     }
+    if bucket.mode == Mode::Consistent {
+        check_consistent(bucket)?;
+    }
     if bucket.storage == StorageClass::Memory && bucket.durability == Durability::Synced {
         return Err(Flaw::SyncedMemory);
     }
     check_quorums(bucket, bucket.n)
+}
+
+fn check_consistent(bucket: &Bucket) -> Result<(), Flaw> {
+    let settings = [
+        ("storage", bucket.storage == StorageClass::Disk),
+        ("durability", bucket.durability == Durability::Synced),
+        ("conflict", bucket.conflict == Conflict::Lww),
+        ("siblings_max", bucket.siblings_max == SIBLINGS_MAX),
+        ("r", bucket.r == QuorumSize::Quorum),
+        ("w", bucket.w == QuorumSize::Quorum),
+    ];
+    let other = settings.into_iter().find(|(_, is_default)| !is_default);
+    other.map_or(Ok(()), |(name, _)| Err(Flaw::OnlyAvailable(name)))
 }
 
 fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
@@ -101,6 +123,12 @@ impl Cluster {
     /// All buckets, each with its placement.
     pub fn buckets(&self) -> impl Iterator<Item = &(Bucket, PlacementId)> {
         self.buckets.values()
+    }
+
+    /// The buckets as requests look them up.
+    #[must_use]
+    pub fn catalog(&self) -> Catalog {
+        Catalog::new(self.buckets().map(|(bucket, _)| bucket.clone())).with_databases(&self.databases)
     }
 
     /// The copies that a bucket wants.
@@ -199,6 +227,19 @@ impl Cluster {
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
         self.drop_placements();
+        Ok(Answer::Done)
+    }
+
+    pub(super) fn set_databases(&mut self, databases: Databases) -> Result<Answer, Refusal> {
+        for (number, name) in databases {
+            if number >= DATABASES_MAX {
+                return Err(Refusal::Unsound);
+            }
+            if !self.buckets().any(|(bucket, _)| bucket.name == name) {
+                return Err(Refusal::Unknown);
+            }
+            self.databases.insert(number, name);
+        }
         Ok(Answer::Done)
     }
 

@@ -16,19 +16,22 @@ use crate::id::{BucketId, NodeId, PartitionId};
 use crate::quorum::QuorumSize;
 use crate::ring::Wanted;
 
-const VERSION: u8 = 1;
+const COMMAND_VERSION: u8 = 1;
+const CLUSTER_VERSION: u8 = 2;
+/// The fields that version 2 has added at the end of a cluster, all empty.
+const ADDED_IN_VERSION_2: &[u8] = &[0];
 
 impl Command {
     /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        to_bytes(self)
+        to_bytes(COMMAND_VERSION, self)
     }
 
     /// Reads what [`Command::to_bytes`] gave; `None` if it is malformed, or of a later release.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        from_bytes(bytes)
+        from_bytes(COMMAND_VERSION, bytes)
     }
 }
 
@@ -36,25 +39,28 @@ impl Cluster {
     /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        to_bytes(self)
+        to_bytes(CLUSTER_VERSION, self)
     }
 
     /// Reads what [`Cluster::to_bytes`] gave; `None` if it is malformed, or of a later release.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
-        from_bytes(bytes)
+        match bytes {
+            [1, ..] => from_bytes(1, &[bytes, ADDED_IN_VERSION_2].concat()),
+            _ => from_bytes(CLUSTER_VERSION, bytes),
+        }
     }
 }
 
-fn to_bytes(value: &impl Packed) -> Bytes {
-    let mut out = vec![VERSION];
+fn to_bytes(version: u8, value: &impl Packed) -> Bytes {
+    let mut out = vec![version];
     value.pack(&mut out);
     out.into()
 }
 
-fn from_bytes<T: Packed>(bytes: &[u8]) -> Option<T> {
+fn from_bytes<T: Packed>(version: u8, bytes: &[u8]) -> Option<T> {
     let mut cursor = Cursor::new(bytes);
-    let is_known = cursor.u8().ok()? == VERSION;
+    let is_known = cursor.u8().ok()? == version;
     let value = T::unpack(&mut cursor).ok()?;
     (is_known && cursor.left() == 0).then_some(value)
 }
@@ -118,6 +124,7 @@ structs! {
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
+        databases
     }
 }
 
@@ -135,6 +142,7 @@ enums! {
         10 Wish { expected expected capacities capacities removed removed awaited awaited }
         11 Spare { expected expected node node }
         12 Conclude { expected expected obstacle obstacle }
+        14 SetDatabases { expected expected databases databases }
     }
     Step {
         1 Join { gives gives takes takes }
@@ -307,6 +315,12 @@ mod tests {
         let bytes = command.to_bytes();
         assert_eq!(bytes[..], [1, 9, 1, 1, 0xac, 2, 7, 1, 0, 1, 5]);
         assert_eq!(Command::from_bytes(&bytes), Some(command));
+    }
+
+    #[test]
+    fn a_cluster_of_version_1_is_still_read() {
+        let bytes = [1, 0, 0, 0, 16, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0];
+        assert_eq!(Cluster::from_bytes(&bytes), Some(Cluster::new(16)));
     }
 
     #[test]

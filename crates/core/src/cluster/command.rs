@@ -1,6 +1,6 @@
 //! What may be asked of the cluster group, and what it answers.
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, Databases};
 use crate::cluster::{Flaw, Homes, Member, Obstacle, Place};
 use crate::id::{BucketId, NodeId};
 use crate::ring::Wanted;
@@ -43,6 +43,13 @@ pub enum Command {
         bucket: Bucket,
         /// Its copies from now on.
         wanted: Wanted,
+    },
+    /// Redis clients reach other buckets by these numbers.
+    SetDatabases {
+        /// The epoch on which this was decided.
+        expected: u64,
+        /// The databases that change.
+        databases: Databases,
     },
     /// These partitions are to have these homes. One that has taken a step since is left out if its goal no longer fits.
     Plan {

@@ -35,7 +35,7 @@ mod wishes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, Databases};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 use crate::cluster::course::Course;
@@ -75,6 +75,8 @@ pub struct Cluster {
     features: u64,
     buckets: BTreeMap<BucketId, (Bucket, PlacementId)>,
     last_bucket: u32,
+    /// The Redis databases that an operator has set.
+    databases: Databases,
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
     course: Course,
@@ -166,6 +168,10 @@ impl Cluster {
             } => {
                 self.expect(expected)?;
                 self.adjust(bucket, wanted)
+            }
+            Command::SetDatabases { expected, databases } => {
+                self.expect(expected)?;
+                self.set_databases(databases)
             }
             Command::Plan { expected, goals } => self.plan(index, expected, goals),
             Command::CallOff { expected } => {

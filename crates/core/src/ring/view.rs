@@ -125,7 +125,7 @@ impl Ring {
         }
         let present = cluster.members().filter(|(_, member)| !member.is_gone);
         Self {
-            catalog: Arc::new(Catalog::new(cluster.buckets().map(|(bucket, _)| bucket.clone()))),
+            catalog: Arc::new(cluster.catalog()),
             partitions: Partitions::new(u32::from(cluster.partitions())),
             members: present.map(Member::from).collect(),
             dcs,

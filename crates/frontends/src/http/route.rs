@@ -15,7 +15,7 @@ use torc_core::seal::{Seal, Seals};
 use torc_core::time::Wall;
 
 use crate::http::admin::parse_pace;
-use crate::http::cluster::{BucketChange, Order, parse_rescue, parse_wish};
+use crate::http::cluster::{BucketChange, Order, parse_databases, parse_rescue, parse_wish};
 use crate::http::faults::FaultSet;
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
@@ -233,6 +233,7 @@ fn dispatch(
         Endpoint::ShowBucket => Route::Node(NodeRequest::Bucket(request.bucket(bucket)?)),
         Endpoint::PutBucket => order(Order::PutBucket(Box::new(BucketChange::parse(bucket, &request)?))),
         Endpoint::DropBucket => order(Order::DropBucket(request.bucket(bucket)?.id)),
+        Endpoint::SetDatabases => order(Order::SetDatabases(parse_databases(&request)?)),
         Endpoint::Plan => order(Order::Plan(parse_wish(&request.body)?.0)),
         Endpoint::Change => order(parse_wish(&request.body).map(|(wish, epoch)| Order::Change(wish, epoch))?),
         Endpoint::Abort => order(Order::Abort),

@@ -62,7 +62,7 @@ pub struct Settings {
     /// Most siblings that a put may leave [new buckets: 100]
     #[arg(long, value_name = "COUNT")]
     siblings_max: Option<u32>,
-    /// Consistent buckets are not in this version
+    /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
     /// Concurrent writes are all kept, or the last one wins [new buckets: siblings]

@@ -100,7 +100,15 @@ impl Client {
     /// # Errors
     /// [`CallError`].
     pub async fn ask(address: &str, target: &str) -> Result<Answer, CallError> {
-        let request = request(address, Method::GET, target, &[], Bytes::new())?;
+        Self::send(address, Method::GET, target, Bytes::new()).await
+    }
+
+    /// The same for any request.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn send(address: &str, method: Method, target: &str, body: Bytes) -> Result<Answer, CallError> {
+        let request = request(address, method, target, &[], body)?;
         exchange(&mut connect(address).await?, request).await
     }
 

@@ -3,6 +3,7 @@
 mod by_hand;
 mod cluster_file;
 mod control;
+mod databases;
 mod plan;
 mod process;
 mod ready;
@@ -40,6 +41,10 @@ pub struct DevArgs {
     #[arg(long)]
     pub memory: bool,
 
+    /// The buckets of Redis databases; with 0=strong, Redis clients begin in the consistent bucket
+    #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse, conflicts_with = "add")]
+    pub database: Vec<databases::Database>,
+
     /// Serve `POST /v1/faults` on every node
     #[arg(long)]
     pub allow_faults: bool,
@@ -67,5 +72,5 @@ pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         return runtime.block_on(control::add(args, as_json));
     }
     let plan = Plan::make(args)?;
-    runtime.block_on(Supervisor::new(plan, args.restart).run())
+    runtime.block_on(Supervisor::new(plan, args.restart).run(&args.database))
 }

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use crate::cli::DEV_ADDRESS;
 
 use super::cluster_file::{self, Entry};
+use super::databases::{self, Database};
 use super::plan::Plan;
 use super::process::{Process, ended, first_death, last_words};
 use super::{STOP_TIME_MAX, by_hand, control, ready};
@@ -41,11 +42,11 @@ impl Supervisor {
     }
 
     /// Runs until SIGINT or SIGTERM.
-    pub async fn run(mut self) -> anyhow::Result<ExitCode> {
+    pub async fn run(mut self, databases: &[Database]) -> anyhow::Result<ExitCode> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
-            started = self.start() => started.map(Some),
+            started = self.start(databases) => started.map(Some),
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
@@ -69,7 +70,7 @@ impl Supervisor {
     }
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
-    async fn start(&mut self) -> anyhow::Result<UnixListener> {
+    async fn start(&mut self, databases: &[Database]) -> anyhow::Result<UnixListener> {
         let wishes = control::listen(self.plan.base_port)?;
         for node in self.plan.nodes.clone() {
             self.processes.push(Process::start(node)?);
@@ -94,6 +95,9 @@ impl Supervisor {
         }
         self.write_cluster_file()?;
         let entries = self.entries();
+        if let Some(first) = entries.first().filter(|_| !databases.is_empty()) {
+            databases::set(databases, first).await?;
+        }
         cluster_file::print(&entries);
         if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
             println!("torc finds it after: export TORC_ADDR={}", first.http);

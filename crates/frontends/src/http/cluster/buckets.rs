@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::bucket::{Bucket, Conflict, Databases, Durability, Mode, StorageClass};
 use torc_core::cluster::{Cluster, Command, Flaw};
 use torc_core::id::BucketId;
+use torc_core::limits::DATABASES_MAX;
 use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
 
@@ -115,13 +116,11 @@ impl BucketChange {
             }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
-                let bucket = self
-                    .settings
-                    .over(&Bucket::available(BucketId(0), name, Conflict::Siblings))?;
-                if bucket.mode == Mode::Consistent {
-                    let text = "consistent buckets are not in this version; leave 'mode' out";
-                    return Err(Problem::new(Code::NotInThisVersion, text));
-                }
+                let defaults = match self.settings.mode.as_deref() {
+                    Some("consistent") => Bucket::consistent(BucketId(0), name),
+                    Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
+                };
+                let bucket = self.settings.over(&defaults)?;
                 let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
                 Ok(cluster.to_create(bucket, wanted))
             }
@@ -178,6 +177,19 @@ impl Settings {
         }
         Ok(wanted)
     }
+}
+
+/// Reads the body of `POST /v1/cluster/databases`.
+pub(crate) fn parse_databases(request: &Request<'_>) -> Result<Databases, Problem> {
+    let names: BTreeMap<String, String> = object::read(&request.body, "buckets by number, such as {\"0\":\"strong\"}")?;
+    let database = |(number, name): (String, String)| match number.parse() {
+        Ok(number @ ..DATABASES_MAX) => Ok((number, request.bucket(&name)?.name.clone())),
+        _ => Err(Problem::bad_request(format!(
+            "a database's number can be 0 to {}",
+            DATABASES_MAX - 1
+        ))),
+    };
+    names.into_iter().map(database).collect()
 }
 
 fn choice<T: Copy>(field: &str, given: &Option<String>, choices: [(&str, T); 2], old: T) -> Result<T, Problem> {

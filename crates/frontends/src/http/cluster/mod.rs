@@ -5,9 +5,11 @@ mod changes;
 mod refusals;
 mod view;
 
+use torc_core::bucket::Databases;
 use torc_core::cluster::{Cluster, Wish};
 use torc_core::id::{BucketId, NodeId};
 
+pub(crate) use buckets::parse_databases;
 pub use buckets::{BucketChange, PlacementView};
 pub use changes::{PlanView, RescueView};
 pub(crate) use changes::{parse_rescue, parse_wish};
@@ -21,6 +23,8 @@ pub enum Order {
     PutBucket(Box<BucketChange>),
     /// Drop a bucket.
     DropBucket(BucketId),
+    /// Give Redis databases other buckets.
+    SetDatabases(Databases),
     /// Show what a wish would move: `PlanView`.
     Plan(Wish),
     /// Make a wish, unless something was decided after this epoch: `PlanView`.

@@ -23,6 +23,7 @@ pub struct ClusterView {
     at_rest: bool,
     nodes_awaited: u32,
     leader: Option<String>,
+    databases: BTreeMap<u8, String>,
     blocked: Vec<Blocked>,
     nodes: Vec<NodeRow>,
 }
@@ -85,6 +86,7 @@ impl ClusterView {
             NodeRow::of(id, member, moves, counts.get(&id).copied().unwrap_or(0), node, &survey)
         });
         let blocked = blocked(cluster, &survey);
+        let databases = node.ring().catalog().databases().iter();
         let can_move = cluster.is_moving(&survey) && survey.can_decide();
         Self {
             cluster: name.into(),
@@ -100,6 +102,7 @@ impl ClusterView {
             at_rest: cluster.is_at_rest(),
             nodes_awaited: cluster.nodes_awaited(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),
+            databases: databases.map(|(number, name)| (*number, name.to_string())).collect(),
             blocked,
             nodes: rows.collect(),
         }

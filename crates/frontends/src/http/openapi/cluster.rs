@@ -16,6 +16,7 @@ pub(super) fn all() -> Fields {
             object(&[], &bucket(json!({ "type": ["integer", "string"] }))),
         ),
         ("Cluster", cluster()),
+        ("Databases", by_name(&text())),
         ("Change", change()),
         ("Plan", plan()),
         ("Rescue", object(&[("remove", texts())], &[])),
@@ -89,6 +90,7 @@ fn cluster() -> Value {
             one_of(&["settled", "planning", "moving", "blocked", "aborted"]),
         ),
         ("at_rest", truth()),
+        ("databases", by_name(&text())),
         ("leader", text_or_null()),
         (
             "blocked",

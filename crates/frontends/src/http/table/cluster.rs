@@ -75,6 +75,26 @@ pub(super) const BUCKET: Resource = Resource {
     ],
 };
 
+pub(super) const DATABASES: Resource = Resource {
+    prefix: "/v1/cluster/databases",
+    tail: Tail::Nothing,
+    operations: &[order(
+        Method::POST,
+        Endpoint::SetDatabases,
+        "Sets the buckets of the Redis databases that the body names.",
+        Content::Json("Databases"),
+        DECIDED,
+        &[
+            Code::BadRequest,
+            Code::NotFound,
+            Code::NoSuchBucket,
+            Code::RingChanged,
+            Code::BodyTooLarge,
+            Code::Unavailable,
+        ],
+    )],
+};
+
 pub(super) const PLAN: Resource = Resource {
     prefix: "/v1/cluster/plan",
     tail: Tail::Nothing,

@@ -74,7 +74,6 @@ pub const PUT_BUCKET_ERRORS: &[Code] = &[
     Code::ChangeRefused,
     Code::PreconditionFailed,
     Code::BodyTooLarge,
-    Code::NotInThisVersion,
     Code::Unavailable,
 ];
 pub const DROP_BUCKET_ERRORS: &[Code] = &[Code::BadRequest, Code::NotFound, Code::NoSuchBucket, Code::Unavailable];

@@ -46,6 +46,8 @@ pub enum Endpoint {
     PutBucket,
     /// Deletes a bucket.
     DropBucket,
+    /// Gives Redis databases other buckets.
+    SetDatabases,
     /// The members.
     Cluster,
     /// What a change would move.
@@ -104,6 +106,7 @@ impl Endpoint {
             Self::ShowBucket => "showBucket",
             Self::PutBucket => "putBucket",
             Self::DropBucket => "dropBucket",
+            Self::SetDatabases => "setDatabases",
             Self::Cluster => "cluster",
             Self::Plan => "planChange",
             Self::Change => "beginChange",

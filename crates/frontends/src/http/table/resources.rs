@@ -268,6 +268,7 @@ pub static RESOURCES: &[Resource] = &[
             &[Code::BadRequest],
         )],
     },
+    cluster::DATABASES,
     cluster::PLAN,
     cluster::CHANGES,
     cluster::RESCUE,

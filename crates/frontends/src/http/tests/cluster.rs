@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use torc_core::bucket::Bucket;
-use torc_core::cluster::{Cluster, Member, Survey};
+use torc_core::cluster::{Cluster, Command, Member, Survey};
 use torc_core::gossip::member::Usage;
 use torc_core::id::NodeId;
 use torc_core::limits::BUCKETS_MAX;
@@ -87,7 +87,25 @@ fn a_bucket_that_cannot_be_is_refused_with_the_reason() {
         ("b", json!({ "placement": {} }), 400, "'n'"),
         ("b", json!({ "placement": { "dc1": 2 }, "n": 3 }), 400, "different"),
         ("b", json!({ "placement": { "dc9": 1 } }), 409, "data centres"),
-        ("b", json!({ "mode": "consistent" }), 501, "consistent"),
+        (
+            "b",
+            json!({ "mode": "consistent", "storage": "memory" }),
+            400,
+            "leave 'storage' out",
+        ),
+        (
+            "b",
+            json!({ "mode": "consistent", "durability": "buffered" }),
+            400,
+            "leave 'durability' out",
+        ),
+        (
+            "b",
+            json!({ "mode": "consistent", "conflict": "siblings" }),
+            400,
+            "leave 'conflict' out",
+        ),
+        ("strong", json!({ "w": 1 }), 400, "leave 'w' out"),
         ("default", json!({ "mode": "consistent" }), 409, "'mode'"),
         ("default", json!({ "storage": "memory" }), 409, "'storage'"),
         ("default", json!({ "durability": "buffered" }), 409, "'durability'"),
@@ -101,6 +119,23 @@ fn a_bucket_that_cannot_be_is_refused_with_the_reason() {
             "{body}: {reply:?}"
         );
     }
+}
+
+#[test]
+fn a_redis_database_can_be_any_bucket() {
+    let ask = |body| order("POST", "/v1/cluster/databases", &body);
+    let Ok(Order::SetDatabases(databases)) = ask(json!({ "0": "strong", "15": "default" })) else {
+        panic!("another order")
+    };
+    let mut cluster = four_nodes();
+    cluster
+        .apply(2, Command::SetDatabases { expected: 1, databases })
+        .expect("it is sound");
+    let catalog = Cluster::from_bytes(&cluster.to_bytes()).expect("a cluster").catalog();
+    let names = [0, 1, 2, 15, 256].map(|number| catalog.database(number).map_or("", |name| name));
+    assert_eq!(names, ["strong", "strong", "", "default", ""]);
+    assert_eq!(ask(json!({ "16": "strong" })).expect_err("too high").status, 400);
+    assert_eq!(ask(json!({ "2": "nosuch" })).expect_err("no bucket").status, 404);
 }
 
 #[test]

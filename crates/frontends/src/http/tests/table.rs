@@ -80,7 +80,9 @@ fn needed(operation: &Operation, except: &str) -> String {
 fn body_of(operation: &Operation) -> Vec<u8> {
     match operation.endpoint {
         Endpoint::ImportRecord => codec::encode(&Record::Siblings(SiblingsRecord::default())),
-        Endpoint::PutBucket | Endpoint::Plan | Endpoint::Change | Endpoint::Rescue => b"{}".to_vec(),
+        Endpoint::PutBucket | Endpoint::SetDatabases | Endpoint::Plan | Endpoint::Change | Endpoint::Rescue => {
+            b"{}".to_vec()
+        }
         _ => b"{\"operations\":[]}".to_vec(),
     }
 }
@@ -141,7 +143,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (41, 41),
+        (42, 42),
         "each endpoint stands in the table once"
     );
 }

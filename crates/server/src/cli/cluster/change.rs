@@ -119,6 +119,14 @@ pub(super) fn abort(consent: &Consent, session: &mut Session) -> Result<(), Fail
     Ok(())
 }
 
+pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> Result<(), Failure> {
+    let body = json!({ number.to_string(): bucket });
+    session.send(Intent::Change, Method::POST, "/v1/cluster/databases", &[], &body)?;
+    let text = format!("Database {number} is bucket '{bucket}'. Open connections keep their bucket until they SELECT.");
+    session.tell(&body, &text);
+    Ok(())
+}
+
 pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Failure> {
     let plan = session.json_of(RESCUE)?;
     if !session.json {

@@ -70,6 +70,13 @@ pub enum ClusterCommand {
         #[command(flatten)]
         consent: Consent,
     },
+    /// Choose the bucket that Redis clients reach with SELECT; new connections begin in database 0
+    SetDatabase {
+        /// The database: 0 to 15
+        number: u8,
+        /// The bucket
+        bucket: String,
+    },
     /// Wait until nothing moves, all nodes are ready, and every hint is delivered
     Wait(WaitArgs),
     /// Say whether a node may stop now without a request failing
@@ -117,6 +124,7 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
             capacity,
             consent,
         } => change::begin(json!({ "capacity": { name: capacity } }), consent, session),
+        ClusterCommand::SetDatabase { number, bucket } => change::set_database(*number, bucket, session),
         ClusterCommand::Wait(args) => wait::run(args, session),
         ClusterCommand::MayStop { name, timeout } => wait::may_stop(name, *timeout, session),
         ClusterCommand::Rescue(consent) => change::rescue(consent, session),

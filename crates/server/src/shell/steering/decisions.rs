@@ -124,6 +124,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::Remove(node) => tracing::info!(entry, member = name(node), "a member is removed"),
         Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.name, "a bucket is created"),
         Command::Adjust { bucket, .. } => tracing::info!(entry, settings = ?bucket, "a bucket is changed"),
+        Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
         Command::Drop(id) => {
             let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
             tracing::info!(entry, bucket, "a bucket is dropped");

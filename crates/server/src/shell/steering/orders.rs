@@ -45,6 +45,13 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => change(shell, move |_, _| Ok((Command::Drop(id), ()))).await.map(done),
+        Order::SetDatabases(databases) => {
+            let make = move |cluster: &Cluster, _: &Survey| {
+                let (expected, databases) = (cluster.epoch(), databases.clone());
+                Ok((Command::SetDatabases { expected, databases }, ()))
+            };
+            change(shell, make).await.map(done)
+        }
         Order::Abort => change(shell, |cluster, _| {
             Ok((
                 Command::CallOff {

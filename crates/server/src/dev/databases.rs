@@ -1,0 +1,33 @@
+//! `torc dev --database NUMBER=BUCKET`: sets Redis databases before the cluster is called ready.
+
+use std::collections::BTreeMap;
+
+use anyhow::bail;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::cluster_file::Entry;
+use crate::cli::{CallError, Client};
+
+/// A database's number and its bucket.
+pub type Database = (u8, String);
+
+/// Reads `NUMBER=BUCKET`.
+pub fn parse(text: &str) -> Result<Database, &'static str> {
+    let parts = text.split_once('=');
+    let database = parts.and_then(|(number, bucket)| Some((number.parse().ok()?, bucket.to_owned())));
+    database.ok_or("write a number, `=` and a bucket, as in 0=strong")
+}
+
+/// Asks a node to set them. It answers when all nodes know.
+pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
+    let body = json!(BTreeMap::from_iter(databases.to_vec())).to_string();
+    match Client::send(&node.http, Method::POST, "/v1/cluster/databases", body.into()).await {
+        Ok(answer) if answer.status == 204 => Ok(()),
+        Ok(answer) => bail!(
+            "--database: {}",
+            serde_json::from_slice::<Value>(&answer.body)?["message"]
+        ),
+        Err(CallError::NotSent(why) | CallError::Lost(why)) => bail!("--database: {why}"),
+    }
+}
