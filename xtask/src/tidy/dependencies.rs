@@ -5,16 +5,29 @@ use crate::tidy::{Source, Violation};
 /// A workspace crate and the workspace crates that it may depend on.
 const ALLOWED: &[(&str, &[&str])] = &[
     ("torc-features", &[]),
-    ("torc-core", &["torc-features"]),
+    ("torc-redis", &["torc-features"]),
+    ("torc-core", &["torc-features", "torc-redis"]),
     ("torc-store", &["torc-features", "torc-core"]),
-    ("torc-frontends", &["torc-features", "torc-core"]),
-    ("torc-sim", &["torc-features", "torc-core", "torc-frontends"]),
-    ("torc", &["torc-features", "torc-core", "torc-store", "torc-frontends"]),
+    ("torc-frontends", &["torc-features", "torc-redis", "torc-core"]),
+    (
+        "torc-sim",
+        &["torc-features", "torc-redis", "torc-core", "torc-frontends"],
+    ),
+    (
+        "torc",
+        &[
+            "torc-features",
+            "torc-redis",
+            "torc-core",
+            "torc-store",
+            "torc-frontends",
+        ],
+    ),
     (
         "torc-fuzz",
-        &["torc-features", "torc-core", "torc-frontends", "torc-sim"],
+        &["torc-features", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
     ),
-    ("xtask", &["torc-features", "torc-core", "torc-sim"]),
+    ("xtask", &["torc-features", "torc-redis", "torc-core", "torc-sim"]),
 ];
 
 /// Crates that would bring a clock, a socket, a thread or chance into the core.
@@ -80,7 +93,7 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
             );
             violations.push(Violation::error(source, line, RULE, what, mend));
         }
-        if name == "torc-core" && NEVER_IN_CORE.contains(&dependency) {
+        if matches!(name, "torc-core" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
             let what = format!("the core depends on `{dependency}`");
             let mend = "time, chance and the world reach the core as inputs; move this to the shell";
             violations.push(Violation::error(source, line, RULE, what, mend));

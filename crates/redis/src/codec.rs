@@ -1,0 +1,67 @@
+//! The two parts of all encodings here: numbers in LEB128, and bytes after their length.
+
+use bytes::Bytes;
+
+pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_number(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+/// Reads without copying. Each function answers `None` if the input ends too early.
+#[derive(Clone, Debug)]
+pub struct Reader<'a> {
+    whole: &'a Bytes,
+    left: &'a [u8],
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(whole: &'a Bytes) -> Self {
+        Self { whole, left: whole }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    pub fn byte(&mut self) -> Option<u8> {
+        self.left.split_off_first().copied()
+    }
+
+    pub fn number(&mut self) -> Option<u64> {
+        let mut number = 0;
+        for shift in (0..64).step_by(7) {
+            let byte = self.byte()?;
+            number |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    /// A number below 2^63. It fits a reply, and can rise without overflow.
+    pub fn counter(&mut self) -> Option<u64> {
+        self.number().filter(|number| number >> 63 == 0)
+    }
+
+    pub fn slice(&mut self) -> Option<&'a [u8]> {
+        let length = usize::try_from(self.number()?).ok()?;
+        self.left.split_off(..length)
+    }
+
+    pub fn bytes(&mut self) -> Option<Bytes> {
+        Some(self.whole.slice_ref(self.slice()?))
+    }
+
+    pub fn rest(&mut self) -> Bytes {
+        self.whole.slice_ref(std::mem::take(&mut self.left))
+    }
+}

@@ -1,0 +1,166 @@
+//! Commands for keys of any type.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
+use crate::head::{Head, Kind};
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::ELEMENT_PREFIX_BYTES;
+use crate::reply::Reply;
+use crate::table::{ALL, ONE, Spec, TWO, spec};
+use crate::tx::{Tx, Walk};
+use crate::word::Word;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("copy", -3, WRITE | GROWS, TWO, "generic", copy, "Copies a key within its bucket: REPLACE"),
+    spec!("del", -2, WRITE, ALL, "generic", del, "Deletes keys; answers how many were there"),
+    spec!("exists", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
+    spec!("object", -2, READ, (2, 2, 1), "generic", object, "ENCODING: Redis's nearest word for how a key is stored"),
+    spec!("rename", 3, WRITE, TWO, "generic", rename, "Gives a key another name"),
+    spec!("renamenx", 3, WRITE | FAST, TWO, "generic", renamenx, "Gives a key a name that no key has"),
+    spec!("touch", -2, READ | FAST, ALL, "generic", exists, "How many of the keys are there"),
+    spec!("type", 2, READ | FAST, ONE, "generic", kind, "The type of a key, or none"),
+    spec!("unlink", -2, WRITE | FAST, ALL, "generic", del, "DEL by another name"),
+    spec!("torc.revision", 2, READ | FAST, ONE, "torc", revision, "The revision of a key: its ETag, or a lock's token"),
+    spec!("torc.watch", -2, READ | FAST | NO_SCRIPT, ALL, "torc", watch, "The revision of the bucket; WATCH uses it"),
+];
+
+async fn del(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut count = 0;
+    for key in &words[1..] {
+        count += usize::from(tx.remove(key).await?);
+    }
+    Ok(Reply::count(count))
+}
+
+async fn exists(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut count = 0;
+    for key in &words[1..] {
+        count += usize::from(tx.head(key).await?.is_some());
+    }
+    Ok(Reply::count(count))
+}
+
+async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::status(
+        tx.head(&words[1]).await?.map_or("none", |head| head.kind.name()),
+    ))
+}
+
+async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    Ok(tx
+        .head(&words[1])
+        .await?
+        .map_or(Reply::Nil, |head| Reply::unsigned(head.revision)))
+}
+
+async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    // Keys that have expired are deleted now. Later, their deletion would look like a change.
+    exists(tx, words).await?;
+    Ok(Reply::unsigned(tx.state().root.revision))
+}
+
+async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let head = tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
+    if words[1] != words[2] {
+        tx.detach(&words[1], &head);
+        arrive(tx, &words[2], &head).await?;
+    }
+    Ok(Reply::OK)
+}
+
+async fn renamenx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    tx.head(&words[1]).await?.ok_or(Error::NO_SUCH_KEY)?;
+    let is_free = tx.head(&words[2]).await?.is_none();
+    if is_free {
+        rename(tx, words).await?;
+    }
+    Ok(Reply::flag(is_free))
+}
+
+async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    match words[3..].iter().find(|word| !word.is("replace")) {
+        Some(word) if word.is("db") => {
+            return Err(Error::fixed(
+                "ERR Copying to another database is not allowed in cluster mode",
+            ));
+        }
+        Some(_) => return Err(Error::SYNTAX),
+        None if words[1] == words[2] => return Err(Error::fixed("ERR source and destination objects are the same")),
+        None => {}
+    }
+    let Some(mut head) = tx.head(&words[1]).await? else {
+        return Ok(Reply::flag(false));
+    };
+    if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
+        return Ok(Reply::flag(false));
+    }
+    if let Some(id) = &mut head.id {
+        let mut walk = Walk::under(tx.name(*id, &[]), PAGE_RECORDS_MAX);
+        *id = tx.new_id();
+        while let Some((name, record)) = walk.next(tx).await {
+            tx.put(tx.name(*id, &[&name[ELEMENT_PREFIX_BYTES..]]), record);
+        }
+    }
+    arrive(tx, &words[2], &head).await?;
+    Ok(Reply::flag(true))
+}
+
+/// Puts a whole value at a key, and wakes the clients that wait there.
+async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
+    if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
+        tx.signal(head.kind, key);
+    }
+    tx.put_head(key, head).await
+}
+
+async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let known = [
+        ("encoding", 3),
+        ("refcount", 3),
+        ("idletime", 3),
+        ("freq", 3),
+        ("help", 2),
+    ];
+    let Some((name, arity)) = known.into_iter().find(|(name, _)| words[1].is(name)) else {
+        return Err(Error::new(format!(
+            "ERR unknown subcommand '{}'. Try OBJECT HELP.",
+            words[1].shown()
+        )));
+    };
+    if words.len() != arity {
+        return Err(Error::arity(&format!("object|{name}")));
+    }
+    let Some(key) = words.get(2) else {
+        let lines = [
+            "OBJECT <subcommand> <key>. Subcommands are:",
+            "ENCODING <key>",
+            "REFCOUNT <key>",
+        ];
+        return Ok(Reply::Array(lines.map(Reply::status).into()));
+    };
+    match (tx.head(key).await?, name) {
+        (None, _) => Ok(Reply::Nil),
+        (Some(head), "encoding") => Ok(Reply::bulk(encoding(&head))),
+        (Some(_), "refcount") => Ok(Reply::Integer(1)),
+        (Some(_), _) => Err(Error::fixed(
+            "ERR Torc evicts no keys, so it does not track when or how often a key is used",
+        )),
+    }
+}
+
+/// `listpack` says that a collection lies in its head.
+fn encoding(head: &Head) -> &'static str {
+    match (head.kind, head.id) {
+        (Kind::String, _) if head.body.integer().is_ok() => "int",
+        (Kind::String, _) if head.body.len() <= 44 => "embstr",
+        (Kind::String, _) => "raw",
+        (Kind::Stream, _) => "stream",
+        (Kind::List, _) => "quicklist",
+        (Kind::Hash | Kind::Set | Kind::SortedSet, None) => "listpack",
+        (Kind::Hash | Kind::Set, Some(_)) => "hashtable",
+        (Kind::SortedSet, Some(_)) => "skiplist",
+    }
+}

@@ -1,0 +1,132 @@
+//! Listing keys. Heads lie in the order of a hash of their keys, and a cursor is such a hash. So a cursor works at every
+//! leader, and a scan names each key that exists all along exactly once.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::flags::READ;
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::{self, PLACES};
+use crate::number;
+use crate::page::Range;
+use crate::reply::Reply;
+use crate::table::{NONE, Spec, spec};
+use crate::tx::Tx;
+use crate::word::Word;
+
+/// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
+const RANDOM_AMONG: u32 = 16;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("keys", 2, READ, NONE, "generic", keys, "All keys that match a pattern"),
+    spec!("randomkey", 1, READ, NONE, "generic", randomkey, "A key by chance"),
+    spec!("scan", -2, READ, NONE, "generic", scan, "Keys, a page at a time: MATCH COUNT TYPE"),
+];
+
+#[derive(Default)]
+struct Listing<'a> {
+    pattern: Option<&'a [u8]>,
+    kind: Option<&'a [u8]>,
+    found: Vec<Reply>,
+}
+
+impl Listing<'_> {
+    /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
+    async fn go_on(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
+        if cursor >= PLACES || tx.state().root.keys == 0 {
+            return Ok(0);
+        }
+        let (mut start, end) = names::heads_from(tx.state().root.generation(), cursor);
+        loop {
+            let page = tx
+                .scan(Range {
+                    start,
+                    end: end.clone(),
+                    records_max: count + 1,
+                })
+                .await;
+            start = page.next.unwrap_or_else(|| end.clone());
+            let next = if start < end {
+                names::split_head(&start).ok_or(Error::DAMAGED)?.0
+            } else {
+                PLACES
+            };
+            for (name, record) in &page.records {
+                // Keys of one hash are answered together, because no cursor lies between them.
+                if let Some((place, key)) = names::split_head(name)
+                    && (place < next || next == cursor)
+                {
+                    self.look_at(tx, &key, record).await?;
+                }
+            }
+            if next > cursor {
+                return Ok(next % PLACES);
+            }
+        }
+    }
+
+    async fn look_at(&mut self, tx: &Tx, key: &[u8], record: &Bytes) -> Result<()> {
+        if let Some(pattern) = self.pattern
+            && !tx.matches(pattern, key).await
+        {
+            return Ok(());
+        }
+        if tx
+            .meet(key, record)?
+            .is_some_and(|head| self.kind.is_none_or(|kind| kind.is(head.kind.name())))
+        {
+            tx.hold(key.len())?;
+            self.found.push(Reply::Bulk(Bytes::copy_from_slice(key)));
+        }
+        Ok(())
+    }
+}
+
+async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let cursor = number::cursor(&words[1]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let (mut listing, mut count) = (Listing::default(), 10);
+    for option in words[2..].chunks(2) {
+        match option {
+            [name, pattern] if name.is("match") => listing.pattern = Some(pattern),
+            [name, kind] if name.is("type") => listing.kind = Some(kind),
+            [name, number] if name.is("count") && number.integer()? > 0 => count = number.integer()?,
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    let next = listing
+        .go_on(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
+        .await?;
+    Ok(Reply::Array(vec![
+        Reply::bulk(next.to_string()),
+        Reply::Array(listing.found),
+    ]))
+}
+
+async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut listing = Listing {
+        pattern: Some(&words[1]),
+        ..Listing::default()
+    };
+    let mut cursor = 0;
+    loop {
+        cursor = listing.go_on(tx, cursor, PAGE_RECORDS_MAX).await?;
+        if cursor == 0 {
+            return Ok(Reply::Array(listing.found));
+        }
+    }
+}
+
+async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    let mut listing = Listing::default();
+    for mut cursor in [tx.random() % PLACES, 0] {
+        while listing.found.len() < RANDOM_AMONG as usize {
+            cursor = listing.go_on(tx, cursor, RANDOM_AMONG).await?;
+            if cursor == 0 {
+                break;
+            }
+        }
+    }
+    let place = (tx.random() as usize).checked_rem(listing.found.len());
+    Ok(place.map_or(Reply::Nil, |place| listing.found.swap_remove(place)))
+}

@@ -1,0 +1,66 @@
+//! Commands that name no key. The port answers some of them itself, except in transactions and scripts.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::flags::{FAST, MAY_WRITE, READ, WRITE};
+use crate::reply::Reply;
+use crate::table::{NONE, Spec, spec};
+use crate::tx::Tx;
+use crate::word::Word;
+
+/// SPUBLISH puts this before its channel, because shard channels are separate from the others.
+pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("dbsize", 1, READ | FAST, NONE, "server", dbsize, "How many keys the bucket has"),
+    spec!("flushall", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket, and of no other"),
+    spec!("flushdb", -1, WRITE, NONE, "server", flush, "Deletes all keys of this bucket"),
+    spec!("time", 1, FAST, NONE, "server", time, "Seconds and microseconds since 1970"),
+    spec!("echo", 2, FAST, NONE, "connection", ping, "Answers its argument"),
+    spec!("ping", -1, FAST, NONE, "connection", ping, "Answers PONG, or its argument"),
+    spec!("publish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a channel"),
+    spec!("spublish", 3, MAY_WRITE | FAST, NONE, "pubsub", publish, "Sends a message to a shard channel"),
+];
+
+async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    Ok(Reply::unsigned(tx.state().root.keys))
+}
+
+async fn flush(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    if words.len() > 2 || words.get(1).is_some_and(|word| !word.is("sync") && !word.is("async")) {
+        return Err(Error::SYNTAX);
+    }
+    tx.flush()?;
+    Ok(Reply::OK)
+}
+
+async fn time(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
+    let wall_ms = tx.moment().wall_ms;
+    Ok(Reply::Array(
+        [wall_ms / 1000, wall_ms % 1000 * 1000]
+            .map(|part| Reply::bulk(part.to_string()))
+            .into(),
+    ))
+}
+
+async fn ping(_: &Tx, words: &[Bytes]) -> Result<Reply> {
+    match words {
+        [_] => Ok(Reply::status("PONG")),
+        [_, text] => Ok(Reply::Bulk(text.clone())),
+        _ => Err(Error::arity("ping")),
+    }
+}
+
+/// Answers 0: the message goes out after the commit, so nobody has received it yet.
+async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let prefix = if words[0].is("spublish") {
+        SHARD_CHANNEL_PREFIX
+    } else {
+        b""
+    };
+    // A copy, because a slice would keep the whole record or job that it came from.
+    tx.publish([prefix, &words[1]].concat().into(), Bytes::copy_from_slice(&words[2]));
+    Ok(Reply::Integer(0))
+}

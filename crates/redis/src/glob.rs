@@ -1,0 +1,132 @@
+//! Redis's patterns: `*`, `?`, `[a-c]`, `[^x]`, `\` before a literal. Linear in time for all but nested stars, and those
+//! go back only to the last one.
+
+/// True if all of `text` matches `pattern`.
+pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
+    Matching::default().go_on(pattern, text, &mut { usize::MAX }) == Some(true)
+}
+
+/// A comparison that can be interrupted: it may take the product of both lengths.
+#[derive(Default)]
+pub(crate) struct Matching {
+    at: usize,
+    read: usize,
+    /// Where to go on after a mismatch: the pattern after the last star, and the text that the star has swallowed.
+    star: Option<(usize, usize)>,
+}
+
+impl Matching {
+    /// Looks at about `steps` bytes of the pattern, and counts them off. `None` if they were not enough.
+    pub fn go_on(&mut self, pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
+        while *steps > 0 {
+            *steps -= 1;
+            if pattern.get(self.at) == Some(&b'*') {
+                self.at += 1;
+                self.star = Some((self.at, self.read));
+                continue;
+            }
+            let (is_match, next) = match text.get(self.read) {
+                None => return Some(self.at >= pattern.len()),
+                Some(&byte) => one(pattern, self.at, byte),
+            };
+            *steps = steps.saturating_sub(next - self.at);
+            if is_match {
+                (self.at, self.read) = (next, self.read + 1);
+                continue;
+            }
+            let Some((after, swallowed)) = &mut self.star else {
+                return Some(false);
+            };
+            *swallowed += 1;
+            (self.at, self.read) = (*after, *swallowed);
+        }
+        None
+    }
+}
+
+/// Whether the part of the pattern at `at` matches the byte, and where that part ends.
+fn one(pattern: &[u8], at: usize, byte: u8) -> (bool, usize) {
+    match pattern[at..] {
+        [] => (false, at),
+        [b'?', ..] => (true, at + 1),
+        [b'[', ..] => class(pattern, at + 1, byte),
+        [b'\\', literal, ..] => (literal == byte, at + 2),
+        [literal, ..] => (literal == byte, at + 1),
+    }
+}
+
+/// `[…]`; one that is not closed ends with the pattern.
+fn class(pattern: &[u8], mut at: usize, byte: u8) -> (bool, usize) {
+    let is_negated = pattern.get(at) == Some(&b'^');
+    if is_negated {
+        at += 1;
+    }
+    let mut is_in = false;
+    loop {
+        match pattern.get(at) {
+            None => break,
+            Some(b']') => {
+                at += 1;
+                break;
+            }
+            Some(b'\\') if at + 1 < pattern.len() => {
+                is_in |= pattern[at + 1] == byte;
+                at += 2;
+            }
+            Some(&low) if pattern.get(at + 1) == Some(&b'-') && at + 2 < pattern.len() => {
+                let high = pattern[at + 2];
+                is_in |= (low.min(high)..=low.max(high)).contains(&byte);
+                at += 3;
+            }
+            Some(&literal) => {
+                is_in |= literal == byte;
+                at += 1;
+            }
+        }
+    }
+    (is_in != is_negated, at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_as_in_redis() {
+        let yes = [
+            ("*", ""),
+            ("", ""),
+            ("h?llo", "hello"),
+            ("h*o", "hello"),
+            ("h[ae]llo", "hallo"),
+            ("h[^e]llo", "hallo"),
+            ("h[a-b]llo", "hbllo"),
+            ("h[b-a]llo", "hallo"),
+            (r"\*", "*"),
+            ("a*b*c", "axxbxbyc"),
+            ("foo*", "foo"),
+            ("[abc", "a"),
+        ];
+        for (pattern, text) in yes {
+            assert!(matches(pattern.as_bytes(), text.as_bytes()), "{pattern} {text}");
+        }
+        let no = [
+            ("", "a"),
+            ("?", ""),
+            ("h[^e]llo", "hello"),
+            ("a*b", "a"),
+            (r"\*", "a"),
+            ("h[a-b]llo", "hcllo"),
+            ("a*b*c", "axxbxby"),
+        ];
+        for (pattern, text) in no {
+            assert!(!matches(pattern.as_bytes(), text.as_bytes()), "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn many_stars_take_no_exponential_time() {
+        let pattern = "a*".repeat(200) + "b";
+        assert!(!matches(pattern.as_bytes(), "a".repeat(20_000).as_bytes()));
+    }
+}

@@ -1,0 +1,137 @@
+//! The record that each key has. Flags in the first byte say which of the parts in brackets are there.
+//!
+//! ```text
+//! flags and kind | revision | [renewal] | [expiry: group's time, calendar] | [content type] | [id] | body
+//! ```
+
+use bytes::Bytes;
+
+use crate::codec::{Reader, put_bytes, put_number};
+
+const KIND: u8 = 0x0f;
+const HAS_RENEWAL: u8 = 0x10;
+const HAS_EXPIRY: u8 = 0x20;
+const HAS_CONTENT_TYPE: u8 = 0x40;
+const HAS_ID: u8 = 0x80;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Head {
+    pub kind: Kind,
+    /// Of the last command that changed the key: its ETag, and its token if it is a lock.
+    pub revision: u64,
+    /// The revision of a later `TORC.RENEW`. That keeps the token, but WATCH must notice it.
+    pub renewal: Option<u64>,
+    pub expiry: Option<Expiry>,
+    /// Empty unless the key was written over HTTP.
+    pub content_type: Bytes,
+    /// The key's further records lie under this id.
+    pub id: Option<u64>,
+    /// The string, or what a collection keeps in its head.
+    pub body: Bytes,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    String = 0,
+    Hash = 1,
+    List = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiry {
+    /// The last millisecond of the group's time in which the key exists.
+    pub at_ms: u64,
+    /// The same moment by the calendar of the leader that set it, for EXPIRETIME.
+    pub wall_ms: u64,
+}
+
+impl Head {
+    /// The ttl began somewhere within a millisecond, so all of the last one must pass.
+    pub fn is_expired(&self, time_ms: u64) -> bool {
+        self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
+    }
+
+    pub fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
+        let numbers = if self.expiry.is_some() || self.id.is_some() {
+            56
+        } else {
+            12
+        };
+        let mut out = Vec::with_capacity(numbers + self.content_type.len() + self.body.len());
+        out.push(self.kind as u8);
+        put_number(&mut out, revision);
+        if let Some(renewal) = renewal {
+            out[0] |= HAS_RENEWAL;
+            put_number(&mut out, renewal);
+        }
+        if let Some(expiry) = self.expiry {
+            out[0] |= HAS_EXPIRY;
+            put_number(&mut out, expiry.at_ms);
+            put_number(&mut out, expiry.wall_ms);
+        }
+        if !self.content_type.is_empty() {
+            out[0] |= HAS_CONTENT_TYPE;
+            put_bytes(&mut out, &self.content_type);
+        }
+        if let Some(id) = self.id {
+            out[0] |= HAS_ID;
+            put_number(&mut out, id);
+        }
+        out.extend_from_slice(&self.body);
+        out.into()
+    }
+
+    pub fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        let first = reader.byte()?;
+        let has = |flag: u8| first & flag != 0;
+        Some(Self {
+            kind: *Kind::ALL.get(usize::from(first & KIND))?,
+            revision: reader.counter()?,
+            renewal: if has(HAS_RENEWAL) {
+                Some(reader.counter()?)
+            } else {
+                None
+            },
+            expiry: if has(HAS_EXPIRY) {
+                Some(Expiry {
+                    at_ms: reader.number()?,
+                    wall_ms: reader.number()?,
+                })
+            } else {
+                None
+            },
+            content_type: if has(HAS_CONTENT_TYPE) {
+                reader.bytes()?
+            } else {
+                Bytes::new()
+            },
+            id: if has(HAS_ID) { Some(reader.number()?) } else { None },
+            body: reader.rest(),
+        })
+    }
+}
+
+impl Kind {
+    const ALL: [Self; 6] = [
+        Self::String,
+        Self::Hash,
+        Self::List,
+        Self::Set,
+        Self::SortedSet,
+        Self::Stream,
+    ];
+
+    /// What TYPE answers.
+    pub fn name(self) -> &'static str {
+        ["string", "hash", "list", "set", "zset", "stream"][self as usize]
+    }
+
+    /// The signal that a key of this kind has got elements.
+    pub fn signal(self, key: &[u8]) -> Bytes {
+        [&[self as u8], key].concat().into()
+    }
+}

@@ -1,0 +1,4 @@
+//! The seam to the language of scripts.
+
+/// Runs scripts.
+pub trait Interpreter {}

@@ -1,0 +1,42 @@
+//! The commands of consistent buckets: Redis's keys and types, laid over ordered records.
+//!
+//! The leader of a bucket hands its [`Database`] one [`Job`] at a time. The database asks for records, [`Step`] by
+//! step, and ends with the replies and the records to write. It has no IO, no clock and no chance of its own.
+//! Commands are `async fn`s that serve as coroutines, without a runtime. `docs/consistent-records.md` shows the records.
+
+mod answers;
+mod codec;
+mod commands;
+mod database;
+mod error;
+pub mod flags;
+pub mod glob;
+mod head;
+mod interpreter;
+mod job;
+pub mod limits;
+mod memory;
+mod names;
+pub mod number;
+mod page;
+mod reply;
+mod root;
+mod step;
+mod table;
+mod tidying;
+mod tx;
+mod watch;
+mod word;
+
+pub use answers::CallId;
+pub use commands::SHARD_CHANNEL_PREFIX;
+pub use database::Database;
+pub use interpreter::Interpreter;
+pub use job::{Job, JobBuilder};
+pub use limits::JOB_BYTES_MAX;
+pub use memory::Memory;
+pub use names::Name;
+pub use page::{Page, Range};
+pub use reply::{Replies, Reply};
+pub use step::{Done, Ending, Given, Moment, Step};
+pub use table::{Spec, commands, find, wait_of};

@@ -1,0 +1,30 @@
+//! The limits of jobs and commands, each with its reason.
+
+/// A job travels to the leader in one message.
+pub const JOB_BYTES_MAX: usize = 16 << 20;
+/// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
+pub const WORDS_MAX: usize = 1 << 20;
+/// A key is part of the names of its records, and the store limits names.
+pub const KEY_BYTES_MAX: usize = 2048;
+/// What a job may write and publish. The largest value that a job can carry fits, with the records around it.
+pub const WRITES_BYTES_MAX: usize = 20 << 20;
+/// The writes and the replies of a job together. They become one entry of the log, which holds 24 MiB.
+pub const DONE_BYTES_MAX: usize = 23 << 20;
+/// What a record or an element counts beyond its bytes: about the memory that holds it.
+pub const ITEM_BYTES: usize = 40;
+/// What a command may keep in memory, its reply included.
+pub const HELD_BYTES_MAX: usize = 64 << 20;
+/// Replies within the replies of a job. One byte on the wire takes 40 when it is decoded.
+pub const REPLY_ITEMS_MAX: usize = 1 << 21;
+/// How deep replies nest. Their codecs are recursive.
+pub const REPLY_DEPTH_MAX: usize = 128;
+/// A pipeline ends after this much of replies and writes, so that other clients get their turn.
+pub const PIPELINE_BYTES: usize = 1 << 20;
+/// A pipeline also ends after this much work. A unit of work is about a microsecond.
+pub const PIPELINE_WORK: usize = 10_000;
+/// A job pauses after this much work, so that the node's other duties go on.
+pub const PAUSE_WORK: usize = 1_000;
+/// The most records that one scan asks for, and that one piece of tidying deletes.
+pub const PAGE_RECORDS_MAX: u32 = 1_000;
+/// An answer is kept far longer than any node repeats a call.
+pub const ANSWER_KEPT_MS: u64 = 3_600_000;

@@ -1,0 +1,76 @@
+//! The one record with the counters of a bucket: the version of the layout, then the fields of `Root` as numbers.
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
+
+use crate::codec::{Reader, put_number};
+use crate::names;
+
+const VERSION: u8 = 1;
+/// Generations are used in turn. Tidying empties one before it is used again.
+pub const GENERATIONS: u64 = 0xfe00;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Root {
+    /// Seeds the hash of keys, so that no list of keys collides in every bucket.
+    pub salt: u64,
+    /// The last revision that was given out.
+    pub revision: u64,
+    /// How many heads the current generation has.
+    pub keys: u64,
+    /// The last id that was given out.
+    pub id: u64,
+    pub flushes: u64,
+    pub flushes_tidied: u64,
+    /// The notes from `notes_tidied` up to this number wait for tidying.
+    pub notes: u64,
+    pub notes_tidied: u64,
+}
+
+impl Root {
+    pub fn generation(&self) -> u16 {
+        (self.flushes % GENERATIONS) as u16 + 1
+    }
+
+    pub fn hash(&self, key: &[u8]) -> u64 {
+        XxHash3_64::oneshot_with_seed(self.salt, key)
+    }
+
+    pub fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
+        names::head(self.generation(), self.hash(key), key)
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::with_capacity(48);
+        out.push(VERSION);
+        for number in [
+            self.salt,
+            self.revision,
+            self.keys,
+            self.id,
+            self.flushes,
+            self.flushes_tidied,
+            self.notes,
+            self.notes_tidied,
+        ] {
+            put_number(&mut out, number);
+        }
+        out.into()
+    }
+
+    pub fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        reader.byte().filter(|&version| version == VERSION)?;
+        Some(Self {
+            salt: reader.number()?,
+            revision: reader.counter()?,
+            keys: reader.counter()?,
+            id: reader.counter()?,
+            flushes: reader.counter()?,
+            flushes_tidied: reader.counter()?,
+            notes: reader.counter()?,
+            notes_tidied: reader.counter()?,
+        })
+    }
+}

@@ -1,0 +1,84 @@
+//! What a database and its driver tell each other.
+
+use bytes::Bytes;
+
+use crate::names::Name;
+use crate::page::{Page, Range};
+use crate::reply::Replies;
+
+/// The circumstances of a job. They stay the same while it runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Moment {
+    /// The group's time, rounded down. Keys expire by it. It may step back a little between leaders.
+    pub time_ms: u64,
+    /// The leader's calendar: for EXPIREAT, TIME, the ids of streams and their kin.
+    pub wall_ms: u64,
+    /// All chance of the job comes from it.
+    pub seed: u64,
+    /// New revisions are above this. A rescue raises it.
+    pub revision_min: u64,
+    /// The bucket's limit for a string or an element.
+    pub value_bytes_max: u32,
+    /// For new keys that get no ttl from their command.
+    pub default_ttl_ms: Option<u64>,
+    /// Commands that add data are refused.
+    pub is_full: bool,
+    /// A blocking command that finds nothing may wait.
+    pub may_wait: bool,
+}
+
+/// What the database needs next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The latest record of this name.
+    Get(Name),
+    /// A page of the latest records.
+    Scan(Range),
+    /// It has worked for about a millisecond, and lets the node do other things.
+    Pause,
+    /// The job is over.
+    Done(Done),
+}
+
+/// The driver's answer to a step.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Given {
+    /// At the beginning, after a pause, and after an abort.
+    #[default]
+    Nothing,
+    /// After `Step::Get`.
+    Record(Option<Bytes>),
+    /// After `Step::Scan`.
+    Page(Page),
+}
+
+/// The result of a job. The driver logs the writes, whatever the ending, or drops the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Done {
+    /// What the caller learns.
+    pub ending: Ending,
+    /// Each name once; `None` deletes the record.
+    pub writes: Vec<(Name, Option<Bytes>)>,
+    /// The type and key of all that got elements. Jobs that wait for one of them should run again.
+    pub signals: Vec<Bytes>,
+    /// Channels and messages, to be sent once the writes are committed.
+    pub published: Vec<(Bytes, Bytes)>,
+}
+
+/// How a job has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It has run, now or earlier.
+    Answered(Replies),
+    /// Its only command blocks until one of these signals. No answer is stored; the driver runs the job again.
+    Waits(Vec<Bytes>),
+    /// Its only command would block, and may not.
+    TimedOut(Replies),
+    /// It did not run now, and its answer is not known: the caller has made a later call, or the record is unreadable.
+    Stale,
+    /// A piece of tidying is over.
+    Tidied {
+        /// More is due at once.
+        is_more: bool,
+    },
+}

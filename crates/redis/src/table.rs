@@ -1,0 +1,123 @@
+//! The table of commands. Each file in `commands` brings its own rows.
+
+use std::pin::Pin;
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+
+use crate::commands::FILES;
+use crate::error::Result;
+use crate::flags::{MAY_WRITE, WRITE};
+use crate::reply::Reply;
+use crate::tx::Tx;
+
+pub const NONE: (i8, i8, i8) = (0, 0, 0);
+pub const ONE: (i8, i8, i8) = (1, 1, 1);
+pub const TWO: (i8, i8, i8) = (1, 2, 1);
+pub const ALL: (i8, i8, i8) = (1, -1, 1);
+pub const PAIRS: (i8, i8, i8) = (1, -1, 2);
+
+/// Several times as many as there are commands, so that few names collide.
+const SLOTS: usize = 1024;
+const NAME_BYTES_MAX: usize = 32;
+
+type Handler = for<'a> fn(&'a Tx, &'a [Bytes]) -> Pin<Box<dyn Future<Output = Result<Reply>> + 'a>>;
+type Wait = fn(&[Bytes]) -> Option<u64>;
+
+/// A command.
+#[derive(Clone, Copy, Debug)]
+pub struct Spec {
+    /// In lower case.
+    pub name: &'static str,
+    /// Words with the name; negative: at least as many.
+    pub arity: i8,
+    /// See [`crate::flags`].
+    pub flags: u8,
+    /// First key, last key (negative: from the end), step. Zeros if no key has a fixed place.
+    pub keys: (i8, i8, i8),
+    /// As Redis groups commands.
+    pub group: &'static str,
+    /// One line.
+    pub summary: &'static str,
+    pub(crate) handler: Handler,
+    pub(crate) wait: Option<Wait>,
+}
+
+/// A row of the table. The handler is an `async fn(&Tx, &[Bytes]) -> Result<Reply>`.
+macro_rules! spec {
+    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $handler:expr, $summary:expr $(,)?) => {
+        $crate::table::Spec {
+            name: $name,
+            arity: $arity,
+            flags: $flags,
+            keys: $keys,
+            group: $group,
+            summary: $summary,
+            handler: |tx, words| Box::pin($handler(tx, words)),
+            wait: None,
+        }
+    };
+}
+pub(crate) use spec;
+
+impl Spec {
+    /// True if it may have this many words.
+    pub fn takes(&self, words: usize) -> bool {
+        let arity = usize::from(self.arity.unsigned_abs());
+        if self.arity < 0 { words >= arity } else { words == arity }
+    }
+
+    /// True if all the flags are set.
+    pub fn has(&self, flags: u8) -> bool {
+        self.flags & flags == flags
+    }
+
+    /// True if it must not run twice.
+    pub fn may_write(&self) -> bool {
+        self.flags & (WRITE | MAY_WRITE) != 0
+    }
+
+    /// True if some form of it waits.
+    pub fn is_blocking(&self) -> bool {
+        self.wait.is_some()
+    }
+
+    pub(crate) const fn blocking(self, wait: Wait) -> Self {
+        Self {
+            wait: Some(wait),
+            ..self
+        }
+    }
+}
+
+/// All commands.
+pub fn commands() -> impl Iterator<Item = &'static Spec> {
+    FILES.iter().copied().flatten()
+}
+
+/// The command of this name, in any case.
+pub fn find(name: &[u8]) -> Option<&'static Spec> {
+    static TABLE: LazyLock<[Option<&Spec>; SLOTS]> = LazyLock::new(|| {
+        let mut table = [None; SLOTS];
+        for spec in commands() {
+            table[slot(&table, spec.name.as_bytes())] = Some(spec);
+        }
+        table
+    });
+    TABLE[slot(&TABLE, name)]
+}
+
+/// The milliseconds that a well-formed blocking command may wait; `u64::MAX` is for ever.
+pub fn wait_of(words: &[Bytes]) -> Option<u64> {
+    find(words.first()?).filter(|spec| spec.takes(words.len()))?.wait?(words)
+}
+
+/// The slot that holds the name, or the free one where it belongs.
+fn slot(table: &[Option<&Spec>; SLOTS], name: &[u8]) -> usize {
+    let letters = name.iter().take(NAME_BYTES_MAX);
+    let mut slot = letters.fold(0, |hash, &byte| (hash * 31 + usize::from(byte | 0x20)) % SLOTS);
+    while table[slot].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
+        slot = (slot + 1) % SLOTS;
+    }
+    slot
+}

@@ -1,0 +1,173 @@
+//! Deleting what is no longer needed, a bounded piece at a time: expired keys, the records that notes name, and old
+//! answers. The store walks slowly over deleted names, so each scan goes on where the last one ended.
+
+use bytes::Bytes;
+
+use crate::answers::Answer;
+use crate::codec::{Reader, put_number};
+use crate::limits::{ANSWER_KEPT_MS, PAGE_RECORDS_MAX};
+use crate::names::{self, Name};
+use crate::page::Range;
+use crate::root::GENERATIONS;
+use crate::tx::Tx;
+
+/// Each key costs a read, and clients wait meanwhile.
+const EXPIRIES_PER_PIECE: u32 = 128;
+/// Each note costs two reads.
+const NOTES_PER_PIECE: usize = 32;
+/// A bucket in which nothing expires reads the index of expiries this often.
+const LOOK_AHEAD_MS: u64 = 10_000;
+
+/// Where tidying stands. A new leader begins at the start.
+#[derive(Clone, Default)]
+pub struct Progress {
+    /// The index of expiries has nothing below this time and key.
+    expiries_from: (u64, Bytes),
+    answers_due_ms: u64,
+    answers_from: Bytes,
+}
+
+impl Progress {
+    pub fn on_expiry(&mut self, at_ms: u64) {
+        if at_ms <= self.expiries_from.0 {
+            self.expiries_from = (at_ms, Bytes::new());
+        }
+    }
+}
+
+/// Names records that belong to no key: `generation | id, or 0 for the whole generation | name to go on from`.
+pub struct Note {
+    generation: u16,
+    id: Option<u64>,
+    from: Bytes,
+}
+
+impl Note {
+    pub fn new(generation: u16, id: Option<u64>) -> Self {
+        Self {
+            generation,
+            id,
+            from: Bytes::new(),
+        }
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        put_number(&mut out, self.generation.into());
+        put_number(&mut out, self.id.unwrap_or(0));
+        out.extend_from_slice(&self.from);
+        out.into()
+    }
+
+    fn decode(record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        Some(Self {
+            generation: reader.number().filter(|number| (1..=GENERATIONS).contains(number))? as u16,
+            id: Some(reader.number()?).filter(|&id| id != 0),
+            from: reader.rest(),
+        })
+    }
+
+    fn rest(&self, records_max: u32) -> Range {
+        match self.id {
+            Some(id) => rest_under(&names::element(self.generation, id, &[]), &self.from, records_max),
+            None => rest_under(&self.generation.to_be_bytes(), &self.from, records_max),
+        }
+    }
+}
+
+/// Does one piece; true if more is due.
+pub async fn tidy(tx: &Tx) -> bool {
+    let now_ms = tx.moment().time_ms;
+    // An abort takes the deletions back, so the progress counts only at the end.
+    let mut progress = tx.state().tidying.clone();
+    if progress.expiries_from.0 < now_ms {
+        progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms).await;
+    }
+    follow_notes(tx).await;
+    if progress.answers_due_ms <= now_ms {
+        progress.answers_from = forget_answers(tx, &progress.answers_from, now_ms)
+            .await
+            .unwrap_or_default();
+        if progress.answers_from.is_empty() {
+            progress.answers_due_ms = now_ms.saturating_add(ANSWER_KEPT_MS / 4);
+        }
+    }
+    let mut state = tx.state();
+    let is_more = progress.expiries_from.0 < now_ms || !progress.answers_from.is_empty();
+    state.tidying = progress;
+    is_more || state.root.notes_tidied < state.root.notes
+}
+
+/// Answers where to go on.
+async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64) -> (u64, Bytes) {
+    let generation = tx.state().root.generation();
+    // Renewed ttls leave deleted names in the future, so the scan does not look far ahead.
+    let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
+    let (start, end) = (
+        names::expiry(generation, from.0, &from.1),
+        names::expiry(generation, end_ms, &[]),
+    );
+    let page = tx
+        .scan(Range {
+            start,
+            end,
+            records_max: EXPIRIES_PER_PIECE,
+        })
+        .await;
+    for (name, _) in page.records {
+        match names::split_expiry(&name) {
+            Some((at_ms, _)) if at_ms >= now_ms => return (at_ms, Bytes::new()),
+            // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
+            Some((_, key)) => drop(tx.head(key).await),
+            None => {}
+        }
+        tx.delete(name);
+    }
+    match page.next.as_deref().map(names::split_expiry) {
+        Some(Some((at_ms, key))) => (at_ms, Bytes::copy_from_slice(key)),
+        Some(None) => from.clone(),
+        None => (end_ms, Bytes::new()),
+    }
+}
+
+async fn follow_notes(tx: &Tx) {
+    let mut records_left = PAGE_RECORDS_MAX;
+    for _ in 0..NOTES_PER_PIECE {
+        let root = tx.state().root;
+        if root.notes_tidied >= root.notes || records_left == 0 {
+            return;
+        }
+        let name = names::note(root.notes_tidied);
+        if let Some(note) = tx.get(&name).await.as_ref().and_then(Note::decode) {
+            let page = tx.scan(note.rest(records_left)).await;
+            records_left -= page.records.len() as u32;
+            page.records.into_iter().for_each(|(name, _)| tx.delete(name));
+            if let Some(from) = page.next {
+                return tx.put(name, Note { from, ..note }.encode());
+            }
+            tx.state().root.flushes_tidied += u64::from(note.id.is_none());
+        }
+        tx.delete(name);
+        tx.state().root.notes_tidied += 1;
+    }
+}
+
+/// Answers where to go on.
+async fn forget_answers(tx: &Tx, from: &Bytes, now_ms: u64) -> Option<Name> {
+    let page = tx.scan(rest_under(names::ANSWERS, from, PAGE_RECORDS_MAX)).await;
+    for (name, record) in page.records {
+        if Answer::decode(&record).is_some_and(|answer| now_ms.saturating_sub(answer.time_ms) > ANSWER_KEPT_MS) {
+            tx.delete(name);
+        }
+    }
+    page.next
+}
+
+fn rest_under(prefix: &[u8], from: &Bytes, records_max: u32) -> Range {
+    Range {
+        start: names::start_of(prefix).max(from.clone()),
+        end: names::end_of(prefix),
+        records_max,
+    }
+}

@@ -1,0 +1,176 @@
+//! Reading and writing heads. These functions keep the count of keys, the index of expiries and the notes in step.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::head::{Expiry, Head, Kind};
+use crate::limits::KEY_BYTES_MAX;
+use crate::names::{self, Name};
+use crate::root::GENERATIONS;
+use crate::tx::Tx;
+use crate::tx::state::{Traces, cost};
+
+impl Tx {
+    /// The head of a key. A key that has expired is deleted first.
+    pub async fn head(&self, key: &[u8]) -> Result<Option<Head>> {
+        match self.head_record(key).await {
+            Some(record) => self.meet(key, &record),
+            None => Ok(None),
+        }
+    }
+
+    /// The head of a key that must be absent or of this kind.
+    pub async fn head_of(&self, key: &[u8], kind: Kind) -> Result<Option<Head>> {
+        match self.head(key).await? {
+            Some(head) if head.kind != kind => Err(Error::WRONG_TYPE),
+            head => Ok(head),
+        }
+    }
+
+    /// `head` for a record that a scan has found.
+    pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
+        let head = Head::decode(record).ok_or(Error::DAMAGED)?;
+        let mut state = self.state();
+        if head.is_expired(state.moment.time_ms) {
+            state.expire(Bytes::copy_from_slice(key), Traces::of(&head));
+            return Ok(None);
+        }
+        Ok(Some(head))
+    }
+
+    /// A head for a new key, with the bucket's default ttl.
+    pub fn new_head(&self, kind: Kind, body: Bytes) -> Head {
+        let expiry = self.moment().default_ttl_ms.map(|ttl_ms| self.expiry_in(ttl_ms));
+        Head {
+            kind,
+            revision: 0,
+            renewal: None,
+            expiry,
+            content_type: Bytes::new(),
+            id: None,
+            body,
+        }
+    }
+
+    /// Writes the head with the command's revision. Each change of a key ends with this. If the old head had another
+    /// id, its records are discarded.
+    pub async fn put_head(&self, key: &[u8], head: &Head) -> Result<()> {
+        let old = self.head(key).await?;
+        self.replace_head(key, old.as_ref(), head)
+    }
+
+    /// `put_head` for a command that has just read `old`.
+    pub fn replace_head(&self, key: &[u8], old: Option<&Head>, head: &Head) -> Result<()> {
+        if key.len() > KEY_BYTES_MAX {
+            return Err(Error::new(format!(
+                "ERR the key has {} bytes, and the limit is {KEY_BYTES_MAX}; use a shorter key",
+                key.len()
+            )));
+        }
+        self.write_head(key, old, head, head.encode(self.revision(), None));
+        Ok(())
+    }
+
+    /// Gives a key that was just read another expiry, and keeps its revision.
+    pub fn renew(&self, key: &[u8], old: &Head, expiry: Expiry) {
+        let head = Head {
+            expiry: Some(expiry),
+            ..old.clone()
+        };
+        self.write_head(key, Some(old), &head, head.encode(old.revision, Some(self.revision())));
+    }
+
+    /// Deletes a key; false if there was none.
+    pub async fn remove(&self, key: &[u8]) -> Result<bool> {
+        let head = self.head(key).await?;
+        Ok(head
+            .inspect(|head| self.state().remove(key, Traces::of(head)))
+            .is_some())
+    }
+
+    /// Deletes a head that was just read, but not the records under its id: another key takes them over.
+    pub fn detach(&self, key: &[u8], head: &Head) {
+        self.state().remove(
+            key,
+            Traces {
+                id: None,
+                ..Traces::of(head)
+            },
+        );
+    }
+
+    /// Deletes all keys.
+    pub fn flush(&self) -> Result<()> {
+        let mut state = self.state();
+        if state.root.flushes + 1 >= state.root.flushes_tidied + GENERATIONS {
+            return Err(Error::new(format!(
+                "TRYAGAIN the records of {} earlier flushes are still being deleted; wait a moment",
+                GENERATIONS - 1
+            )));
+        }
+        if state.root.keys > 0 {
+            state.discard(None);
+            state.deletions.any = state.revision();
+            state.root.flushes += 1;
+            state.root.keys = 0;
+        }
+        Ok(())
+    }
+
+    /// The revision of what the running command writes.
+    pub fn revision(&self) -> u64 {
+        self.state().revision()
+    }
+
+    pub fn expiry_in(&self, ttl_ms: u64) -> Expiry {
+        let moment = self.moment();
+        Expiry {
+            at_ms: moment.time_ms.saturating_add(ttl_ms),
+            wall_ms: moment.wall_ms.saturating_add(ttl_ms),
+        }
+    }
+
+    /// An id that has no records.
+    pub fn new_id(&self) -> u64 {
+        let root = &mut self.state().root;
+        root.id += 1;
+        root.id
+    }
+
+    /// The name of a record under an id.
+    pub fn name(&self, id: u64, parts: &[&[u8]]) -> Name {
+        names::element(self.state().root.generation(), id, parts)
+    }
+
+    fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {
+        let mut state = self.state();
+        let name = Bytes::copy_from_slice(&state.root.head_name(key));
+        state.root.keys += u64::from(old.is_none());
+        state.draft.write(name, Some(record));
+        state.replace_traces(key, old.map(Traces::of).unwrap_or_default(), Traces::of(head));
+    }
+
+    async fn head_record(&self, key: &[u8]) -> Option<Bytes> {
+        self.work(1).await;
+        if key.len() > KEY_BYTES_MAX {
+            return None;
+        }
+        let name = {
+            let state = self.state();
+            let name = state.root.head_name(key);
+            if let Some(record) = state.draft.writes.get(&name) {
+                return record.cloned();
+            }
+            if let Some((_, record)) = state.draft.heads.iter().find(|(known, _)| known[..] == name[..]) {
+                return record.clone();
+            }
+            Bytes::copy_from_slice(&name)
+        };
+        let record = self.load(name.clone()).await;
+        let draft = &mut self.state().draft;
+        draft.work += cost(record.as_ref());
+        draft.heads.swap(0, 1);
+        draft.heads[0] = (name, record.clone());
+        record
+    }
+}

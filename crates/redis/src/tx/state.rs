@@ -1,0 +1,215 @@
+//! What a database remembers: some things for the reign of a leader, and a draft for each job.
+
+use bytes::Bytes;
+
+use crate::error::Error;
+use crate::head::{Head, Kind};
+use crate::limits::ITEM_BYTES;
+use crate::names::{self, Name};
+use crate::reply::Encoder;
+use crate::root::Root;
+use crate::step::Moment;
+use crate::tidying::{Note, Progress};
+use crate::tx::writes::{Mark, Writes};
+use crate::watch::Deletions;
+
+#[derive(Default)]
+pub struct State {
+    pub root: Root,
+    /// The root before this job; `None` until it has been read.
+    pub stored_root: Option<Root>,
+    pub deletions: Deletions,
+    pub tidying: Progress,
+    pub moment: Moment,
+    pub draft: Draft,
+}
+
+/// What the running job has done so far.
+#[derive(Default)]
+pub struct Draft {
+    pub writes: Writes,
+    pub replies: Encoder,
+    pub signals: Vec<Bytes>,
+    pub published: Vec<(Bytes, Bytes)>,
+    /// The weight of `signals` and `published`.
+    pub told_bytes: usize,
+    /// The signals that the job's only command waits for.
+    pub waits: Vec<Bytes>,
+    /// The keys that it has found expired.
+    pub expired: Vec<(Bytes, Traces)>,
+    /// The last two heads that came from the driver. A command reads a head again when it writes it.
+    pub heads: [(Name, Option<Bytes>); 2],
+    /// Where an abort goes back to.
+    pub fallback: Option<Savepoint>,
+    /// The revision of the running command, once it has needed one.
+    pub revision: Option<u64>,
+    pub may_write: bool,
+    /// The job is known not to have run before.
+    pub is_new: bool,
+    /// The job is a pipeline of one command.
+    pub is_single: bool,
+    /// How many commands are running: 2 for a command that a script calls.
+    pub depth: usize,
+    pub held_bytes: usize,
+    pub work: usize,
+    pub work_at_pause: usize,
+    pub draws: u64,
+}
+
+pub struct Savepoint {
+    mark: Mark,
+    root: Root,
+    replies_bytes: usize,
+    signals: usize,
+    published: usize,
+    told_bytes: usize,
+    expired: usize,
+}
+
+/// What belongs to a key outside its head.
+#[derive(Clone, Copy, Default)]
+pub struct Traces {
+    pub expiry_ms: Option<u64>,
+    pub id: Option<u64>,
+    pub is_stream: bool,
+}
+
+impl Traces {
+    pub fn of(head: &Head) -> Self {
+        Self {
+            expiry_ms: head.expiry.map(|expiry| expiry.at_ms),
+            id: head.id,
+            is_stream: head.kind == Kind::Stream,
+        }
+    }
+}
+
+impl Draft {
+    pub fn written_bytes(&self) -> usize {
+        self.writes.bytes() + self.told_bytes
+    }
+
+    pub fn write(&mut self, name: Name, value: Option<Bytes>) {
+        self.work += cost(value.as_ref());
+        self.writes.put(name, value);
+    }
+
+    pub fn signal(&mut self, signal: Bytes) {
+        if self.signals.last() != Some(&signal) {
+            self.told_bytes += ITEM_BYTES + signal.len();
+            self.signals.push(signal);
+        }
+    }
+}
+
+/// The work of handling a record.
+pub fn cost(record: Option<&Bytes>) -> usize {
+    1 + record.map_or(0, Bytes::len) / 4096
+}
+
+impl State {
+    pub fn revision(&mut self) -> u64 {
+        *self.draft.revision.get_or_insert_with(|| {
+            self.root.revision += 1;
+            self.root.revision
+        })
+    }
+
+    pub fn savepoint(&mut self) -> Savepoint {
+        let draft = &mut self.draft;
+        Savepoint {
+            mark: draft.writes.mark(),
+            root: self.root,
+            replies_bytes: draft.replies.bytes(),
+            signals: draft.signals.len(),
+            published: draft.published.len(),
+            told_bytes: draft.told_bytes,
+            expired: draft.expired.len(),
+        }
+    }
+
+    pub fn keep(&mut self, savepoint: Savepoint) {
+        self.draft.writes.keep(savepoint.mark);
+    }
+
+    /// Takes a refused command back. Its error may show that a key has expired, so such keys stay deleted: the next
+    /// leader's time may be a little earlier.
+    pub fn refuse(&mut self, savepoint: Savepoint) {
+        let expired = self.draft.expired.split_off(savepoint.expired);
+        self.undo(savepoint);
+        for (key, traces) in expired {
+            self.expire(key, traces);
+        }
+    }
+
+    /// An abort will keep all that the job has done up to here.
+    pub fn settle(&mut self) {
+        if let Some(fallback) = self.draft.fallback.take() {
+            self.keep(fallback);
+        }
+        self.draft.fallback = Some(self.savepoint());
+    }
+
+    /// Puts the error in the place of all that is not settled.
+    pub fn abort(&mut self, error: Error) {
+        let fallback = self.draft.fallback.take().unwrap_or_else(|| self.savepoint());
+        self.draft.replies.fail_at(fallback.replies_bytes, error);
+        self.undo(fallback);
+    }
+
+    fn undo(&mut self, savepoint: Savepoint) {
+        // Revisions are not taken back, because `deletions` may name them.
+        self.root = Root {
+            revision: self.root.revision,
+            ..savepoint.root
+        };
+        let draft = &mut self.draft;
+        draft.writes.undo(savepoint.mark);
+        draft.signals.truncate(savepoint.signals);
+        draft.published.truncate(savepoint.published);
+        draft.told_bytes = savepoint.told_bytes;
+        draft.waits.clear();
+    }
+
+    pub fn expire(&mut self, key: Bytes, traces: Traces) {
+        self.remove(&key, traces);
+        self.draft.expired.push((key, traces));
+    }
+
+    pub fn remove(&mut self, key: &[u8], traces: Traces) {
+        let revision = self.revision();
+        self.deletions.note(self.root.hash(key), revision);
+        self.root.keys = self.root.keys.saturating_sub(1);
+        self.draft
+            .write(Bytes::copy_from_slice(&self.root.head_name(key)), None);
+        self.replace_traces(key, traces, Traces::default());
+    }
+
+    pub fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
+        let generation = self.root.generation();
+        if old.expiry_ms != new.expiry_ms {
+            if let Some(at_ms) = old.expiry_ms {
+                self.draft.write(names::expiry(generation, at_ms, key), None);
+            }
+            if let Some(at_ms) = new.expiry_ms {
+                self.draft
+                    .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
+                self.tidying.on_expiry(at_ms);
+            }
+        }
+        if let Some(id) = old.id.filter(|_| old.id != new.id) {
+            self.discard(Some(id));
+        }
+        // Readers of a group stop waiting when their stream is gone.
+        if old.is_stream && !new.is_stream {
+            self.draft.signal(Kind::Stream.signal(key));
+        }
+    }
+
+    /// Leaves the records under an id to tidying, or those of the whole generation.
+    pub fn discard(&mut self, id: Option<u64>) {
+        let note = Note::new(self.root.generation(), id);
+        self.draft.write(names::note(self.root.notes), Some(note.encode()));
+        self.root.notes += 1;
+    }
+}

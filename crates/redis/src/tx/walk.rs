@@ -1,0 +1,47 @@
+//! Reading a range record by record.
+
+use bytes::Bytes;
+
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::{self, Name};
+use crate::page::Range;
+use crate::tx::Tx;
+
+/// Each page is twice as long as the one before. Writes do not change the page that it holds.
+pub struct Walk {
+    rest: Range,
+    page: std::vec::IntoIter<(Name, Bytes)>,
+}
+
+impl Walk {
+    pub fn new(start: Bytes, end: Bytes, first_page_records: u32) -> Self {
+        let records_max = first_page_records.clamp(1, PAGE_RECORDS_MAX);
+        Self {
+            rest: Range {
+                start,
+                end,
+                records_max,
+            },
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    /// The records whose names begin with `prefix`.
+    pub fn under(prefix: impl AsRef<[u8]>, first_page_records: u32) -> Self {
+        Self::new(
+            names::start_of(prefix.as_ref()),
+            names::end_of(prefix.as_ref()),
+            first_page_records,
+        )
+    }
+
+    pub async fn next(&mut self, tx: &Tx) -> Option<(Name, Bytes)> {
+        while self.page.len() == 0 && self.rest.start < self.rest.end {
+            let page = tx.scan(self.rest.clone()).await;
+            self.rest.start = page.next.unwrap_or_else(|| self.rest.end.clone());
+            self.rest.records_max = (self.rest.records_max * 2).min(PAGE_RECORDS_MAX);
+            self.page = page.records.into_iter();
+        }
+        self.page.next()
+    }
+}

@@ -1,0 +1,101 @@
+//! The records that a job has written so far. Nested marks let a command take its writes back.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::limits::ITEM_BYTES;
+use crate::names::Name;
+
+#[derive(Default)]
+pub struct Writes {
+    records: BTreeMap<Name, Write>,
+    /// What writes have replaced: once for each name and open mark, however often a script writes the name.
+    replaced: Vec<(Name, Option<Write>)>,
+    /// How many marks were set.
+    marks: u64,
+    /// The number of the innermost open mark; 0 if none is open.
+    open: u64,
+    bytes: usize,
+}
+
+struct Write {
+    value: Option<Bytes>,
+    mark: u64,
+}
+
+pub struct Mark {
+    outer: u64,
+    replaced: usize,
+    bytes: usize,
+}
+
+impl Writes {
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// `Some(None)` if the job has deleted the record.
+    pub fn get(&self, name: &[u8]) -> Option<Option<&Bytes>> {
+        self.records.get(name).map(|write| write.value.as_ref())
+    }
+
+    pub fn from(&self, start: &Name) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
+        self.records
+            .range::<Name, _>(start..)
+            .map(|(name, write)| (name, write.value.as_ref()))
+    }
+
+    pub fn put(&mut self, name: Name, value: Option<Bytes>) {
+        let weight = |write: &Write| ITEM_BYTES + name.len() + write.value.as_ref().map_or(0, Bytes::len);
+        let write = Write { value, mark: self.open };
+        self.bytes += weight(&write);
+        let old = self.records.insert(name.clone(), write);
+        self.bytes -= old.as_ref().map_or(0, weight);
+        if precedes(old.as_ref(), self.open) {
+            self.replaced.push((name, old));
+        }
+    }
+
+    pub fn mark(&mut self) -> Mark {
+        self.marks += 1;
+        Mark {
+            outer: std::mem::replace(&mut self.open, self.marks),
+            replaced: self.replaced.len(),
+            bytes: self.bytes,
+        }
+    }
+
+    /// The writes since the mark now belong to the mark around it.
+    pub fn keep(&mut self, mark: Mark) {
+        self.open = mark.outer;
+        self.replaced
+            .extract_if(mark.replaced.., |(_, old)| !precedes(old.as_ref(), mark.outer))
+            .for_each(drop);
+    }
+
+    pub fn undo(&mut self, mark: Mark) {
+        (self.open, self.bytes) = (mark.outer, mark.bytes);
+        for (name, old) in self.replaced.drain(mark.replaced..).rev() {
+            match old {
+                Some(old) => self.records.insert(name, old),
+                None => self.records.remove(&name),
+            };
+        }
+    }
+
+    /// All writes, with room for the root and the answer.
+    pub fn finish(self) -> Vec<(Name, Option<Bytes>)> {
+        if self.records.is_empty() {
+            return Vec::new();
+        }
+        let mut writes = Vec::with_capacity(self.records.len() + 2);
+        writes.extend(self.records.into_iter().map(|(name, write)| (name, write.value)));
+        writes
+    }
+}
+
+/// True if undoing the mark must bring `old` back.
+fn precedes(old: Option<&Write>, mark: u64) -> bool {
+    old.map_or(0, |old| old.mark) < mark
+}

@@ -1,0 +1,41 @@
+//! WATCH without state for each client. A key that exists shows its revision. For a key that is absent, the leader
+//! knows when it last deleted a key with a similar hash. In doubt the transaction fails, and the client tries again.
+
+use crate::error::Result;
+use crate::tx::Tx;
+
+/// 128 KiB for a bucket in which keys are deleted.
+const SLOTS: usize = 1 << 14;
+
+/// The revisions at which keys were last deleted.
+#[derive(Default)]
+pub struct Deletions {
+    /// Any key may have been deleted up to this revision: by an earlier leader, or by FLUSHDB.
+    pub any: u64,
+    slots: Vec<u64>,
+}
+
+impl Deletions {
+    pub fn note(&mut self, hash: u64, revision: u64) {
+        self.slots.resize(SLOTS, 0);
+        self.slots[hash as usize % SLOTS] = revision;
+    }
+
+    fn last(&self, hash: u64) -> u64 {
+        self.slots
+            .get(hash as usize % SLOTS)
+            .map_or(self.any, |&last| last.max(self.any))
+    }
+}
+
+/// True if the key has certainly not changed since the bucket was at `revision`.
+pub async fn is_unchanged(tx: &Tx, key: &[u8], revision: u64) -> Result<bool> {
+    let head = tx.head(key).await?;
+    let state = tx.state();
+    let changed = match head {
+        Some(head) => head.renewal.unwrap_or(head.revision),
+        None => state.deletions.last(state.root.hash(key)),
+    };
+    // A rescue may have lost what the client has read.
+    Ok((changed.max(state.moment.revision_min)..=state.root.revision).contains(&revision))
+}
