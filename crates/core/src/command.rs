@@ -1,6 +1,7 @@
 //! A client's intent, whatever protocol it came by.
 
 use bytes::Bytes;
+use torc_redis::Job;
 
 use crate::causality::{Context, Record, Value};
 use crate::id::{BucketId, ClientRequestId, RequestId};
@@ -64,6 +65,21 @@ pub enum Command {
     Inspect(Inspect),
     /// Merge a whole record from elsewhere.
     Import(Import),
+    /// Anything in a consistent bucket.
+    Call(Call),
+}
+
+/// Commands for the leader of a consistent bucket.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Call {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// The commands.
+    pub job: Job,
+    /// How long a job of one blocking command may wait for an element, in milliseconds; else 0.
+    pub wait_ms: u64,
+    /// The deadline. The wait does not count for it.
+    pub options: Options,
 }
 
 /// Read one record.
@@ -313,7 +329,7 @@ impl Command {
             Self::List(list) => Some(&list.key),
             Self::Inspect(inspect) => Some(&inspect.target.key),
             Self::Import(import) => Some(&import.target.key),
-            Self::Keys(_) | Self::Clear(_) | Self::Batch(_) => None,
+            Self::Keys(_) | Self::Clear(_) | Self::Batch(_) | Self::Call(_) => None,
         }
     }
 
@@ -330,6 +346,7 @@ impl Command {
             Self::Clear(clear) => Some(clear.bucket),
             Self::Inspect(inspect) => Some(inspect.target.bucket),
             Self::Import(import) => Some(import.target.bucket),
+            Self::Call(call) => Some(call.bucket),
             Self::Batch(_) => None,
         }
     }
@@ -354,7 +371,8 @@ impl Command {
             | Self::Clear(_)
             | Self::Batch(_)
             | Self::Inspect(_)
-            | Self::Import(_) => None,
+            | Self::Import(_)
+            | Self::Call(_) => None,
         }
     }
 
@@ -371,6 +389,7 @@ impl Command {
             Self::Clear(clear) => Some(&clear.options),
             Self::Inspect(inspect) => Some(&inspect.options),
             Self::Import(import) => Some(&import.options),
+            Self::Call(call) => Some(&call.options),
             Self::Batch(_) => None,
         }
     }

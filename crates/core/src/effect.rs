@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::background::{PaceChange, Work};
@@ -76,6 +77,17 @@ pub enum Input {
     },
     /// Somebody wants the cluster to be changed. It may get lost: the cluster shows what has become of it.
     Propose(Box<cluster::Command>),
+    /// The client of a blocking call has gone.
+    Abandon(RequestId),
+    /// A client publishes a message, which goes to all other nodes.
+    Publish {
+        /// Its channel.
+        channel: Bytes,
+        /// The message.
+        message: Bytes,
+    },
+    /// An operator wants to see the groups of consistent buckets: their nodes are asked.
+    LookAtGroups,
     /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.
     Leave,
     /// Time has passed `next_deadline`.
@@ -112,6 +124,13 @@ pub enum Effect {
     Reconnect {
         /// Whom.
         node: NodeId,
+    },
+    /// A message for the subscribers at this node.
+    Published {
+        /// Its channel.
+        channel: Bytes,
+        /// The message.
+        message: Bytes,
     },
     /// Something an operator should know.
     Notice(Notice),

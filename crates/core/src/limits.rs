@@ -146,8 +146,20 @@ pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;
 pub const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
 /// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. Two of the largest fit.
 pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
-/// Most voters of a Raft group: nine copies, and one that comes before another goes.
-pub const RAFT_VOTERS_MAX: usize = 10;
+/// Most voters of a Raft group: nine copies, and as many that come before these go.
+pub const RAFT_VOTERS_MAX: usize = 18;
+/// Bytes of entries that a member of a consistent bucket keeps in memory for another that lags. One that lags more copies the records.
+pub const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
+/// The same on its disk: a small part of a segment of the store.
+pub const GROUP_LOG_DISK_BYTES_MAX: u64 = 4 << 20;
+/// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
+pub const CALLS_MAX: usize = 16_384;
+/// The same for calls that may wait for an element.
+pub const WAITERS_MAX: usize = 65_536;
+/// Bytes of jobs that wait at a leader for their turn, and as many again for an element. Other nodes keep the rest, and ask again.
+pub const QUEUED_JOBS_BYTES_MAX: usize = 64 << 20;
+/// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the default deadline.
+pub const JOB_MS_MAX: u64 = 4_000;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
 pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
 /// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.

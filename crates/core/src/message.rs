@@ -76,6 +76,8 @@ pub enum Message {
     Raft(GroupId, Box<crate::raft::Message>),
     /// What the cluster group has decided.
     Cluster(crate::cluster::talk::ClusterTalk),
+    /// Consistent buckets, and messages for subscribers.
+    Consistent(crate::consistent::Talk),
 }
 
 /// Which messages leave first where several wait.
@@ -107,6 +109,7 @@ impl Message {
             | Self::Cluster(_)
             | Self::WriteReply(_)
             | Self::Refused(_) => Urgency::Control,
+            Self::Consistent(talk) => talk.urgency(),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
             Self::Read(_) | Self::Write(_) | Self::ReadReply(_) | Self::Forward(_) | Self::ForwardReply(_) => {
                 Urgency::Client
@@ -120,9 +123,13 @@ impl Message {
     #[must_use]
     pub fn is_for_introduced(&self) -> bool {
         match self {
-            Self::Read(_) | Self::Write(_) | Self::Pull(_) | Self::Entropy(_) | Self::Reaping(_) | Self::Raft(..) => {
-                true
-            }
+            Self::Read(_)
+            | Self::Write(_)
+            | Self::Pull(_)
+            | Self::Entropy(_)
+            | Self::Reaping(_)
+            | Self::Raft(..)
+            | Self::Consistent(_) => true,
             Self::Forward(_)
             | Self::Cluster(_)
             | Self::ReadReply(_)
@@ -157,7 +164,8 @@ impl Message {
             | Self::Entropy(_)
             | Self::Reaping(_)
             | Self::Raft(..)
-            | Self::Cluster(_) => None,
+            | Self::Cluster(_)
+            | Self::Consistent(_) => None,
         }
     }
 
@@ -181,7 +189,8 @@ impl Message {
             | Self::Entropy(_)
             | Self::Reaping(_)
             | Self::Raft(..)
-            | Self::Cluster(_) => 0,
+            | Self::Cluster(_)
+            | Self::Consistent(_) => 0,
         }
     }
 }

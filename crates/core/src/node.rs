@@ -19,6 +19,7 @@ use crate::admission::Admission;
 use crate::boot::Boots;
 use crate::cluster::group::Group;
 use crate::command::Command;
+use crate::consistent::{self, Groups};
 use crate::coordinator::forward::{Forward, drawback_of};
 use crate::coordinator::{Event, Meta, Operation, Origin, Progress, RunsAt, validate};
 use crate::effect::{Effect, Input, Outbox};
@@ -76,6 +77,7 @@ pub struct Node {
     asked_before_ring: CommitId,
     scrub: Scrub,
     group: Group,
+    consistent: Groups,
     pulls: BTreeMap<Token, Giving>,
     /// It is about to stop.
     is_leaving: bool,
@@ -113,6 +115,7 @@ impl Node {
         let mut node = Self {
             replica: Replica::new(&boot.cleared, site.places.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
+            consistent: Groups::open(&boot.logs, &mut site),
             site,
             operations,
             admission: Admission::default(),
@@ -168,7 +171,13 @@ impl Node {
             }
             Input::Propose(command) => self.group.propose(&command, &mut self.site),
             Input::Leave => self.on_leave(),
-            Input::Tick => self.timed_at = Time(0),
+            Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
+            Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
+            Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
+            Input::Tick => {
+                self.timed_at = Time(0);
+                self.consistent.end_turn(&mut self.site);
+            }
         }
         self.leave(out);
     }
@@ -208,6 +217,7 @@ impl Node {
             .min(self.rebuild.due())
             .min(self.moves.due)
             .min(self.group.due())
+            .min(self.consistent.due())
             .min(
                 self.postponed
                     .iter()
@@ -219,6 +229,9 @@ impl Node {
 
     /// Begins a command for somebody: here, or at a home if this node may not run it.
     fn begin(&mut self, origin: Origin, command: Command, deadline: Time, place: RunsAt) {
+        if let Command::Call(call) = command {
+            return self.consistent.call(origin, call, deadline, &mut self.site);
+        }
         let operations_max = match origin {
             Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
             // The parts of a batch that was let in are let in, as long as ids can tell them apart.
@@ -290,6 +303,12 @@ impl Node {
         let Some(reply) = self.replica.on_stored(token, reply, &mut self.site) else {
             return;
         };
+        // The scrub may wait for a write of a group, too.
+        let is_done = reply == StoreReply::Done;
+        let unclaimed = self.consistent.on_stored(token, reply, &mut self.site);
+        let Some(reply) = unclaimed.or((is_done && self.scrub.is_discarding_any()).then_some(StoreReply::Done)) else {
+            return;
+        };
         let Some(reply) = self.rebuild.on_stored(token, reply, &mut self.site) else {
             return;
         };
@@ -297,14 +316,16 @@ impl Node {
             return;
         };
         match self.scrub.on_stored(token, reply, &mut self.site) {
-            Ok(places) => places.into_iter().for_each(|place| self.take_up(place)),
-            Err(reply) => {
-                let done = reply == StoreReply::Done;
-                if done {
+            Ok(places) => {
+                self.consistent.settings.is_discarding = self.scrub.is_discarding_any();
+                places.into_iter().for_each(|place| self.take_up(place));
+            }
+            Err(_) => {
+                if is_done {
                     self.on_holding_saved(token);
                 }
-                if !self.hints.on_stored(token, done, &mut self.site) {
-                    self.boots.on_stored(token, done, &mut self.site);
+                if !self.hints.on_stored(token, is_done, &mut self.site) {
+                    self.boots.on_stored(token, is_done, &mut self.site);
                 }
             }
         }
@@ -371,6 +392,9 @@ impl Node {
             if self.site.damage.is_pressing() {
                 self.scrub.on_damage(&self.site);
                 self.mend();
+            }
+            while let Some(command) = self.consistent.proposals.pop() {
+                self.group.propose(&command, &mut self.site);
             }
             for spoiled in std::mem::take(&mut self.site.spoiled) {
                 self.give_up(spoiled);

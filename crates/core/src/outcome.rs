@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_redis::Replies;
 
 use crate::causality::{ClientContext, Dot, Record, Value};
 use crate::id::NodeId;
@@ -28,6 +29,8 @@ pub enum Outcome {
     Batch(Vec<Outcome>),
     /// To `Inspect`.
     Inspected(Inspected),
+    /// To `Call`.
+    Replies(Replies, Answered),
     /// It was refused, failed or is unknown.
     Failed(Failure),
 }
@@ -48,6 +51,7 @@ impl Outcome {
                 }
             },
             Self::Batch(outcomes) => outcomes.iter().map(Self::found_bytes).sum(),
+            Self::Replies(replies, _) => replies.0.len(),
             Self::Written(_)
             | Self::Updated(..)
             | Self::Listed(_)

@@ -189,6 +189,12 @@ impl Scrub {
         self.discards.insert(token, Discard::Marking(spoiled, places));
     }
 
+    /// True while a file is being given up.
+    #[must_use]
+    pub fn is_discarding_any(&self) -> bool {
+        !self.discards.is_empty()
+    }
+
     /// True while the copy of a place waits for a file to be given up: it is not to be pulled before.
     #[must_use]
     pub fn is_discarding(&self, place: Place) -> bool {

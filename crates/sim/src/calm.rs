@@ -171,7 +171,7 @@ impl Calm {
                 }
                 Effect::Reply { request, outcome } => self.replies.push_back((index, request, outcome)),
                 Effect::Notice(notice) => self.notices.push_back((index, notice)),
-                Effect::Reconnect { .. } | Effect::Ring(_) => {}
+                Effect::Reconnect { .. } | Effect::Published { .. } | Effect::Ring(_) => {}
             }
         }
     }

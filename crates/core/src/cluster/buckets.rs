@@ -226,6 +226,7 @@ impl Cluster {
 
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
+        self.charters.remove(&id);
         self.drop_placements();
         Ok(Answer::Done)
     }

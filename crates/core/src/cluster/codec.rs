@@ -1,25 +1,25 @@
-//! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its page. Numbers are LEB128, lists
-//! have their length before them, and the first byte is the version. What is read is bounded by what is there.
+//! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its page.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use crate::cluster::{
-    Change, Cluster, Command, Copies, Course, Homes, Member, Obstacle, Part, Phase, Place, Placement, PlacementId,
+    Change, Charter, Cluster, Command, Copies, Course, Member, Obstacle, Part, Phase, Place, Placement, PlacementId,
     Stage, Step,
 };
-use crate::cursor::{Cursor, Malformed, push_bytes, push_varint};
+use crate::cursor::{Cursor, Malformed, push_bytes};
 use crate::id::{BucketId, NodeId, PartitionId};
+use crate::packed::{Packed, enums, from_bytes, structs, to_bytes};
 use crate::quorum::QuorumSize;
+use crate::raft::Seat;
 use crate::ring::Wanted;
 
 const COMMAND_VERSION: u8 = 1;
 const CLUSTER_VERSION: u8 = 2;
 /// The fields that version 2 has added at the end of a cluster, all empty.
-const ADDED_IN_VERSION_2: &[u8] = &[0];
+const ADDED_IN_VERSION_2: &[u8] = &[0, 0];
 
 impl Command {
     /// Its bytes.
@@ -52,63 +52,6 @@ impl Cluster {
     }
 }
 
-fn to_bytes(version: u8, value: &impl Packed) -> Bytes {
-    let mut out = vec![version];
-    value.pack(&mut out);
-    out.into()
-}
-
-fn from_bytes<T: Packed>(version: u8, bytes: &[u8]) -> Option<T> {
-    let mut cursor = Cursor::new(bytes);
-    let is_known = cursor.u8().ok()? == version;
-    let value = T::unpack(&mut cursor).ok()?;
-    (is_known && cursor.left() == 0).then_some(value)
-}
-
-/// A part of it.
-trait Packed: Sized {
-    fn pack(&self, out: &mut Vec<u8>);
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed>;
-}
-
-/// Fields in their order. One that is forgotten here does not compile.
-macro_rules! structs {
-    ($($type:ident { $($field:tt)* })*) => {$(
-        impl Packed for $type {
-            fn pack(&self, out: &mut Vec<u8>) {
-                $(self.$field.pack(out);)*
-            }
-
-            fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-                Ok(Self { $($field: Packed::unpack(from)?),* })
-            }
-        }
-    )*};
-}
-
-/// A number for each kind, never used for another one, and its fields.
-macro_rules! enums {
-    ($($type:ident { $($tag:literal $kind:ident { $($field:tt $name:ident)* })* })*) => {$(
-        impl Packed for $type {
-            fn pack(&self, out: &mut Vec<u8>) {
-                match self {
-                    $(Self::$kind { $($field: $name),* } => {
-                        out.push($tag);
-                        $($name.pack(out);)*
-                    })*
-                }
-            }
-
-            fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-                Ok(match from.u8()? {
-                    $($tag => Self::$kind { $($field: Packed::unpack(from)?),* },)*
-                    _ => return Err(Malformed),
-                })
-            }
-        }
-    )*};
-}
-
 structs! {
     NodeId { 0 }
     BucketId { 0 }
@@ -121,10 +64,12 @@ structs! {
     Part { homes stand_ins epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
+    Seat { node number }
+    Charter { era rescues voters }
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases
+        databases charters
     }
 }
 
@@ -143,6 +88,7 @@ enums! {
         11 Spare { expected expected node node }
         12 Conclude { expected expected obstacle obstacle }
         14 SetDatabases { expected expected databases databases }
+        13 Found { bucket bucket after after voters voters }
     }
     Step {
         1 Join { gives gives takes takes }
@@ -165,48 +111,6 @@ enums! {
     StorageClass { 1 Disk { } 2 Memory { } }
 }
 
-macro_rules! numbers {
-    ($($type:ident)*) => {$(
-        impl Packed for $type {
-            fn pack(&self, out: &mut Vec<u8>) {
-                push_varint(out, u64::from(*self));
-            }
-
-            fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-                from.varint()?.try_into().map_err(|_| Malformed)
-            }
-        }
-    )*};
-}
-
-numbers! { u8 u16 u32 u64 }
-
-impl Packed for bool {
-    fn pack(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(*self));
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        match from.u8()? {
-            0 => Ok(false),
-            1 => Ok(true),
-            _ => Err(Malformed),
-        }
-    }
-}
-
-impl Packed for Arc<str> {
-    fn pack(&self, out: &mut Vec<u8>) {
-        push_bytes(out, self.as_bytes());
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        let length = from.count(1)?;
-        let text = std::str::from_utf8(from.take(length)?);
-        text.map(Self::from).map_err(|_| Malformed)
-    }
-}
-
 impl Packed for QuorumSize {
     fn pack(&self, out: &mut Vec<u8>) {
         push_bytes(out, self.as_text().as_bytes());
@@ -214,85 +118,6 @@ impl Packed for QuorumSize {
 
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         Self::parse(&Arc::<str>::unpack(from)?).ok_or(Malformed)
-    }
-}
-
-impl<T: Packed> Packed for Option<T> {
-    fn pack(&self, out: &mut Vec<u8>) {
-        self.is_some().pack(out);
-        self.iter().for_each(|value| value.pack(out));
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        bool::unpack(from)?.then(|| T::unpack(from)).transpose()
-    }
-}
-
-impl<A: Packed, B: Packed> Packed for (A, B) {
-    fn pack(&self, out: &mut Vec<u8>) {
-        self.0.pack(out);
-        self.1.pack(out);
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        Ok((A::unpack(from)?, B::unpack(from)?))
-    }
-}
-
-impl<A: Packed, B: Packed, C: Packed> Packed for (A, B, C) {
-    fn pack(&self, out: &mut Vec<u8>) {
-        self.0.pack(out);
-        self.1.pack(out);
-        self.2.pack(out);
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        Ok((A::unpack(from)?, B::unpack(from)?, C::unpack(from)?))
-    }
-}
-
-fn pack_all<'a, T: Packed + 'a>(values: impl ExactSizeIterator<Item = &'a T>, out: &mut Vec<u8>) {
-    push_varint(out, values.len() as u64);
-    values.for_each(|value| value.pack(out));
-}
-
-/// Each takes a byte at least.
-fn unpack_all<T: Packed, C: FromIterator<T>>(from: &mut Cursor<'_>) -> Result<C, Malformed> {
-    let count = from.count(1)?;
-    (0..count).map(|_| T::unpack(from)).collect()
-}
-
-impl<T: Packed> Packed for Vec<T> {
-    fn pack(&self, out: &mut Vec<u8>) {
-        pack_all(self.iter(), out);
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        unpack_all(from)
-    }
-}
-
-impl Packed for Homes {
-    fn pack(&self, out: &mut Vec<u8>) {
-        pack_all(self.iter(), out);
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        unpack_all(from)
-    }
-}
-
-impl<K: Packed + Ord, V: Packed> Packed for BTreeMap<K, V> {
-    fn pack(&self, out: &mut Vec<u8>) {
-        push_varint(out, self.len() as u64);
-        for (key, value) in self {
-            key.pack(out);
-            value.pack(out);
-        }
-    }
-
-    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        unpack_all(from)
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::bucket::{Bucket, Databases};
 use crate::cluster::{Flaw, Homes, Member, Obstacle, Place};
 use crate::id::{BucketId, NodeId};
+use crate::raft::Seat;
 use crate::ring::Wanted;
 
 /// One entry of the cluster group's log. Whoever does not hear what came of a command may say it again, however late: ids are
@@ -91,6 +92,15 @@ pub enum Command {
     },
     /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by itself.
     Steps(Vec<(Place, u64, Step)>),
+    /// Founds the group of a consistent bucket, or founds it anew.
+    Found {
+        /// Whose.
+        bucket: BucketId,
+        /// The era that ends; 0 if there was none.
+        after: u64,
+        /// At first a majority of the homes; later the one survivor.
+        voters: Vec<Seat>,
+    },
 }
 
 /// Who is to have a partition.

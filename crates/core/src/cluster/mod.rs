@@ -4,6 +4,7 @@
 //! what is judged here is whether it is the next one.
 
 mod buckets;
+mod charters;
 mod codec;
 mod command;
 mod course;
@@ -37,6 +38,7 @@ use std::sync::Arc;
 
 use crate::bucket::{Bucket, Databases};
 pub use crate::cluster::buckets::Flaw;
+pub use crate::cluster::charters::Charter;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 use crate::cluster::course::Course;
 pub use crate::cluster::course::Phase;
@@ -80,6 +82,7 @@ pub struct Cluster {
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
     course: Course,
+    charters: BTreeMap<BucketId, Charter>,
 }
 
 impl Cluster {
@@ -124,6 +127,10 @@ impl Cluster {
             self.forget_gone(index);
             self.epoch = index;
             return Ok(answer);
+        }
+        // A client's first command founds a group. That must not make an operator's plan stale.
+        if matches!(command, Command::Found { .. }) {
+            return self.judge(index, command);
         }
         // A copy takes less than a millisecond, and no refusal can leave half a command behind.
         let mut next = self.clone();
@@ -198,6 +205,7 @@ impl Cluster {
                 self.conclude(obstacle)
             }
             Command::Steps(steps) => self.steps(index, steps),
+            Command::Found { bucket, after, voters } => self.found_group(index, bucket, after, voters),
         }
     }
 }

@@ -46,7 +46,7 @@ impl Cluster {
         placement.parts.get(usize::from(place.partition.0))
     }
 
-    fn part_mut(&mut self, place: Place) -> Result<&mut Part, Refusal> {
+    pub(super) fn part_mut(&mut self, place: Place) -> Result<&mut Part, Refusal> {
         let placement = self.placements.get_mut(&place.placement);
         let part = placement.and_then(|placement| placement.parts.get_mut(usize::from(place.partition.0)));
         part.ok_or(Refusal::Unknown)

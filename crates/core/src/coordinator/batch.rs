@@ -244,6 +244,7 @@ fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
             | Outcome::Listed(_)
             | Outcome::Keys(_)
             | Outcome::Batch(_)
+            | Outcome::Replies(..)
             | Outcome::Inspected(_) => {
                 certainty = Certainty::Unknown;
                 let cause = Cause::Unavailable("a peer answered a put with something else".into());

@@ -146,6 +146,7 @@ impl Operation {
             Command::Inspect(command) => {
                 inspect::Inspect::start(meta, command, site).map(|begun| Self::Inspect(Box::new(begun)))
             }
+            Command::Call(_) => unreachable!("the node gives calls to their groups"),
             Command::Import(command) => {
                 import::Import::start(meta, command, site).map(|begun| Self::Import(Box::new(begun)))
             }

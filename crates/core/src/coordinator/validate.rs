@@ -55,13 +55,13 @@ impl Plan {
 /// The bucket, if data commands may use it.
 ///
 /// # Errors
-/// `NoSuchBucket`, or `NotInThisVersion` for a consistent bucket.
+/// `NoSuchBucket`, or `WrongMode` for a consistent bucket.
 pub fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
     let bucket = site.bucket(id).ok_or_else(|| Failure::refused(Cause::NoSuchBucket))?;
     match bucket.mode {
         Mode::Available => Ok(bucket),
-        Mode::Consistent => Err(Failure::refused(Cause::NotInThisVersion(format!(
-            "bucket '{}' is consistent, and consistent buckets are not in this version; use an available bucket",
+        Mode::Consistent => Err(Failure::refused(Cause::WrongMode(format!(
+            "bucket '{}' is consistent, and has no contexts, siblings or copies that differ; use an available bucket for this",
             bucket.name
         )))),
     }

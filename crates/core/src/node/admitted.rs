@@ -37,7 +37,8 @@ impl Node {
     /// Hands a request back if it may begin now; keeps it if it has to wait.
     pub(super) fn admit(&mut self, request: Request) -> Option<Request> {
         self.site.stats.requests += 1;
-        if self.admission.enter() {
+        // Calls have bounds of their own.
+        if matches!(request.command, Command::Call(_)) || self.admission.enter() {
             return Some(request);
         }
         let deadline = self.deadline_of(&request.command);

@@ -42,6 +42,7 @@ impl Node {
             | Command::Keys(_)
             | Command::Clear(_)
             | Command::Batch(_)
+            | Command::Call(_)
             | Command::Inspect(_)
             | Command::Import(_) => None,
         }?;

@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
-use crate::bucket::{Bucket, Durability, StorageClass};
+use crate::bucket::{Bucket, Durability, Mode, StorageClass};
 use crate::coordinator::mend::Mend;
 use crate::coordinator::{Meta, Operation, Origin};
+use crate::damage::Mended;
 use crate::effect::Notice;
 use crate::id::{NodeId, OpId, Place};
+use crate::key::RecordKey;
 use crate::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
 use crate::message::{Message, Pull, PullReply, Refusal};
 use crate::mutants::{Mutant, active};
@@ -93,6 +95,14 @@ impl Node {
     /// Mends damaged records from the other homes.
     pub(super) fn mend(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {
+            if self
+                .site
+                .bucket(key.bucket())
+                .is_some_and(|bucket| bucket.mode == Mode::Consistent)
+            {
+                self.mend_in_group(&key);
+                continue;
+            }
             let Some(id) = self.operations.reserve(usize::MAX) else {
                 continue;
             };
@@ -112,17 +122,31 @@ impl Node {
         }
     }
 
+    /// The group copies the record from another member, and shows that it lacks records until then.
+    fn mend_in_group(&mut self, key: &RecordKey) {
+        let name = key.to_bytes();
+        let mended = if self.consistent.can_copy(&name, &name) {
+            self.consistent.on_damage(&name, &name, &mut self.site);
+            Mended::Readable
+        } else {
+            Mended::Never
+        };
+        self.site.damage.on_mended(key, mended, self.site.now.time);
+    }
+
     /// A file of the store is damaged: the copies that may have records in it count for nothing from now on, and once that
     /// is durable the store gives the file up. Without it older versions may show, so nothing of this life is signed again.
     pub(super) fn give_up(&mut self, spoiled: Spoiled) {
         let (places, can_rebuild) = scrub::touched(&spoiled, &self.site);
+        let can_rebuild = can_rebuild && self.consistent.can_copy(&spoiled.first, &spoiled.last);
         let file = spoiled.file.clone();
         self.site.notice(Notice::Spoiled { file, can_rebuild });
         // Without other copies what can still be read of the file is all there is.
         if !can_rebuild {
             return;
         }
-        let mut last = None;
+        self.consistent.settings.is_discarding = true;
+        let mut last = self.consistent.on_damage(&spoiled.first, &spoiled.last, &mut self.site);
         for &place in &places {
             self.rebuild.forget(place);
             self.site.trees.forget(place);

@@ -36,6 +36,7 @@ impl Node {
             self.rebuild.on_peer_down(node);
             self.reaping.on_peer_down(node);
             self.group.on_broken(node, &mut self.site);
+            self.consistent.on_broken(node, &mut self.site);
             for id in self.operations.ids() {
                 self.site.notify(id, Event::PeerDown(node));
             }
@@ -71,6 +72,7 @@ impl Node {
     /// answer comes after all that they have sent without knowing.
     pub(super) fn on_leave(&mut self) {
         self.is_leaving = true;
+        self.consistent.on_leave(&mut self.site);
         let load = self.load();
         self.gossip.announce(load, self.site.now.time);
         self.gossip_to_world();

@@ -104,6 +104,7 @@ impl Node {
                 if self.boots.on_reply(from, &reply, &mut self.site) == Verdict::Regressed {
                     self.rebuild_everything();
                     self.group.forget(&mut self.site);
+                    self.consistent.forget(&mut self.site);
                     self.begin_settling();
                 }
             }
@@ -118,8 +119,8 @@ impl Node {
             Message::Entropy(talk) => self.entropy.on_talk(from, talk, &mut self.site),
             Message::Reaping(talk) => self.on_reap_talk(from, talk),
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
-            // This node is a member of no other group.
             Message::Raft(..) => {}
+            Message::Consistent(talk) => self.consistent.on_talk(from, talk, &mut self.site),
             Message::Cluster(talk) => self.group.on_talk(from, talk, &mut self.site),
             Message::Gossip(talk) => {
                 self.site.stats.gossip_messages += 1;

@@ -157,6 +157,7 @@ impl Node {
                     .filter(|bucket| ring.placement_of(*bucket) == Some(placement));
                 if let Some(step) = next_step(self.site.id, at, ring.cluster())
                     && buckets.all(|bucket| self.has_done_its_share((partition, bucket)))
+                    && self.consistent.have_done_their_share(at, part, &self.site)
                     && self.can_follow_through(step, part)
                 {
                     steps.push((at, part.epoch, step));

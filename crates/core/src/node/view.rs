@@ -10,6 +10,7 @@ use crate::causality::ContextLimits;
 use crate::circuit::CircuitView;
 use crate::cluster::group::Group;
 use crate::cluster::{NoRescue, Page};
+use crate::consistent::{self, GroupView};
 use crate::entropy::schedule::EntropyProgress;
 use crate::gossip::member::Load;
 use crate::hints::Hints;
@@ -268,10 +269,35 @@ impl Node {
     pub fn in_flight(&self) -> usize {
         self.operations.len()
             + self.postponed.len()
+            + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
             + self.hints.in_flight()
             + self.replica.in_flight()
             + self.site.locks.len()
+    }
+
+    /// The groups of all consistent buckets.
+    #[must_use]
+    pub fn groups(&self) -> Vec<GroupView> {
+        self.consistent.views(&self.site)
+    }
+
+    /// How a consistent bucket could go on that has lost its majority, by what its nodes said after `Input::LookAtGroups`.
+    ///
+    /// # Errors
+    /// Why it is not rescued.
+    pub fn bucket_rescue(&self, bucket: BucketId) -> Result<consistent::Rescue, consistent::NoRescue> {
+        self.consistent.rescue(bucket, &self.site)
+    }
+
+    /// Sets what runs scripts. Call it before the first step.
+    pub fn set_interpreter(&mut self, interpreter: std::rc::Rc<dyn torc_redis::Interpreter>) {
+        self.consistent.settings.interpreter = Some(interpreter);
+    }
+
+    /// Changes how many bytes of its log a consistent bucket keeps for members that lag.
+    pub fn set_log_bytes_max(&mut self, bytes: u64) {
+        self.consistent.settings.log_bytes_max = bytes;
     }
 
     /// Operations that this node coordinates now.

@@ -160,10 +160,22 @@ impl Raft {
         self.copying = None;
     }
 
+    /// The leader says what [`Raft::held`] is there.
+    pub fn on_held(&mut self, index: u64) {
+        self.held = index;
+    }
+
     /// Drops entries that are durably in the records, up to this one at most, and says where the log begins now: the node may
-    /// drop them from its disk. Entries stay that a member needs whose records are being copied, else a disk that is lost
-    /// meanwhile could take the only copy with it.
+    /// drop them from its disk.
     pub fn trim(&mut self, upto: u64) -> &Start {
+        self.log.trim(upto.min(self.trimmable()));
+        self.log.start()
+    }
+
+    /// Entries after this one stay. While a member copies its records, a disk that is lost could take the only other copy of
+    /// them with it.
+    #[must_use]
+    pub fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.seat);
         let kept = match &self.role {
             // Nobody counts on this log.
@@ -172,8 +184,8 @@ impl Raft {
             Role::Trying { .. } | Role::Standing { .. } => 0,
             Role::Leading(_) => self.keep_after(),
         };
-        let upto = upto.min(self.commit).min(kept).min(self.copying.unwrap_or(u64::MAX));
-        self.log.trim(upto);
-        self.log.start()
+        kept.min(self.copying.unwrap_or(u64::MAX))
+            .max(self.held)
+            .min(self.commit)
     }
 }

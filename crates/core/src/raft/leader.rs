@@ -144,14 +144,20 @@ impl Raft {
     /// Adds an entry to the log and answers its index. It is committed if `Effect::Committed` reaches it while this member
     /// leads; otherwise nobody knows yet.
     pub fn propose(&mut self, data: Bytes, out: &mut Vec<Effect>) -> Result<u64, Refusal> {
-        let reign = self.reign()?;
-        let waiting = self.log.bytes_between(self.commit, self.log.last().index);
-        if reign.heir.is_some() || waiting >= RAFT_UNCOMMITTED_BYTES_MAX {
+        self.reign()?;
+        if !self.may_propose() {
             return Err(Refusal::Busy);
         }
         let index = self.write(Content::Data(data), out);
         self.finish(out);
         Ok(index)
+    }
+
+    /// True if `propose` would take an entry.
+    #[must_use]
+    pub fn may_propose(&self) -> bool {
+        let waiting = self.log.bytes_between(self.commit, self.log.last().index);
+        self.reign().is_ok_and(|reign| reign.heir.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
     /// Asks a majority whether this member still leads, once for all reads that have come by now.

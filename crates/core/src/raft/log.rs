@@ -192,6 +192,12 @@ impl Log {
         self.kept(index).map_or(self.trimmed_bytes, |kept| kept.bytes)
     }
 
+    /// The entries after this one have about so many bytes, or are all there are.
+    pub fn index_keeping(&self, bytes: u64) -> u64 {
+        let dropped = self.bytes_upto(self.last().index).saturating_sub(bytes);
+        self.start.at.index + self.entries.partition_point(|kept| kept.bytes <= dropped) as u64
+    }
+
     /// Entries after this one: at least one, if there is one, and others while they fit.
     pub fn batch(&self, after: u64, bytes_max: u64) -> Vec<Entry> {
         let mut entries = Vec::new();

@@ -3,6 +3,7 @@
 //! one of: without it two leaders could each know a change of which the other does not (Ongaro 2015). A leader never removes
 //! itself. It hands over, and the next one does.
 
+use crate::limits::RAFT_VOTERS_MAX;
 use crate::raft::leader::{Heir, Reign};
 use crate::raft::message::{Content, Effect, Seat, Talk};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
@@ -25,7 +26,8 @@ impl Raft {
             return;
         }
         // With a member that still lacks something a majority could be one in name only.
-        let joins = |seat: &&Seat| !voters.contains(seat) && self.is_whole(reign, **seat);
+        let joins =
+            |seat: &&Seat| voters.len() < RAFT_VOTERS_MAX && !voters.contains(seat) && self.is_whole(reign, **seat);
         let larger = wanted.iter().filter(joins).map(|joiner| [voters, &[*joiner]].concat());
         let leaves = |seat: &&Seat| **seat != self.seat && !wanted.contains(seat);
         let without = |leaver: &Seat| voters.iter().filter(|seat| *seat != leaver).copied().collect();

@@ -13,6 +13,7 @@ mod members;
 mod message;
 #[cfg(test)]
 mod tests;
+mod view;
 
 use smallvec::SmallVec;
 
@@ -96,6 +97,8 @@ pub struct Raft {
     role: Role,
     /// See `Stored::copying`.
     copying: Option<u64>,
+    /// See `Raft::held`.
+    held: u64,
     goal: Goal,
     /// Until then this member would vote for nobody but its leader.
     loyal_until: Time,
@@ -150,6 +153,7 @@ impl Raft {
             commit,
             role: Role::Following(Following::default()),
             copying: stored.copying,
+            held: 0,
             goal: Goal::default(),
             loyal_until: Time(0),
             deadline: Time::NEVER,
@@ -249,6 +253,13 @@ impl Raft {
             self.loyal_until = now;
             let wait_ms = BROKEN_MS + self.random.below(3 * BROKEN_MS);
             self.deadline = self.deadline.min(now.plus_ms(wait_ms));
+        }
+    }
+
+    /// A member that knows no leader asks by then whether it would get votes. That binds nobody.
+    pub fn hurry(&mut self, by: Time) {
+        if self.leader().is_none() && !matches!(self.role, Role::Standing { .. }) {
+            self.deadline = self.deadline.min(by);
         }
     }
 

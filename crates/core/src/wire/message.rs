@@ -9,6 +9,7 @@ use crate::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, ReadWant, Refusal, Refused, RingEpoch, Space, WriteRecords, WriteReply, WriteResult,
 };
+use crate::packed;
 use crate::storage::{Generation, Range};
 use crate::time::{Hlc, Wall};
 use crate::wire::{
@@ -116,6 +117,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             Message::Raft(group, Box::new(message))
         }
         v1::Body::Cluster(packed) => Message::Cluster(cluster::unpack(*packed)?),
+        v1::Body::Consistent(bytes) => Message::Consistent(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
     };
     Ok(Frame::Envelope(Box::new(Envelope {
         epoch: RingEpoch {
@@ -193,6 +195,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
         Message::Reaping(talk) => v1::Body::Reaping(Box::new(reaping::pack(talk))),
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
         Message::Cluster(talk) => v1::Body::Cluster(Box::new(cluster::pack(talk))),
+        Message::Consistent(talk) => v1::Body::Consistent(packed::to_bytes(1, talk)),
     })
 }
 

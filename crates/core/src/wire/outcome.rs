@@ -47,6 +47,7 @@ pub(super) fn pack(reply: &ForwardReply) -> Result<v1::ForwardReply, EncodeError
         | Outcome::Listed(_)
         | Outcome::Keys(_)
         | Outcome::Batch(_)
+        | Outcome::Replies(..)
         | Outcome::Inspected(_) => return Err(EncodeError::NeverForwarded),
     };
     let answered = answered.map(|answered| v1::Answered {

@@ -2,8 +2,9 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::cursor::Cursor;
+use crate::cursor::{Cursor, Malformed};
 use crate::id::GroupId;
+use crate::packed::Packed;
 use crate::raft::{Ack, Append, Election, Entry, Message, Position, Talk, push_seats, read_seat};
 use crate::wire::{WireError, counted, lists, v1};
 
@@ -140,4 +141,18 @@ pub(super) fn entries(list: &Bytes) -> Result<Vec<Entry>, WireError> {
     entries
         .map(|entry| Entry::from_bytes(&entry).ok_or(WireError::Malformed))
         .collect()
+}
+
+/// Among other values. What is read shares no memory with the frame, since entries stay for long.
+impl Packed for Message {
+    fn pack(&self, out: &mut Vec<u8>) {
+        let packed = pack(GroupId::default(), self);
+        prost::Message::encode_length_delimited(&packed, out).expect("a vector grows");
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let length = from.count(1)?;
+        let packed = prost::Message::decode(from.take(length)?).map_err(|_| Malformed)?;
+        unpack(&packed).map(|(_, message)| message).map_err(|_| Malformed)
+    }
 }

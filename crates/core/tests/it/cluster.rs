@@ -428,7 +428,7 @@ impl Cluster {
                         "a request is answered once"
                     );
                 }
-                Effect::Notice(_) | Effect::Ring(_) | Effect::Reconnect { .. } => {}
+                Effect::Notice(_) | Effect::Ring(_) | Effect::Reconnect { .. } | Effect::Published { .. } => {}
             }
         }
         answers.reverse();

@@ -9,6 +9,7 @@ mod boots;
 mod claims;
 mod clears;
 mod cluster;
+mod consistent;
 mod contexts;
 mod damage;
 mod data_centres;

@@ -558,7 +558,7 @@ fn order_of(command: &Command) -> Order {
         Command::List(list) => Order::of_key(list.bucket, &list.key),
         Command::Inspect(inspect) => Order::of_key(inspect.target.bucket, &inspect.target.key),
         Command::Import(import) => Order::of_key(import.target.bucket, &import.target.key),
-        Command::Keys(_) | Command::Clear(_) | Command::Batch(_) => Order::BARRIER,
+        Command::Keys(_) | Command::Clear(_) | Command::Batch(_) | Command::Call(_) => Order::BARRIER,
     }
 }
 
@@ -571,6 +571,7 @@ fn length_of(command: &Command) -> ReplyLength {
         | Command::List(_)
         | Command::Keys(_)
         | Command::Batch(_)
+        | Command::Call(_)
         | Command::Inspect(_) => ReplyLength::Any,
         Command::Put(_) | Command::Clear(_) | Command::Import(_) => ReplyLength::Short,
     }

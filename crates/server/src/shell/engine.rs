@@ -333,6 +333,7 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
+                    Effect::Published { .. } => {}
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }

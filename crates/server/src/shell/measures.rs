@@ -61,7 +61,7 @@ impl Operation {
             Command::List(_) => Self::List,
             Command::Keys(_) => Self::Keys,
             Command::Clear(_) => Self::Clear,
-            Command::Batch(_) => Self::Batch,
+            Command::Batch(_) | Command::Call(_) => Self::Batch,
             Command::Inspect(_) => Self::Inspect,
             Command::Import(_) => Self::Import,
         }

@@ -203,9 +203,14 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
 async fn keep_time(shell: Rc<Shell>) {
     loop {
         let (due, rearm) = shell.engine.borrow_mut().arm();
-        tokio::select! {
-            () = tokio::time::sleep_until(due.into()) => {}
-            () = rearm.notified() => {}
+        if due <= std::time::Instant::now() {
+            // A timer would wait for the next millisecond.
+            tokio::task::yield_now().await;
+        } else {
+            tokio::select! {
+                () = tokio::time::sleep_until(due.into()) => {}
+                () = rearm.notified() => {}
+            }
         }
         let mut engine = shell.engine.borrow_mut();
         engine.begin_turn();

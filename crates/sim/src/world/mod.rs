@@ -521,6 +521,7 @@ impl World {
                     );
                     self.happenings.push(Happening::Replied(request, outcome));
                 }
+                Effect::Published { .. } => {}
                 Effect::Reconnect { node } => {
                     let peer = self.index_of(node);
                     self.disconnect(host, peer);

@@ -178,7 +178,11 @@ impl Server {
                     self.step(Input::Stored { token, reply });
                 }
                 Effect::Reply { outcome, .. } => self.outcome = Some(outcome),
-                Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Ring(_) => {}
+                Effect::Send { .. }
+                | Effect::Reconnect { .. }
+                | Effect::Published { .. }
+                | Effect::Notice(_)
+                | Effect::Ring(_) => {}
             }
         }
     }

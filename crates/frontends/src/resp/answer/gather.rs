@@ -224,7 +224,11 @@ impl Gather {
             Outcome::View(view, _) if self.what == Gathering::GetFields => self.on_fields(*view, turn)?,
             Outcome::View(view, _) => self.sum += i64::from(*view != KeyView::Absent),
             Outcome::Failed(failure) => self.fail(failure),
-            other @ (Outcome::Listed(_) | Outcome::Keys(_) | Outcome::Batch(_) | Outcome::Inspected(_)) => {
+            other @ (Outcome::Listed(_)
+            | Outcome::Keys(_)
+            | Outcome::Batch(_)
+            | Outcome::Inspected(_)
+            | Outcome::Replies(..)) => {
                 let text = format!("the node answered a part of a command with {other:?}");
                 self.fail(Failure::refused(Cause::Unavailable(text)));
             }

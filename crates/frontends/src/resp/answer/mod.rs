@@ -185,7 +185,7 @@ impl Answer {
                 Self::Walk(walk) => walk.on(page, turn),
                 other => Err(misfit(&other)),
             },
-            Outcome::Listed(_) | Outcome::Batch(_) | Outcome::Inspected(_) => Err(misfit(&self)),
+            Outcome::Listed(_) | Outcome::Batch(_) | Outcome::Inspected(_) | Outcome::Replies(..) => Err(misfit(&self)),
         }
     }
 

@@ -98,7 +98,11 @@ impl World {
         loop {
             while let Some(effect) = out.pop() {
                 match effect {
-                    Effect::Send { .. } | Effect::Reconnect { .. } | Effect::Notice(_) | Effect::Ring(_) => {}
+                    Effect::Send { .. }
+                    | Effect::Reconnect { .. }
+                    | Effect::Published { .. }
+                    | Effect::Notice(_)
+                    | Effect::Ring(_) => {}
                     Effect::Store { token, op } => {
                         let reply = self.store(op);
                         answers.push_back(Input::Stored { token, reply });

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use smallvec::SmallVec;
 use torc_core::id::{NodeId, OpId};
-use torc_core::message::{Envelope, Message};
+use torc_core::message::{Envelope, Message, Urgency};
 use torc_core::random::Random;
 use torc_core::time::Time;
 use torc_core::wire::encode_frame;
@@ -310,6 +310,8 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
             Some(queue_bytes_max / 4 * 3)
         }
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
+        // A call is sent again, and a published message comes at most once.
+        Message::Consistent(talk) => (talk.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         Message::WriteReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)

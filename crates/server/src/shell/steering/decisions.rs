@@ -125,6 +125,17 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.name, "a bucket is created"),
         Command::Adjust { bucket, .. } => tracing::info!(entry, settings = ?bucket, "a bucket is changed"),
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
+        Command::Found { bucket, after, voters } => {
+            let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
+            let voters = Vec::from_iter(voters.iter().map(|seat| name(&seat.node)));
+            tracing::info!(
+                entry,
+                bucket,
+                ?voters,
+                is_rescue = *after > 0,
+                "the group of a consistent bucket is founded"
+            );
+        }
         Command::Drop(id) => {
             let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
             tracing::info!(entry, bucket, "a bucket is dropped");

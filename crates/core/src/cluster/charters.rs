@@ -1,0 +1,79 @@
+//! Charters: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
+
+use crate::bucket::Mode;
+use crate::cluster::{Answer, Cluster, Place, Refusal};
+use crate::id::BucketId;
+use crate::limits::REPLICAS_MAX;
+use crate::raft::Seat;
+use crate::ring::{Partitions, placement_hash};
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Charter {
+    /// The entry that gave it. Members of different eras ignore one another.
+    pub era: u64,
+    /// How many charters the bucket had before.
+    pub rescues: u16,
+    /// The first voters.
+    pub voters: Vec<Seat>,
+}
+
+impl Cluster {
+    /// The charter of a consistent bucket; `None` until the bucket is used.
+    #[must_use]
+    pub fn charter(&self, bucket: BucketId) -> Option<&Charter> {
+        self.charters.get(&bucket)
+    }
+
+    /// The buckets that have one.
+    pub fn founded(&self) -> impl Iterator<Item = BucketId> {
+        self.charters.keys().copied()
+    }
+
+    /// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
+    #[must_use]
+    pub fn place_of_group(&self, bucket: BucketId) -> Option<Place> {
+        let (bucket, placement) = self
+            .buckets
+            .get(&bucket)
+            .filter(|known| known.0.mode == Mode::Consistent)?;
+        Some(Place {
+            placement: *placement,
+            partition: Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[])),
+        })
+    }
+
+    pub(super) fn found_group(
+        &mut self,
+        era: u64,
+        bucket: BucketId,
+        after: u64,
+        voters: Vec<Seat>,
+    ) -> Result<Answer, Refusal> {
+        let before = self.charter(bucket);
+        if before.map_or(0, |charter| charter.era) != after {
+            return Err(Refusal::Stale);
+        }
+        let rescues = before.map_or(0, |charter| charter.rescues.saturating_add(1));
+        let is_once = |seat: &Seat| voters.iter().filter(|other| other.node == seat.node).count() == 1;
+        if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
+            return Err(Refusal::Unsound);
+        }
+        let place = self.place_of_group(bucket).ok_or(Refusal::Unknown)?;
+        let part = self.part(place).ok_or(Refusal::Unknown)?;
+        let lives = |node| !self.was_removed(node);
+        let homes = part.homes.iter().filter(|home| lives(**home));
+        let fits = match rescues {
+            0 => voters.iter().all(|seat| part.homes.contains(&seat.node)) && voters.len() > homes.count() / 2,
+            _ => voters.len() == 1 && part.names(voters[0].node),
+        };
+        if !fits || !voters.iter().all(|seat| lives(seat.node)) {
+            return Err(Refusal::Stale);
+        }
+        // Steps of a move that were proposed without a look at this group are refused.
+        self.part_mut(place)?.epoch = era;
+        self.charters.insert(bucket, Charter { era, rescues, voters });
+        self.epoch = era;
+        Ok(Answer::Done)
+    }
+}

@@ -1,0 +1,254 @@
+//! The calls of this node's clients to one bucket, from the command to its outcome.
+//!
+//! A call takes a slot and a number, and goes to the leader. It goes again, with the same number, if the leader changes or stays
+//! silent. The group stores the last answer of each slot, so a job runs once however often it is asked for. A call that has never
+//! left this node ends as not applied; any other that gets no answer ends as unknown.
+
+use std::collections::BTreeMap;
+
+use torc_redis::{CallId, Job};
+
+use crate::command::Call;
+use crate::consistent::talk::{Answer, Ask};
+use crate::coordinator::Origin;
+use crate::effect::Effect;
+use crate::id::{NodeId, RequestId};
+use crate::limits::{CALLS_MAX, WAITERS_MAX};
+use crate::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use crate::site::Site;
+use crate::time::Time;
+
+/// A call without an answer is sent again after so long, in milliseconds: a message may be lost.
+const AGAIN_MS: u64 = 500;
+/// A job waits at the leader for at most so long, in milliseconds; then a new call takes its place. So no leader keeps a waiter
+/// for long whose node has forgotten it.
+pub const WAIT_MS_MAX: u64 = 10_000;
+
+/// A leader: its era, its term and its node. The greater one is the later one.
+pub type Leader = (u64, u64, NodeId);
+
+#[derive(Debug)]
+struct Pending {
+    origin: Origin,
+    job: Job,
+    number: u64,
+    since: Time,
+    /// The client waits for an element until then.
+    waits_until: Time,
+    /// This call does until then.
+    wait_ends: Time,
+    /// The answer may take so much longer, in milliseconds.
+    timeout_ms: u64,
+    attempts: u64,
+    /// When it is sent again; `None` if it is to be sent now.
+    again_at: Option<Time>,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Calls {
+    /// Drawn anew at each boot.
+    caller: u64,
+    last_number: u64,
+    slots: Vec<Option<Pending>>,
+    free: Vec<u32>,
+    /// The slots of requests that may wait for an element.
+    blocking: BTreeMap<RequestId, u32>,
+    /// Slots whose calls may have to be sent.
+    unsent: Vec<u32>,
+    /// Who has got the other calls.
+    sent_to: Option<Leader>,
+}
+
+impl Calls {
+    pub fn new(caller: u64) -> Self {
+        Self {
+            caller,
+            ..Self::default()
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// A client asks.
+    pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        let is_full = match call.wait_ms {
+            0 => self.len() - self.blocking.len() >= CALLS_MAX,
+            _ => self.blocking.len() >= WAITERS_MAX,
+        };
+        if is_full {
+            site.stats.busy += 1;
+            return refuse(origin, Cause::Busy { retry_after_ms: 100 }, site);
+        }
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() as u32 - 1
+        });
+        if let (Origin::Client(request), 1..) = (origin, call.wait_ms) {
+            self.blocking.insert(request, slot);
+        }
+        let now = site.now.time;
+        self.slots[slot as usize] = Some(Pending {
+            origin,
+            job: call.job,
+            number: 0,
+            since: now,
+            waits_until: now.plus_ms(call.wait_ms),
+            wait_ends: now,
+            timeout_ms: now.ms_until(deadline),
+            attempts: 0,
+            again_at: None,
+        });
+        self.renew(slot, now);
+    }
+
+    /// Makes a new call of the job in a slot.
+    fn renew(&mut self, slot: u32, now: Time) {
+        let Some(pending) = &mut self.slots[slot as usize] else {
+            return;
+        };
+        self.last_number += 1;
+        (pending.number, pending.attempts, pending.again_at) = (self.last_number, 0, None);
+        pending.wait_ends = pending.waits_until.min(now.plus_ms(WAIT_MS_MAX));
+        self.unsent.push(slot);
+    }
+
+    /// True if `take_asks` would give something.
+    pub fn has_asks(&self, leader: Leader) -> bool {
+        self.len() > 0 && (!self.unsent.is_empty() || self.sent_to != Some(leader))
+    }
+
+    /// What is to be sent to the leader now.
+    pub fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(Ask)) {
+        if self.sent_to.replace(leader) != Some(leader) {
+            self.slots
+                .iter_mut()
+                .flatten()
+                .for_each(|pending| pending.again_at = None);
+            self.unsent = (0..self.slots.len() as u32).collect();
+        }
+        for slot in self.unsent.drain(..) {
+            let is_due = |pending: &&mut Pending| pending.again_at.is_none() && now < pending.deadline();
+            let Some(pending) = self.slots[slot as usize].as_mut().filter(is_due) else {
+                continue;
+            };
+            pending.attempts += 1;
+            pending.again_at = Some(now.plus_ms(AGAIN_MS * pending.attempts.min(4)));
+            let (caller, number) = (self.caller, pending.number);
+            send(Ask {
+                call: CallId { caller, slot, number },
+                job: pending.job.clone(),
+                left_ms: now.ms_until(pending.deadline()) as u32,
+                wait_ms: pending.wait_ends.0.saturating_sub(now.0).div_ceil(1_000) as u32,
+                waited_ms: pending.since.ms_until(now),
+            });
+        }
+    }
+
+    /// The leader has answered.
+    pub fn on_answer(&mut self, call: CallId, answer: Answer, answered: Answered, site: &mut Site) {
+        let pending = self.slots.get(call.slot as usize).and_then(Option::as_ref);
+        let Some(pending) = pending.filter(|pending| pending.number == call.number && call.caller == self.caller)
+        else {
+            return;
+        };
+        match answer {
+            Answer::TimedOut(_) if site.now.time < pending.waits_until => self.renew(call.slot, site.now.time),
+            Answer::Done(replies) | Answer::TimedOut(replies) => {
+                self.end(call.slot, Outcome::Replies(replies, answered), site);
+            }
+        }
+    }
+
+    /// The connection to a node broke: what was sent there may be lost.
+    pub fn on_broken(&mut self, node: NodeId) {
+        self.sent_to.take_if(|leader| leader.2 == node);
+    }
+
+    /// Ends calls whose time is over, and those that were never sent if there is no hope for them. `reachable` counts the homes.
+    /// True if some call is to be sent again.
+    pub fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
+        let (now, mut is_late) = (site.now.time, false);
+        let Answered { answered, n, .. } = reachable;
+        let needed = n / 2 + 1;
+        self.unsent.clear();
+        for slot in 0..self.slots.len() as u32 {
+            let Some(pending) = &mut self.slots[slot as usize] else {
+                continue;
+            };
+            if now >= pending.deadline() || (is_hopeless && pending.certainty() == Certainty::NotApplied) {
+                let cause = match (pending.certainty(), answered < needed) {
+                    (Certainty::NotApplied, true) => Cause::NotEnoughReplicas { needed, answered, n },
+                    (Certainty::NotApplied, false) => Cause::NotEnoughReplicas { needed, answered: 0, n },
+                    (Certainty::Unknown, _) => Cause::Deadline { needed, answered: 0, n },
+                };
+                self.fail(slot, cause, site);
+                continue;
+            }
+            is_late |= pending.again_at.take_if(|at| *at <= now).is_some();
+            if pending.again_at.is_none() {
+                self.unsent.push(slot);
+            }
+        }
+        is_late
+    }
+
+    /// The client of a blocking request has gone. Gives the call, and the node where it may wait.
+    pub fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
+        let slot = *self.blocking.get(&request)?;
+        let (caller, number) = (self.caller, self.slots[slot as usize].as_ref()?.number);
+        self.fail(slot, Cause::Unavailable("the wait was given up".into()), site);
+        Some((self.sent_to?.2, CallId { caller, slot, number }))
+    }
+
+    /// The bucket was dropped.
+    pub fn end_all(&mut self, site: &mut Site) {
+        (0..self.slots.len() as u32).for_each(|slot| self.fail(slot, Cause::NoSuchBucket, site));
+    }
+
+    fn fail(&mut self, slot: u32, cause: Cause, site: &mut Site) {
+        if let Some(certainty) = self.slots[slot as usize].as_ref().map(Pending::certainty) {
+            self.end(slot, Outcome::Failed(Failure { cause, certainty }), site);
+        }
+    }
+
+    fn end(&mut self, slot: u32, outcome: Outcome, site: &mut Site) {
+        let Some(pending) = self.slots[slot as usize].take() else {
+            return;
+        };
+        if let Origin::Client(request) = pending.origin {
+            self.blocking.remove(&request);
+        }
+        self.free.push(slot);
+        finish(pending.origin, outcome, site);
+    }
+}
+
+impl Pending {
+    fn deadline(&self) -> Time {
+        self.wait_ends.plus_ms(self.timeout_ms)
+    }
+
+    fn certainty(&self) -> Certainty {
+        if self.attempts > 0 && self.job.may_write() {
+            Certainty::Unknown
+        } else {
+            Certainty::NotApplied
+        }
+    }
+}
+
+/// Ends a call of which nothing was done.
+pub fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
+    finish(origin, Outcome::Failed(Failure::refused(cause)), site);
+}
+
+/// Calls of clients have not passed the node's admission: while they wait for a leader or an element, others need the places.
+fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
+    match origin {
+        Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),
+        Origin::Forwarder(..) | Origin::Child(..) | Origin::Nobody => site.finish(origin, outcome),
+    }
+}

@@ -1,0 +1,164 @@
+//! What the nodes of a group have said of themselves, and what follows from that: who leads, who founds the group, and who founds
+//! it anew when a majority is lost. The cluster group decides each founding, so there is one at a time.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::{self, Homes, Part};
+use crate::consistent::calls::Leader;
+use crate::consistent::part_of;
+use crate::consistent::talk::Status;
+use crate::id::{BucketId, NodeId};
+use crate::raft::Seat;
+use crate::site::Site;
+use crate::time::Time;
+
+/// A founding rests on no older word than this, in milliseconds.
+const FRESH_MS: u64 = 2_000;
+
+/// How a group that has lost its majority can go on.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rescue {
+    /// To be proposed to the cluster group.
+    pub command: cluster::Command,
+    /// The group goes on with the log and the records of this node.
+    pub survivor: NodeId,
+    /// Its last entry. Later ones are lost.
+    pub last: u64,
+    /// False if it lacks records, too.
+    pub is_whole: bool,
+}
+
+/// Why a group is not rescued.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NoRescue {
+    /// It was never founded, or it can go on by itself.
+    #[error("a majority of its voters is not lost: start those that are down")]
+    NotNeeded,
+    /// It may have the longest log.
+    #[error("a node that may have its data has not answered: start it, or remove it with `torc cluster remove`")]
+    Unheard(NodeId),
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Census {
+    heard: BTreeMap<NodeId, (Status, Time)>,
+}
+
+/// The members of the cluster that may have a log of the group at this place.
+pub fn holders(part: &Part, site: &Site) -> Homes {
+    let mut nodes: Homes = [
+        part.homes.clone(),
+        part.next_homes(),
+        part.wanted(),
+        part.former.clone(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
+    nodes.retain(|node| *node == site.id || site.peers.is_known(*node));
+    nodes.sort_unstable();
+    nodes.dedup();
+    nodes
+}
+
+impl Census {
+    pub fn note(&mut self, node: NodeId, status: Status, now: Time) {
+        self.heard.insert(node, (status, now));
+    }
+
+    pub fn forget(&mut self, node: NodeId) {
+        self.heard.remove(&node);
+    }
+
+    /// The latest of the other nodes that have said that they lead.
+    pub fn leader(&self, own: NodeId) -> Option<Leader> {
+        let leaders = self
+            .heard
+            .iter()
+            .filter(|(node, heard)| heard.0.is_leading && **node != own);
+        leaders
+            .map(|(node, (status, _))| (status.era, status.term, *node))
+            .max()
+    }
+
+    /// The voters by the longest log.
+    pub fn voters(&self) -> &[Seat] {
+        let longest = self.heard.values().max_by_key(|(status, _)| (status.era, status.last));
+        longest.map_or(&[], |(status, _)| &status.voters)
+    }
+
+    fn fresh(&self, node: NodeId, now: Time) -> Option<&Status> {
+        let (status, at) = self.heard.get(&node)?;
+        (now < at.plus_ms(FRESH_MS)).then_some(status)
+    }
+
+    /// The command that founds the group, once the homes have seats: all of them, or a majority if `is_late`.
+    pub fn founding(&self, bucket: BucketId, is_late: bool, site: &Site) -> Option<cluster::Command> {
+        let mut homes = part_of(bucket, site)?.homes.clone();
+        homes.retain(|node| *node == site.id || site.peers.is_known(*node));
+        let voters: Vec<Seat> = homes
+            .iter()
+            .filter_map(|node| self.fresh(*node, site.now.time)?.seat)
+            .collect();
+        let needed = if is_late {
+            homes.len() / 2 + 1
+        } else {
+            homes.len().max(1)
+        };
+        (voters.len() >= needed).then_some(cluster::Command::Found {
+            bucket,
+            after: 0,
+            voters,
+        })
+    }
+
+    /// See [`Rescue`].
+    pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
+        let charter = site.places.ring().cluster().charter(bucket);
+        let (charter, part) = charter.zip(part_of(bucket, site)).ok_or(NoRescue::NotNeeded)?;
+        let holders = holders(part, site);
+        let fresh = |node: NodeId| {
+            self.fresh(node, site.now.time)
+                .filter(|status| status.era == charter.era)
+        };
+        let all: Vec<(Seat, &Status)> = holders
+            .iter()
+            .filter_map(|node| fresh(*node))
+            .filter_map(|status| Some((status.seat?, status)))
+            .collect();
+        if all
+            .iter()
+            .any(|(_, status)| status.is_leading && status.start.is_some())
+        {
+            return Err(NoRescue::NotNeeded);
+        }
+        if let Some(node) = holders
+            .iter()
+            .find(|node| all.iter().all(|(seat, _)| seat.node != **node))
+        {
+            return Err(NoRescue::Unheard(*node));
+        }
+        let is_whole = |status: &Status| status.start.is_some() && status.last.index > 0;
+        let longest = all
+            .iter()
+            .max_by_key(|(_, status)| status.last)
+            .ok_or(NoRescue::NotNeeded)?;
+        let (seat, best) = all
+            .iter()
+            .filter(|one| is_whole(one.1))
+            .max_by_key(|one| one.1.last)
+            .unwrap_or(longest);
+        let left = all.iter().filter(|(seat, _)| longest.1.voters.contains(seat)).count();
+        if left > longest.1.voters.len() / 2 && is_whole(best) {
+            return Err(NoRescue::NotNeeded);
+        }
+        let (after, voters) = (charter.era, vec![*seat]);
+        Ok(Rescue {
+            command: cluster::Command::Found { bucket, after, voters },
+            survivor: seat.node,
+            last: best.last.index,
+            is_whole: is_whole(best),
+        })
+    }
+}

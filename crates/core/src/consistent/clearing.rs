@@ -1,0 +1,76 @@
+//! A node gives up its copy of a consistent bucket: first the log, then the records. A head that no journal can open stays on the
+//! disk until the last record is gone, so a restart goes on with it.
+
+use bytes::Bytes;
+
+use crate::consistent::records;
+use crate::id::{BucketId, GroupId, Token};
+use crate::limits::STEP_RECORDS_MAX;
+use crate::site::Site;
+use crate::storage::{LogChange, StoreOp, StoreReply};
+
+/// The head meanwhile.
+const CLEARING: &[u8] = &[0];
+
+/// See the module.
+#[derive(Debug)]
+pub struct Clearing {
+    bucket: BucketId,
+    /// What the store works on; `None` after it has failed.
+    pub token: Option<Token>,
+    /// The records from this name on are left.
+    next: Option<Bytes>,
+    is_ending: bool,
+}
+
+impl Clearing {
+    pub fn begin(bucket: BucketId, site: &mut Site) -> Self {
+        Self {
+            bucket,
+            token: Some(drop_log(bucket, CLEARING, site)),
+            next: Some(records::bounds(bucket).0),
+            is_ending: false,
+        }
+    }
+
+    /// Takes the next step, unless one is under way.
+    pub fn go_on(&mut self, site: &mut Site) {
+        if self.token.is_some() {
+            return;
+        }
+        self.is_ending = self.next.is_none();
+        self.token = Some(match self.next.clone() {
+            Some(next) => records::scan(
+                self.bucket,
+                (next, records::bounds(self.bucket).1),
+                STEP_RECORDS_MAX,
+                site,
+            ),
+            None => drop_log(self.bucket, &[], site),
+        });
+    }
+
+    /// The store has answered; true if nothing is left.
+    pub fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
+        self.token = None;
+        if reply == StoreReply::Done {
+            if self.is_ending {
+                return true;
+            }
+            self.go_on(site);
+        } else if let Some(page) = records::page_in(reply, site) {
+            let keys = page.records.into_iter().map(|record| record.0).chain(page.damaged);
+            self.token = Some(records::commit(keys.map(|key| (key, None)), site));
+            self.next = page.next;
+        }
+        false
+    }
+}
+
+fn drop_log(bucket: BucketId, head: &'static [u8], site: &mut Site) -> Token {
+    site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
+        group: GroupId(bucket.0.into()),
+        head: Bytes::from_static(head),
+        ..LogChange::default()
+    })))
+}

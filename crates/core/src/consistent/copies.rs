@@ -1,0 +1,230 @@
+//! How a member gets records that it lacks, and gives them to others.
+//!
+//! The member stops applying entries, and asks another one for a page that shows at least those that it has applied. The page
+//! replaces its own records of that range. Then it applies entries again, over the page too. It is whole when it has all pages, and
+//! has applied the last entry that any of them may show. Meanwhile it votes and acknowledges, since its log is sound.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::background::Work;
+use crate::consistent::journal::Journal;
+use crate::consistent::talk::{Pull, Pulled, Word};
+use crate::consistent::{records, say};
+use crate::id::{NodeId, Token};
+use crate::key::RecordKey;
+use crate::limits::STEP_RECORDS_MAX;
+use crate::site::Site;
+use crate::storage::{Page, Room, StoreReply};
+use crate::time::Time;
+
+/// A page that has not come after so long is asked of another member, in milliseconds.
+const LOST_MS: u64 = 2_000;
+/// The pause after an attempt that failed, in milliseconds.
+const RETRY_MS: u64 = 100;
+
+/// How far the next page is.
+#[derive(Debug)]
+enum State {
+    Resting {
+        until: Time,
+    },
+    Asked {
+        nonce: u64,
+        until: Time,
+    },
+    /// It is here. The member's own records are read once the store has all that was applied.
+    Comparing {
+        page: Pulled,
+        token: Option<Token>,
+    },
+    /// The next one is asked for when this commit is answered, and not before this time.
+    Writing(Token, Time),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Copies {
+    state: State,
+    /// Attempts that failed. Each moves on to the next voter.
+    failures: usize,
+    /// What others have asked for, and the scan once it has begun.
+    giving: BTreeMap<NodeId, (Pull, Option<Token>)>,
+}
+
+impl Copies {
+    /// Nothing is under way. That is the state after each change of what the journal lacks, too.
+    pub fn new(journal: &mut Journal) -> Self {
+        journal.is_paused = false;
+        Self {
+            state: State::Resting { until: Time(0) },
+            failures: 0,
+            giving: BTreeMap::new(),
+        }
+    }
+
+    /// Takes the next step, if the journal lacks records.
+    pub fn go_on(&mut self, journal: &mut Journal, site: &mut Site) {
+        self.give(journal, site);
+        let Some(lack) = &journal.lack else { return };
+        match &mut self.state {
+            State::Resting { .. } if lack.next >= lack.end => {
+                if journal.stored() >= lack.upto {
+                    journal.end_lack(site);
+                }
+            }
+            State::Resting { until } if *until <= site.now.time => self.ask(journal, site),
+            State::Asked { until, .. } if *until <= site.now.time => self.retry(journal, site),
+            State::Comparing {
+                page,
+                token: token @ None,
+            } if journal.stored() == journal.applied() => {
+                let range = (lack.next.clone(), page.end.clone());
+                *token = Some(records::scan(journal.bucket, range, 2 * STEP_RECORDS_MAX, site));
+            }
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => {}
+        }
+    }
+
+    /// When `go_on` is due.
+    pub fn due(&self, journal: &Journal) -> Time {
+        let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
+        match self.state {
+            State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => Time::NEVER,
+        }
+    }
+
+    fn ask(&mut self, journal: &mut Journal, site: &mut Site) {
+        journal.apply_now(site);
+        if journal.applied() < journal.raft.committed() {
+            return;
+        }
+        let voters = journal.raft.voters().iter().map(|seat| seat.node);
+        let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
+        let can_go_on = !sources.is_empty() && site.health.room != Room::Gone;
+        let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {
+            return self.retry(journal, site);
+        };
+        let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
+        let pull = Pull {
+            era: journal.era,
+            nonce,
+            start: lack.next.clone(),
+            end: lack.end.clone(),
+            at_least: journal.applied(),
+        };
+        say(
+            &[sources[self.failures % sources.len()]],
+            journal.bucket,
+            Word::Pull(pull),
+            site,
+        );
+        (self.state, journal.is_paused) = (State::Asked { nonce, until }, true);
+    }
+
+    fn retry(&mut self, journal: &mut Journal, site: &Site) {
+        self.failures += 1;
+        let until = site.now.time.plus_ms(RETRY_MS);
+        (self.state, journal.is_paused) = (State::Resting { until }, false);
+    }
+
+    /// Another member asks for a page. It gets none of what this one lacks.
+    pub fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
+        if let Some(lack) = journal.lack.as_ref().filter(|lack| pull.start < lack.end) {
+            pull.end = pull.end.min(lack.start.clone());
+        }
+        let (first, end) = records::bounds(journal.bucket);
+        let is_sound = first <= pull.start && pull.start < pull.end && pull.end <= end;
+        let is_reading = self.giving.get(&from).is_some_and(|giving| giving.1.is_some());
+        if is_sound && pull.era == journal.era && !is_reading {
+            self.giving.insert(from, (pull, None));
+        } else {
+            say(&[from], journal.bucket, Word::Pulled(pull.nonce, None), site);
+        }
+    }
+
+    fn give(&mut self, journal: &mut Journal, site: &mut Site) {
+        for (pull, token) in self.giving.values_mut().filter(|giving| giving.1.is_none()) {
+            if journal.stored() >= pull.at_least {
+                let range = (pull.start.clone(), pull.end.clone());
+                *token = Some(records::scan(journal.bucket, range, STEP_RECORDS_MAX, site));
+            } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
+                journal.apply_now(site);
+            }
+        }
+    }
+
+    /// A page has come, or a refusal.
+    pub fn on_pulled(&mut self, answered: u64, page: Option<Pulled>, journal: &mut Journal, site: &Site) {
+        let (State::Asked { nonce, .. }, Some(lack)) = (&self.state, &journal.lack) else {
+            return;
+        };
+        match page.filter(|page| lack.next < page.end && page.end <= lack.end) {
+            _ if *nonce != answered => {}
+            Some(page) => self.state = State::Comparing { page, token: None },
+            None => self.retry(journal, site),
+        }
+    }
+
+    /// The store has answered; gives the answer back if it was not asked here.
+    pub fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        journal: &mut Journal,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
+        if let Some((to, (pull, _))) = self.giving.extract_if(.., |_, giving| giving.1 == Some(token)).next() {
+            let page = records::sound_page_in(reply, site).map(|page| Pulled {
+                records: records::of_page(&page),
+                end: page.next.unwrap_or(pull.end),
+                at_most: journal.touched(),
+            });
+            say(&[to], journal.bucket, Word::Pulled(pull.nonce, page), site);
+            return None;
+        }
+        match &self.state {
+            State::Comparing { page, token: asked } if *asked == Some(token) => match records::page_in(reply, site) {
+                Some(own) => self.state = replace(own, page, journal, site),
+                None => self.retry(journal, site),
+            },
+            State::Writing(asked, until) if *asked == token => {
+                if reply != StoreReply::Done {
+                    site.on_commit_failed();
+                }
+                self.state = State::Resting { until: *until };
+            }
+            State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => {
+                return Some(reply);
+            }
+        }
+        None
+    }
+}
+
+/// Makes the member's own records equal to a page, as far as both were read.
+fn replace(own: Page, page: &Pulled, journal: &mut Journal, site: &mut Site) -> State {
+    let lack = journal.lack.as_mut().expect("a page was asked for");
+    let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+    let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
+    let mut bytes = 0;
+    for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
+        bytes += (name.len() + value.len()) as u64;
+        changes.insert(records::key_of(journal.bucket, name), Some(value.clone()));
+    }
+    changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
+    for (key, record) in own.records {
+        if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
+            changes.remove(&key);
+        }
+    }
+    (lack.next, lack.upto, journal.is_paused) = (range.end, lack.upto.max(page.at_most), false);
+    site.stats.copied_bytes += bytes;
+    let pause_us = site.background.pace(Work::Transfers).microseconds_for(bytes);
+    State::Writing(
+        records::commit(changes, site),
+        Time(site.now.time.0 + pause_us.min(LOST_MS * 1_000)),
+    )
+}

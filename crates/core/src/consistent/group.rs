@@ -1,0 +1,382 @@
+//! One consistent bucket at this node: the calls of its clients, and its part in the group if it has one. The ring says whether it
+//! is to be a member. It stays one until the leader says that it is not needed.
+
+use std::collections::BTreeMap;
+
+use crate::cluster;
+use crate::consistent::calls::{Calls, Leader};
+use crate::consistent::census::{Census, holders};
+use crate::consistent::clearing::Clearing;
+use crate::consistent::journal::Journal;
+use crate::consistent::member::Member;
+use crate::consistent::service::Service;
+use crate::consistent::talk::{Status, Word};
+use crate::consistent::{Settings, part_of, publish, say};
+use crate::effect::Effect;
+use crate::id::{BucketId, NodeId, RequestId, Token};
+use crate::limits::RAFT_APPEND_BYTES_MAX;
+use crate::moves::{Role, role_of};
+use crate::outcome::Answered;
+use crate::raft::BEAT_MS;
+use crate::site::Site;
+use crate::storage::{GroupLog, StoreReply};
+use crate::time::Time;
+
+/// How often a node looks after a group for which calls wait, in milliseconds.
+const LOOK_MS: u64 = 50;
+/// A founding waits so long for all homes, and is proposed again after so long, in milliseconds.
+const FOUNDING_MS: u64 = 500;
+/// Calls are refused at once if most homes are away and there was no leader for so long, in milliseconds.
+const HOPELESS_MS: u64 = 3_000;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Group {
+    bucket: BucketId,
+    pub calls: Calls,
+    pub census: Census,
+    pub member: Option<Member>,
+    clearing: Option<Clearing>,
+    /// For the cluster group.
+    pub proposal: Option<cluster::Command>,
+    propose_at: Time,
+    /// A majority of the homes, as answers name it.
+    majority: Answered,
+    /// Since when calls have found no leader.
+    leaderless_since: Time,
+    pub look_at: Time,
+    /// When the next turn is to end.
+    pub due: Time,
+}
+
+impl Group {
+    /// With the log that the disk has, if any.
+    pub fn new(bucket: BucketId, log: Option<&GroupLog>, site: &mut Site) -> Self {
+        let member = log.and_then(|log| Journal::open(bucket, log, site)).map(Member::new);
+        let mut group = Self {
+            bucket,
+            calls: Calls::new(site.random.next_u64()),
+            census: Census::default(),
+            clearing: (log.is_some() && member.is_none()).then(|| Clearing::begin(bucket, site)),
+            member,
+            proposal: None,
+            propose_at: Time(0),
+            majority: Answered::default(),
+            leaderless_since: Time::NEVER,
+            look_at: site.now.time,
+            due: site.now.time,
+        };
+        group.follow_ring(site);
+        group
+    }
+
+    fn role(&self, site: &Site) -> Role {
+        part_of(self.bucket, site).map_or(Role::Nobody, |part| role_of(site.id, part))
+    }
+
+    fn is_to_hold(&self, site: &Site) -> bool {
+        !matches!(self.role(site), Role::Former | Role::Nobody)
+    }
+
+    /// Becomes a member, or stops being one, as ring and charter say.
+    pub fn follow_ring(&mut self, site: &mut Site) {
+        self.look_at = site.now.time;
+        let Some(n) = part_of(self.bucket, site).map(|part| part.homes.len() as u8) else {
+            self.calls.end_all(site);
+            return self.clear_out(site);
+        };
+        (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
+        let charter = site.places.ring().cluster().charter(self.bucket).cloned();
+        if let Some(charter) = charter {
+            let is_named = |member: &Member| charter.voters.contains(&member.journal.seat());
+            match self.member.take_if(|member| member.journal.era < charter.era) {
+                Some(member) if is_named(&member) => {
+                    let mut journal = member.journal;
+                    journal.found(charter.era, charter.voters, site);
+                    self.member = Some(Member::new(journal));
+                }
+                Some(_) => self.clearing = Some(Clearing::begin(self.bucket, site)),
+                None => self.take_seat(charter.era, site),
+            }
+        }
+        let is_empty = |member: &Member| member.journal.raft.last().index == 0;
+        if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
+            self.clear_out(site);
+        }
+    }
+
+    fn take_seat(&mut self, era: u64, site: &mut Site) {
+        if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
+            self.member = Some(Member::new(Journal::create(self.bucket, era, site)));
+        }
+    }
+
+    fn clear_out(&mut self, site: &mut Site) {
+        if self.member.take().is_some() {
+            self.clearing = Some(Clearing::begin(self.bucket, site));
+        }
+    }
+
+    /// True if this node has nothing of the bucket on its disk.
+    pub fn is_clear(&self) -> bool {
+        self.member.is_none() && self.clearing.is_none()
+    }
+
+    /// The leader, if this node knows one and can reach it.
+    pub fn leader(&self, site: &Site) -> Option<Leader> {
+        let journal = self.member.as_ref().map(|member| &member.journal);
+        let known = journal.map_or((0, 0), |journal| (journal.era, journal.raft.term()));
+        let followed = journal
+            .and_then(|journal| journal.raft.leader())
+            .map(|seat| (known.0, known.1, seat.node));
+        // A voter hears its leader itself.
+        let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.seat()));
+        let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Home;
+        let told = self
+            .census
+            .leader(site.id)
+            .filter(|told| Some(*told) > followed)
+            .filter(is_news);
+        told.or(followed).filter(|leader| site.is_reachable(leader.2))
+    }
+
+    fn service(&mut self) -> Option<&mut Service> {
+        self.member.as_mut()?.service.as_mut()
+    }
+
+    /// Does what follows from the last event.
+    pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+        let now = site.now.time;
+        if site.out_of_service {
+            // It could keep no promise. To the others it is down until it is restarted.
+            (self.member, self.clearing) = (None, None);
+        }
+        let leader = self.leader(site);
+        if let Some(member) = &mut self.member {
+            if let (Some(service), Some(leader)) = (&mut member.service, leader.filter(|leader| leader.2 == site.id)) {
+                self.calls
+                    .take_asks(leader, now, |ask| service.queue.push(site.id, ask, now));
+            }
+            member.go_on(settings, site);
+        }
+        self.send_answers(site);
+        if leader.is_some() {
+            self.leaderless_since = Time::NEVER;
+        } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
+            (self.leaderless_since, self.look_at) = (now, now);
+        }
+        if self.calls.len() > 0 {
+            self.look_at = self.look_at.min(now.plus_ms(LOOK_MS));
+        }
+        let can_send = leader.filter(|leader| leader.2 != site.id || self.service().is_some());
+        self.due = match &self.member {
+            _ if can_send.is_some_and(|leader| self.calls.has_asks(leader)) => now,
+            Some(member) => member.due(settings, now).min(self.look_at),
+            None => self.look_at,
+        };
+    }
+
+    /// The node's turn ends: what has gathered is sent, and what waits for time is done.
+    pub fn end_turn(&mut self, site: &mut Site) {
+        if site.now.time >= self.look_at {
+            self.look(site);
+        }
+        self.send_asks(site);
+        if let Some(member) = &mut self.member {
+            if let Some(service) = &mut member.service {
+                service.end_turn(&mut member.journal, site);
+            }
+            member.journal.go_on(site);
+        }
+    }
+
+    fn send_asks(&mut self, site: &mut Site) {
+        let Some(leader) = self.leader(site).filter(|leader| leader.2 != site.id) else {
+            return;
+        };
+        let (mut asks, mut bytes) = (Vec::new(), 0);
+        self.calls.take_asks(leader, site.now.time, |ask| {
+            bytes += ask.job.as_bytes().len() as u64;
+            asks.push(ask);
+            if bytes >= RAFT_APPEND_BYTES_MAX {
+                say(&[leader.2], self.bucket, Word::Asks(std::mem::take(&mut asks)), site);
+                bytes = 0;
+            }
+        });
+        if !asks.is_empty() {
+            say(&[leader.2], self.bucket, Word::Asks(asks), site);
+        }
+    }
+
+    fn send_answers(&mut self, site: &mut Site) {
+        let Some(Member {
+            service: Some(service),
+            journal,
+            ..
+        }) = &mut self.member
+        else {
+            return;
+        };
+        while let Some(round) = service.take_round(journal) {
+            for (channel, message) in round.published {
+                publish(channel.clone(), message.clone(), site);
+                site.out.push(Effect::Published { channel, message });
+            }
+            let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+            for (node, call, answer) in round.answers {
+                if node == site.id {
+                    self.calls.on_answer(call, answer, self.majority, site);
+                } else {
+                    by_node.entry(node).or_default().push((call, answer));
+                }
+            }
+            for (node, answers) in by_node {
+                say(&[node], self.bucket, Word::Answers(answers), site);
+            }
+        }
+    }
+
+    fn look(&mut self, site: &mut Site) {
+        let (now, has_leader) = (site.now.time, self.leader(site).is_some());
+        let homes = part_of(self.bucket, site).into_iter().flat_map(|part| &part.homes);
+        let answered = homes.filter(|home| site.is_reachable(**home)).count() as u8;
+        let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
+        let is_late = self.calls.look(
+            Answered {
+                answered,
+                ..self.majority
+            },
+            is_hopeless,
+            site,
+        );
+        let is_leaving = self.member.is_some() && !self.is_to_hold(site);
+        if is_late || is_leaving || (self.calls.len() > 0 && !has_leader) {
+            self.ask_around(site);
+        }
+        if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_seated()) {
+            member.look(site);
+        }
+        if let Some(clearing) = &mut self.clearing {
+            clearing.go_on(site);
+        }
+        let beat_us = BEAT_MS * 1_000;
+        self.look_at = if self.is_clear() {
+            Time::NEVER
+        } else {
+            Time((now.0 / beat_us + 1) * beat_us)
+        };
+    }
+
+    /// Asks all nodes that may have a log what they know.
+    pub fn ask_around(&mut self, site: &mut Site) {
+        let Some(part) = part_of(self.bucket, site) else { return };
+        let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
+        nodes.retain(|node| site.peers.is_up(*node));
+        say(&nodes, self.bucket, Word::Who { is_needed }, site);
+        let own = self.status(site.id, is_needed, site);
+        self.on_status(site.id, own, site);
+    }
+
+    fn status(&mut self, asker: NodeId, is_needed: bool, site: &mut Site) -> Status {
+        if is_needed {
+            self.take_seat(0, site);
+        }
+        let member = self.member.as_ref();
+        member.map(|member| member.status(asker, site)).unwrap_or_default()
+    }
+
+    fn on_status(&mut self, from: NodeId, status: Status, site: &mut Site) {
+        let now = site.now.time;
+        if let Some(member) = &mut self.member {
+            member.on_status(&status, site);
+            let epoch = part_of(self.bucket, site).map_or(0, |part| part.epoch);
+            if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
+                self.clear_out(site);
+            }
+        }
+        self.census.note(from, status, now);
+        let is_founded = site.places.ring().cluster().charter(self.bucket).is_some();
+        if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
+            let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
+            self.proposal = self.census.founding(self.bucket, is_late, site);
+            if self.proposal.is_some() {
+                self.propose_at = now.plus_ms(FOUNDING_MS);
+            }
+        }
+    }
+
+    /// Another node says something.
+    pub fn on_word(&mut self, from: NodeId, word: Word, site: &mut Site) {
+        match (word, &mut self.member) {
+            (
+                Word::Asks(asks),
+                Some(Member {
+                    service: Some(service), ..
+                }),
+            ) => {
+                asks.into_iter()
+                    .for_each(|ask| service.queue.push(from, ask, site.now.time));
+            }
+            (
+                Word::Cancel(call),
+                Some(Member {
+                    service: Some(service), ..
+                }),
+            ) => service.queue.close(call),
+            (Word::Answers(answers), _) => {
+                for (call, answer) in answers {
+                    self.calls.on_answer(call, answer, self.majority, site);
+                }
+            }
+            (word @ (Word::Who { .. } | Word::Asks(_)), _) => {
+                let status = self.status(from, word == Word::Who { is_needed: true }, site);
+                say(&[from], self.bucket, Word::Here(status), site);
+            }
+            (Word::Here(status), _) if status.seat.is_none_or(|seat| seat.node == from) => {
+                self.on_status(from, status, site)
+            }
+            (Word::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (Word::Pull(pull), Some(member)) => member.copies.on_pull(from, pull, &member.journal, site),
+            (Word::Pulled(nonce, page), Some(member)) => {
+                member.copies.on_pulled(nonce, page, &mut member.journal, site)
+            }
+            (Word::Cancel(_) | Word::Here(_) | Word::Raft(..) | Word::Pull(_) | Word::Pulled(..), _) => {}
+        }
+    }
+
+    /// The client of a blocking request has gone.
+    pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        match (self.calls.abandon(request, site), self.service()) {
+            (Some((node, call)), _) if node != site.id => say(&[node], self.bucket, Word::Cancel(call), site),
+            (Some((_, call)), Some(service)) => service.queue.close(call),
+            (Some(_) | None, _) => {}
+        }
+    }
+
+    /// The connection to a node broke.
+    pub fn on_broken(&mut self, node: NodeId, now: Time) {
+        self.calls.on_broken(node);
+        self.census.forget(node);
+        if let Some(member) = &mut self.member {
+            member.journal.raft.on_broken(now, node);
+        }
+        if let Some(service) = self.service() {
+            service.queue.on_broken(node);
+        }
+    }
+
+    /// The store has answered; gives the answer back if it was not asked here.
+    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        if let Some(member) = &mut self.member {
+            return member.on_stored(token, reply, site);
+        }
+        let Some(clearing) = self.clearing.as_mut().filter(|clearing| clearing.token == Some(token)) else {
+            return Some(reply);
+        };
+        if clearing.on_stored(reply, site) {
+            self.clearing = None;
+            self.follow_ring(site);
+        }
+        None
+    }
+}

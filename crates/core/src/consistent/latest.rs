@@ -1,0 +1,74 @@
+//! The records that a leader has written and that its store does not show yet. They lie over the store's.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use torc_redis::{Name, Page, Range};
+
+use crate::consistent::records::{self, Changes};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Latest {
+    /// What the next entry will hold.
+    open: Changes,
+    open_bytes: usize,
+    /// What entries hold, with the last entry that wrote each record.
+    logged: BTreeMap<Name, (u64, Option<Bytes>)>,
+    /// Their names, by entry.
+    order: VecDeque<(u64, Name)>,
+}
+
+impl Latest {
+    /// A record, or that there is none; `None`: the store knows.
+    pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+        let logged = || self.logged.get(name).map(|record| &record.1);
+        self.open.get(name).or_else(logged).cloned()
+    }
+
+    /// A page of the store with the latest records.
+    pub fn over(&self, page: Page, range: &Range) -> Page {
+        let logged = self.logged.range(range.start.clone()..);
+        let open = self.open.range(range.start.clone()..);
+        page.overlaid(range, logged.map(|(name, record)| (name, record.1.as_ref())))
+            .overlaid(range, open.map(|(name, value)| (name, value.as_ref())))
+    }
+
+    pub fn write(&mut self, writes: Vec<(Name, Option<Bytes>)>) {
+        for (name, value) in writes {
+            assert!(records::is_name(&name), "members could not read the entry");
+            self.open_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
+            self.open.insert(name, value);
+        }
+    }
+
+    /// The next entry has at most so many bytes of records; 0 if there is nothing to log.
+    pub fn open_bytes(&self) -> usize {
+        self.open_bytes
+    }
+
+    /// The data of the next entry.
+    pub fn entry(&self) -> Bytes {
+        records::to_entry(&self.open)
+    }
+
+    /// The log has it under this index.
+    pub fn on_logged(&mut self, index: u64) {
+        self.open_bytes = 0;
+        for (name, value) in std::mem::take(&mut self.open) {
+            self.order.push_back((index, name.clone()));
+            self.logged.insert(name, (index, value));
+        }
+    }
+
+    /// The store shows all entries up to this one, and no older read of it is open.
+    pub fn forget(&mut self, stored: u64) {
+        while let Some((_, name)) = self.order.pop_front_if(|oldest| oldest.0 <= stored) {
+            if let std::collections::btree_map::Entry::Occupied(record) = self.logged.entry(name)
+                && record.get().0 <= stored
+            {
+                record.remove();
+            }
+        }
+    }
+}

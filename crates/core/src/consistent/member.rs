@@ -1,0 +1,261 @@
+//! This node as a member of a bucket's group: its journal, its copies, and its service while it leads. The leader makes the homes of
+//! the group's place its voters, and sends the log to the nodes that are to become homes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use torc_redis::Database;
+
+use crate::consistent::copies::Copies;
+use crate::consistent::journal::Journal;
+use crate::consistent::service::Service;
+use crate::consistent::talk::{Header, Status, Word};
+use crate::consistent::{Settings, part_of, say};
+use crate::id::{NodeId, Token};
+use crate::limits::GROUP_LOG_BYTES_MAX;
+use crate::moves::{Role, role_of};
+use crate::raft::{self, Effect, Goal, Seat};
+use crate::site::Site;
+use crate::storage::{Room, StoreReply};
+use crate::time::Time;
+
+/// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
+const ELECTION_MS: u64 = 1_000;
+/// It asks after a random time up to this, in milliseconds.
+const TRIAL_MS: u64 = 400;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Member {
+    pub journal: Journal,
+    pub copies: Copies,
+    pub service: Option<Service>,
+    /// The seats of other nodes, as they have named them.
+    seats: BTreeMap<NodeId, Seat>,
+    /// The members that would make good leaders.
+    fit: BTreeSet<NodeId>,
+    /// The leader's log does not go on from this one.
+    is_behind: bool,
+    /// The highest term, and when its election may be taken for failed.
+    election: (u64, Time),
+}
+
+impl Member {
+    pub fn new(mut journal: Journal) -> Self {
+        Self {
+            copies: Copies::new(&mut journal),
+            election: (journal.raft.term(), Time(0)),
+            journal,
+            service: None,
+            seats: BTreeMap::new(),
+            fit: BTreeSet::new(),
+            is_behind: false,
+        }
+    }
+
+    /// Does what follows from the last event.
+    pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
+        if !self.journal.is_seated() {
+            return;
+        }
+        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == Room::Enough;
+        self.journal.bytes_max = settings.log_bytes_max;
+        if !settings.is_discarding {
+            self.copies.go_on(&mut self.journal, site);
+        }
+        self.follow_reign(settings, site);
+        while let Some(news) = self.journal.news.pop() {
+            self.on_news(news, site);
+        }
+        if let Some(service) = &mut self.service {
+            service.run(&mut self.journal, site);
+        }
+    }
+
+    /// A member serves while it leads and lacks nothing. What an ended service has not answered is asked again.
+    fn follow_reign(&mut self, settings: &Settings, site: &mut Site) {
+        let term = self.journal.raft.term();
+        if term != self.election.0 {
+            self.election = (term, site.now.time.plus_ms(ELECTION_MS));
+        }
+        let serves = self.journal.is_leading() && self.journal.lack.is_none();
+        self.service.take_if(|service| !serves || service.term != term);
+        if serves && self.service.is_none() {
+            self.service = Some(Service::new(Database::new(settings.interpreter.clone()), &self.journal));
+            self.choose_members(site);
+        }
+    }
+
+    fn on_news(&mut self, news: Effect, site: &mut Site) {
+        match (news, &mut self.service, self.journal.raft.leader()) {
+            (Effect::Confirmed(beat), Some(service), _) => service.confirmed = service.confirmed.max(beat),
+            (Effect::Replaced(seat), ..) if self.seats.get(&seat.node) != Some(&seat) => {
+                self.seats.insert(seat.node, seat);
+                self.choose_members(site);
+            }
+            (Effect::Behind, _, Some(leader)) => {
+                self.is_behind = true;
+                say(
+                    &[leader.node],
+                    self.journal.bucket,
+                    Word::Who { is_needed: false },
+                    site,
+                );
+            }
+            _ => {}
+        }
+    }
+
+    /// Runs a few times a second.
+    pub fn look(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        if self.journal.raft.leader().is_none() && now >= self.election.1 {
+            self.journal.raft.hurry(now.plus_ms(site.random.below(TRIAL_MS)));
+        }
+        if let Some(service) = &mut self.service {
+            service.is_untidy = true;
+        }
+        self.choose_members(site);
+        if !self.journal.is_fit {
+            let is_fit = |seat: Seat| self.fit.contains(&seat.node) && site.peers.is_up(seat.node);
+            if let Some(heir) = self.journal.raft.best_heir(now, is_fit) {
+                self.journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+            }
+        }
+    }
+
+    fn choose_members(&mut self, site: &mut Site) {
+        let Some(part) = part_of(self.journal.bucket, site).filter(|_| self.journal.is_leading()) else {
+            return;
+        };
+        let seat_of = |node: NodeId| {
+            if node == site.id {
+                return Some(self.journal.seat());
+            }
+            let voting = self.journal.raft.voters().iter().rfind(|seat| seat.node == node);
+            // A node answers to a wrong number with the right one.
+            let seat = self
+                .seats
+                .get(&node)
+                .or(voting)
+                .copied()
+                .unwrap_or(Seat { node, number: 0 });
+            site.peers.is_known(node).then_some(seat)
+        };
+        let goal = Goal {
+            voters: part.next_homes().into_iter().filter_map(seat_of).collect(),
+            learners: part.wanted().into_iter().filter_map(seat_of).collect(),
+        };
+        self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
+    }
+
+    /// Another member says something.
+    pub fn on_raft(&mut self, from: NodeId, header: Header, mut message: raft::Message, site: &mut Site) {
+        let journal = &mut self.journal;
+        let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
+        if !is_for_this || !journal.is_seated() {
+            return;
+        }
+        if header.is_fit {
+            self.fit.insert(from);
+        } else {
+            self.fit.remove(&from);
+        }
+        if let raft::Talk::Append(append) = &mut message.talk {
+            self.is_behind &= append.is_start;
+            // The leader sends them again.
+            let is_crowded = journal.lack.is_some() && journal.raft.bytes() > 2 * GROUP_LOG_BYTES_MAX;
+            if site.health.room == Room::Gone || is_crowded {
+                append.entries.clear();
+            }
+        }
+        journal.on_raft(header, message, site);
+    }
+
+    /// What this member knows, for a node that asks.
+    pub fn status(&self, asker: NodeId, site: &Site) -> Status {
+        let (journal, raft) = (&self.journal, &self.journal.raft);
+        let is_out = raft
+            .settled_voters()
+            .is_some_and(|voters| voters.iter().all(|seat| seat.node != asker));
+        let part =
+            part_of(journal.bucket, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
+        Status {
+            seat: journal.is_seated().then(|| journal.seat()),
+            era: journal.era,
+            term: raft.term(),
+            is_leading: journal.is_leading(),
+            voters: raft.voters().to_vec(),
+            last: raft.last(),
+            start: raft.start_at(journal.stored()).filter(|_| journal.lack.is_none()),
+            time_ms: journal.time_ms(site.now.time),
+            dismissed_at: part.filter(|_| is_out && journal.is_leading()).map(|part| part.epoch),
+        }
+    }
+
+    /// True if a status comes from a leader that is no older than any that this member has heard of.
+    pub fn follows(&self, status: &Status) -> bool {
+        status.is_leading && status.era == self.journal.era && status.term >= self.journal.raft.term()
+    }
+
+    /// A member that is behind gives up its records only for those of a leader that has them all.
+    pub fn on_status(&mut self, status: &Status, site: &mut Site) {
+        if let Some(start) = status.start.clone()
+            && self.follows(status)
+            && status.term == self.journal.raft.term()
+            && std::mem::take(&mut self.is_behind)
+        {
+            self.journal.restart_at(start, status.time_ms, site);
+            self.copies = Copies::new(&mut self.journal);
+        }
+    }
+
+    /// True if another node has the records too.
+    pub fn has_others(&self) -> bool {
+        let voters = self.journal.raft.voters();
+        voters.iter().any(|seat| seat.node != self.journal.seat().node)
+    }
+
+    /// The records between two names of the store are damaged. The token names the write that notes it.
+    pub fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
+        (self.copies, self.service) = (Copies::new(&mut self.journal), None);
+        self.journal.begin_lack(range, site)
+    }
+
+    /// The store has answered; gives the answer back if it was not asked here.
+    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
+            service.on_stored(reply, site);
+            None
+        } else if self.journal.on_stored(token, reply == StoreReply::Done, site) {
+            None
+        } else {
+            self.copies.on_stored(token, reply, &mut self.journal, site)
+        }
+    }
+
+    /// True if a move need not wait for this member, which has this role in it.
+    pub fn has_done_its_share(&self, role: Role) -> bool {
+        let (raft, seat) = (&self.journal.raft, self.journal.seat());
+        let is_whole = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
+        match role {
+            Role::Newcomer => is_whole,
+            Role::Joining => is_whole && raft.settled_voters().is_some_and(|voters| voters.contains(&seat)),
+            Role::Former => false,
+            Role::Home | Role::Leaving | Role::Nobody => true,
+        }
+    }
+
+    /// When the next turn is to end.
+    pub fn due(&self, settings: &Settings, now: Time) -> Time {
+        let service = self.service.as_ref();
+        let due = service
+            .map_or(Time::NEVER, |service| service.due(&self.journal, now))
+            .min(self.journal.due());
+        if settings.is_discarding || !self.journal.is_seated() {
+            due
+        } else {
+            due.min(self.copies.due(&self.journal))
+        }
+    }
+}

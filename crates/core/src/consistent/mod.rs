@@ -1,0 +1,305 @@
+//! Consistent buckets. Each is a Raft group, whose leader runs the commands and logs the records that result.
+//!
+//! ```text
+//! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ latest ──────▶ each member:  journal ──▶ records
+//! ```
+//!
+//! Work gathers during a turn of the node, and leaves with the next `Input::Tick`, which is due at once then.
+
+mod calls;
+mod census;
+mod clearing;
+mod copies;
+mod group;
+mod journal;
+mod latest;
+mod member;
+mod queue;
+mod records;
+mod service;
+pub mod talk;
+mod view;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_redis::Interpreter;
+
+use crate::bucket::Mode;
+use crate::cluster::{self, Part};
+use crate::command::Call;
+pub use crate::consistent::census::{NoRescue, Rescue};
+use crate::consistent::group::Group;
+use crate::consistent::member::Member;
+pub use crate::consistent::talk::Talk;
+use crate::consistent::talk::Word;
+pub use crate::consistent::view::{CopyView, GroupView};
+use crate::coordinator::Origin;
+use crate::effect::Effect;
+use crate::id::{BucketId, NodeId, Place, RequestId, Token};
+use crate::limits::GROUP_LOG_BYTES_MAX;
+use crate::message::Message;
+use crate::moves::{Role, role_of};
+use crate::outcome::Cause;
+use crate::ring::Ring;
+use crate::site::Site;
+use crate::storage::{GroupLog, StoreReply};
+use crate::time::Time;
+
+/// What the node tells all its groups.
+pub struct Settings {
+    /// Runs scripts.
+    pub interpreter: Option<Rc<dyn Interpreter>>,
+    /// See [`GROUP_LOG_BYTES_MAX`].
+    pub log_bytes_max: u64,
+    /// The node is about to stop.
+    pub is_leaving: bool,
+    /// The store is giving up a damaged file. It might remove what is copied meanwhile.
+    pub is_discarding: bool,
+}
+
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Settings").finish_non_exhaustive()
+    }
+}
+
+/// The consistent buckets that this node has to do with.
+#[derive(Debug)]
+pub struct Groups {
+    /// See there.
+    pub settings: Settings,
+    /// For the cluster group.
+    pub proposals: Vec<cluster::Command>,
+    groups: BTreeMap<BucketId, Group>,
+    due: Time,
+}
+
+/// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
+#[must_use]
+pub fn place_of(ring: &Ring, bucket: BucketId) -> Option<Place> {
+    Some((ring.cluster().place_of_group(bucket)?.partition, bucket))
+}
+
+fn part_of(bucket: BucketId, site: &Site) -> Option<&Part> {
+    let cluster = site.places.ring().cluster();
+    cluster.part(cluster.place_of_group(bucket)?)
+}
+
+fn say(to: &[NodeId], bucket: BucketId, word: Word, site: &mut Site) {
+    if !to.is_empty() {
+        site.send(to, Message::Consistent(Talk::Group(bucket, Box::new(word))));
+    }
+}
+
+/// Passes a message for subscribers to all other nodes, at most once.
+pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
+    let peers: Vec<NodeId> = site.peers.up().collect();
+    if !peers.is_empty() {
+        site.send(&peers, Message::Consistent(Talk::Published(channel, message)));
+    }
+}
+
+impl Groups {
+    /// With the logs that the disk has.
+    pub fn open(logs: &[GroupLog], site: &mut Site) -> Self {
+        let logs = logs
+            .iter()
+            .filter(|log| log.group != cluster::group::CLUSTER_GROUP && !log.head.is_empty());
+        let open = |log: &GroupLog| {
+            let bucket = BucketId(log.group.0 as u32);
+            (bucket, Group::new(bucket, Some(log), site))
+        };
+        let mut groups = Self {
+            settings: Settings {
+                interpreter: None,
+                log_bytes_max: GROUP_LOG_BYTES_MAX,
+                is_leaving: false,
+                is_discarding: false,
+            },
+            proposals: Vec::new(),
+            groups: logs.map(open).collect(),
+            due: Time::NEVER,
+        };
+        groups.follow_ring(site);
+        groups
+    }
+
+    /// Lets something happen to a group, and does what follows from it.
+    fn with<T>(&mut self, bucket: BucketId, site: &mut Site, event: impl FnOnce(&mut Group, &mut Site) -> T) -> T {
+        let group = self
+            .groups
+            .entry(bucket)
+            .or_insert_with(|| Group::new(bucket, None, site));
+        let result = event(group, site);
+        group.go_on(&self.settings, site);
+        self.proposals.extend(group.proposal.take());
+        self.due = self.due.min(group.due);
+        result
+    }
+
+    fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut Group, &mut Site)) {
+        for bucket in self.groups.keys().copied().collect::<Vec<_>>() {
+            self.with(bucket, site, &event);
+        }
+    }
+
+    /// A client asks.
+    pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        let cause = match site.catalog.bucket(call.bucket) {
+            Some(bucket) if bucket.mode == Mode::Consistent => {
+                return self.with(call.bucket, site, |group, site| {
+                    group.calls.begin(origin, call, deadline, site)
+                });
+            }
+            Some(bucket) => Cause::WrongMode(format!(
+                "bucket '{}' is available, and this needs a consistent bucket such as 'strong'",
+                bucket.name
+            )),
+            None => Cause::NoSuchBucket,
+        };
+        calls::refuse(origin, cause, site);
+    }
+
+    /// The client of a blocking request has gone.
+    pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
+        self.with_each(site, |group, site| group.abandon(request, site));
+    }
+
+    /// Another node says something.
+    pub fn on_talk(&mut self, from: NodeId, talk: Talk, site: &mut Site) {
+        match talk {
+            Talk::Group(bucket, word) if self.groups.contains_key(&bucket) || part_of(bucket, site).is_some() => {
+                self.with(bucket, site, |group, site| group.on_word(from, *word, site));
+            }
+            Talk::Group(..) => {}
+            Talk::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
+        }
+    }
+
+    /// The store has answered; gives the answer back if it was not asked here.
+    pub fn on_stored(&mut self, token: Token, mut reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        for (&bucket, group) in &mut self.groups {
+            let Some(unclaimed) = group.on_stored(token, reply, site) else {
+                return self.with(bucket, site, |_, _| None);
+            };
+            reply = unclaimed;
+        }
+        Some(reply)
+    }
+
+    /// When `end_turn` is due.
+    #[must_use]
+    pub fn due(&self) -> Time {
+        self.due
+    }
+
+    /// Sends what has gathered, and does what waits for time.
+    pub fn end_turn(&mut self, site: &mut Site) {
+        let due = self.groups.iter().filter(|(_, group)| group.due <= site.now.time);
+        for bucket in due.map(|(bucket, _)| *bucket).collect::<Vec<_>>() {
+            self.with(bucket, site, Group::end_turn);
+        }
+        self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
+    }
+
+    /// The node acts on a new ring.
+    pub fn follow_ring(&mut self, site: &mut Site) {
+        for bucket in site.places.ring().cluster().founded().collect::<Vec<_>>() {
+            self.groups
+                .entry(bucket)
+                .or_insert_with(|| Group::new(bucket, None, site));
+        }
+        self.with_each(site, Group::follow_ring);
+        self.groups
+            .retain(|bucket, group| !group.is_clear() || site.catalog.bucket(*bucket).is_some());
+    }
+
+    /// True if no group at this place holds up this node's next step there.
+    #[must_use]
+    pub fn have_done_their_share(&self, place: cluster::Place, part: &Part, site: &Site) -> bool {
+        let (cluster, role) = (site.places.ring().cluster(), role_of(site.id, part));
+        let buckets = cluster
+            .founded()
+            .filter(|bucket| cluster.place_of_group(*bucket) == Some(place));
+        buckets
+            .filter_map(|bucket| self.groups.get(&bucket))
+            .all(|group| match &group.member {
+                Some(member) => member.has_done_its_share(role),
+                None => group.is_clear() && !matches!(role, Role::Newcomer | Role::Joining),
+            })
+    }
+
+    /// The connection to a node broke.
+    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.with_each(site, |group, site| group.on_broken(node, site.now.time));
+    }
+
+    /// The node is about to stop: it hands over what it leads.
+    pub fn on_leave(&mut self, site: &mut Site) {
+        self.settings.is_leaving = true;
+        self.with_each(site, |group, site| group.look_at = site.now.time);
+    }
+
+    /// This node's disk is older than what its peers remember.
+    pub fn forget(&mut self, site: &mut Site) {
+        self.with_each(site, |group, site| {
+            group.member = group.member.take().map(|Member { mut journal, .. }| {
+                journal.change_seat(site);
+                Member::new(journal)
+            });
+        });
+    }
+
+    /// The buckets of which this node may have records from one name of the store to another, each with its part of that range
+    /// and with whether another node has them too.
+    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(BucketId, (Bytes, Bytes), bool)> {
+        let touched = |(bucket, group): (&BucketId, &Group)| {
+            let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
+            let (start, end) = records::bounds(*bucket);
+            let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
+            (range.0 < range.1).then(|| (*bucket, range, member.has_others()))
+        };
+        self.groups.iter().filter_map(touched).collect()
+    }
+
+    /// True if other nodes have all that this one has from one name of the store to another.
+    #[must_use]
+    pub fn can_copy(&self, first: &Bytes, last: &[u8]) -> bool {
+        self.touched(first, last).iter().all(|touched| touched.2)
+    }
+
+    /// Those records are damaged, and are copied. The token names the last write that notes it.
+    pub fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
+        let mut token = None;
+        for (bucket, range, _) in self.touched(first, last) {
+            let noted = self.with(bucket, site, |group, site| {
+                Some(group.member.as_mut()?.on_damage(range, site))
+            });
+            token = noted.or(token);
+        }
+        token
+    }
+
+    /// An operator wants to see the groups.
+    pub fn ask_around(&mut self, site: &mut Site) {
+        self.with_each(site, Group::ask_around);
+    }
+
+    /// How a group could go on, by what its nodes have just said.
+    ///
+    /// # Errors
+    /// Why it is not rescued.
+    pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
+        let group = self.groups.get(&bucket).ok_or(NoRescue::NotNeeded)?;
+        group.census.rescue(bucket, site)
+    }
+
+    /// Calls of this node's clients that have no answer yet.
+    #[must_use]
+    pub fn in_flight(&self) -> usize {
+        self.groups.values().map(|group| group.calls.len()).sum()
+    }
+}

@@ -1,0 +1,181 @@
+//! The jobs that a leader has taken: which one runs next, and which ones wait for an element.
+//!
+//! A job that adds elements gives a signal. The jobs that wait for that signal run before any other, the longest wait first.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use torc_redis::{CallId, Job};
+
+use crate::consistent::calls::WAIT_MS_MAX;
+use crate::consistent::talk::Ask;
+use crate::id::NodeId;
+use crate::limits::QUEUED_JOBS_BYTES_MAX;
+use crate::map::FastMap;
+use crate::time::Time;
+
+/// What a job, and each signal that it waits for, take in memory beside their bytes.
+const OVERHEAD_BYTES: usize = 256;
+
+/// Since when a client waits, in microseconds of this node, and a count of arrivals.
+type Rank = (i64, u64);
+
+/// A call at the leader.
+#[derive(Debug)]
+pub struct Task {
+    pub from: NodeId,
+    pub call: CallId,
+    pub job: Job,
+    pub wait_ends: Time,
+    /// Its asker has given up by then.
+    deadline: Time,
+    rank: Rank,
+    /// It runs because of the first of the queue's signals.
+    is_woken: bool,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Queue {
+    /// All calls from their arrival to their answer. A repeat of one of them is ignored.
+    open: FastMap<CallId, Rank>,
+    arrivals: u64,
+    ready: VecDeque<Task>,
+    ready_bytes: usize,
+    waiters: BTreeMap<Rank, (Task, Vec<Bytes>)>,
+    waiting_bytes: usize,
+    by_signal: BTreeSet<(Bytes, Rank)>,
+    by_end: BTreeSet<(Time, Rank)>,
+    /// Signals that were given, each with the first rank that it has not reached yet.
+    signals: VecDeque<(Bytes, Rank)>,
+}
+
+impl Queue {
+    /// Takes a call. A full queue does not: the asker will send it again.
+    pub fn push(&mut self, from: NodeId, ask: Ask, now: Time) {
+        if self.ready_bytes >= QUEUED_JOBS_BYTES_MAX || self.open.contains_key(&ask.call) {
+            return;
+        }
+        self.arrivals += 1;
+        let since = (now.0 as i64).saturating_sub_unsigned(ask.waited_ms.saturating_mul(1_000));
+        let task = Task {
+            from,
+            call: ask.call,
+            job: ask.job,
+            wait_ends: now.plus_ms(u64::from(ask.wait_ms).min(WAIT_MS_MAX)),
+            deadline: now.plus_ms(ask.left_ms.into()),
+            rank: (since, self.arrivals),
+            is_woken: false,
+        };
+        self.open.insert(task.call, task.rank);
+        self.ready_bytes += weight(&task, &[]);
+        self.ready.push_back(task);
+    }
+
+    /// The task that runs next.
+    pub fn pop(&mut self, now: Time) -> Option<Task> {
+        loop {
+            let task = self.pop_woken().or_else(|| self.pop_ended(now)).or_else(|| {
+                let task = self.ready.pop_front()?;
+                self.ready_bytes -= weight(&task, &[]);
+                Some(task)
+            })?;
+            if self.is_open(&task) {
+                if now <= task.deadline {
+                    return Some(task);
+                }
+                self.close(task.call);
+            }
+        }
+    }
+
+    fn pop_woken(&mut self) -> Option<Task> {
+        while let Some(signal) = self.signals.front_mut() {
+            let next = self.by_signal.range(&*signal..).next();
+            if let Some(&(_, rank)) = next.filter(|next| next.0 == signal.0) {
+                signal.1 = (rank.0, rank.1 + 1);
+                return self.end_wait(rank).map(|task| Task { is_woken: true, ..task });
+            }
+            self.signals.pop_front();
+        }
+        None
+    }
+
+    fn pop_ended(&mut self, now: Time) -> Option<Task> {
+        let &(_, rank) = self.by_end.first().filter(|first| first.0 <= now)?;
+        self.end_wait(rank)
+    }
+
+    fn is_open(&self, task: &Task) -> bool {
+        self.open.get(&task.call) == Some(&task.rank)
+    }
+
+    /// A task has found nothing, and waits for one of these signals.
+    pub fn wait(&mut self, mut task: Task, signals: Vec<Bytes>) {
+        // The key is empty again. Readers of a stream go on: each waits for other entries.
+        if std::mem::take(&mut task.is_woken) && task.job.may_write() {
+            self.signals.pop_front();
+        }
+        if !self.is_open(&task) {
+            return;
+        }
+        let bytes = weight(&task, &signals);
+        if self.waiting_bytes + bytes > QUEUED_JOBS_BYTES_MAX {
+            // It looks for an element each time that its asker sends it again.
+            return self.close(task.call);
+        }
+        self.waiting_bytes += bytes;
+        self.by_signal
+            .extend(signals.iter().map(|signal| (signal.clone(), task.rank)));
+        self.by_end.insert((task.wait_ends, task.rank));
+        self.waiters.insert(task.rank, (task, signals));
+    }
+
+    fn end_wait(&mut self, rank: Rank) -> Option<Task> {
+        let (task, signals) = self.waiters.remove(&rank)?;
+        self.waiting_bytes -= weight(&task, &signals);
+        self.by_end.remove(&(task.wait_ends, rank));
+        for signal in signals {
+            self.by_signal.remove(&(signal, rank));
+        }
+        Some(task)
+    }
+
+    /// A job has added elements.
+    pub fn signal(&mut self, signals: Vec<Bytes>) {
+        self.signals
+            .extend(signals.into_iter().map(|signal| (signal, (i64::MIN, 0))));
+    }
+
+    /// A call is answered, or nobody waits for it any more.
+    pub fn close(&mut self, call: CallId) {
+        if let Some(rank) = self.open.remove(&call) {
+            self.end_wait(rank);
+        }
+    }
+
+    /// A node may be dead, so its clients must take no elements. If it lives, it asks again.
+    pub fn on_broken(&mut self, node: NodeId) {
+        let tasks = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
+        let calls: Vec<CallId> = tasks.filter(|task| task.from == node).map(|task| task.call).collect();
+        calls.into_iter().for_each(|call| self.close(call));
+    }
+
+    /// When the next wait ends.
+    pub fn due(&self) -> Time {
+        self.by_end.first().map_or(Time::NEVER, |first| first.0)
+    }
+
+    pub fn waiters(&self) -> usize {
+        self.waiters.len()
+    }
+
+    /// The next jobs that have not run yet, each with the count of its arrival.
+    pub fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
+        self.ready.iter().map(|task| (task.rank.1, &task.job))
+    }
+}
+
+fn weight(task: &Task, signals: &[Bytes]) -> usize {
+    task.job.as_bytes().len() + OVERHEAD_BYTES * (1 + signals.len())
+}

@@ -1,0 +1,176 @@
+//! How the records of a consistent bucket lie in the store, and in entries of its log. The store's order is that of the names.
+//!
+//! ```text
+//! in the store: | bucket u32 BE | the name's first 8 bytes | 'r' 00 01 | the rest of the name |
+//! an entry:     | name | 0, or 1 and the value | …          each with its length before it (LEB128)
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_redis::Name;
+
+use crate::bucket::{Durability, StorageClass};
+use crate::causality::{LwwRecord, Payload, Record, Value};
+use crate::cursor::{Cursor, Malformed};
+use crate::id::{BucketId, Token};
+use crate::key::RecordKey;
+use crate::limits::PULL_BYTES_MAX;
+use crate::packed::Packed;
+use crate::site::Site;
+use crate::storage::{Page, Range, StoreError, StoreOp, StoreReply, Write};
+
+const PARTITION_KEY: &[u8] = b"r";
+const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;
+const CLASS: StorageClass = StorageClass::Disk;
+
+/// New values by name; `None` removes a record.
+pub type Changes = BTreeMap<Name, Option<Bytes>>;
+
+/// True if a record can have this name.
+pub fn is_name(name: &[u8]) -> bool {
+    NAME_BYTES.contains(&name.len())
+}
+
+/// The store's name for a name, or for the bound of a range, which may be shorter.
+pub fn key_of(bucket: BucketId, name: &[u8]) -> RecordKey {
+    let (front, rest) = name.split_at(name.len().min(8));
+    let mut hash = [0; 8];
+    hash[..front.len()].copy_from_slice(front);
+    RecordKey::new(bucket, u64::from_be_bytes(hash), PARTITION_KEY, rest)
+}
+
+/// What [`key_of`] was given.
+pub fn name_of(key: &RecordKey) -> Name {
+    [&key.hash64().to_be_bytes(), key.sort_key()].concat().into()
+}
+
+/// The store's names of a bucket lie from the first of these up to the second.
+pub fn bounds(bucket: BucketId) -> (Bytes, Bytes) {
+    let next = BucketId(bucket.0 + 1);
+    (RecordKey::range_start(bucket, 0), RecordKey::range_start(next, 0))
+}
+
+/// The value in a record of the store.
+pub fn value_of(record: &Record) -> Bytes {
+    match record.as_lww().map(|record| &record.payload) {
+        Some(Payload::Value(value)) => value.data.clone(),
+        Some(Payload::Tombstone | Payload::HashHead) | None => Bytes::new(),
+    }
+}
+
+/// The names and values of a page.
+pub fn of_page(page: &Page) -> Vec<(Name, Bytes)> {
+    let records = page.records.iter();
+    records.map(|(key, record)| (name_of(key), value_of(record))).collect()
+}
+
+/// Asks the store for a record.
+pub fn get(key: RecordKey, site: &mut Site) -> Token {
+    site.ask_store(StoreOp::Get { key, class: CLASS })
+}
+
+/// Asks the store for a page between two of its names.
+pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, site: &mut Site) -> Token {
+    let end = Some(end);
+    site.ask_store(StoreOp::Scan {
+        range: Range { bucket, start, end },
+        class: CLASS,
+        records_max,
+        bytes_max: PULL_BYTES_MAX,
+        may_wait: false,
+    })
+}
+
+/// The page in the store's answer to a scan. A damaged file calls for a scrub.
+pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
+    if reply == StoreReply::Failed(StoreError::Damaged) {
+        site.damage.note_somewhere();
+    }
+    let StoreReply::Page(page) = reply else { return None };
+    Some(page)
+}
+
+/// The same if no record of the page is damaged. Damaged records are noted, and so mended.
+pub fn sound_page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
+    let page = page_in(reply, site)?;
+    page.damaged.iter().for_each(|key| site.note_damage(key));
+    page.damaged.is_empty().then_some(page)
+}
+
+/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.
+pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, site: &mut Site) -> Token {
+    let record = |data| {
+        Arc::new(Record::Lww(LwwRecord {
+            payload: Payload::Value(Value::plain(data)),
+            ..LwwRecord::default()
+        }))
+    };
+    let write = |(key, value): (RecordKey, Option<Bytes>)| Write {
+        key,
+        record: value.map(record),
+        class: CLASS,
+    };
+    site.ask_store(StoreOp::Commit {
+        writes: changes.into_iter().map(write).collect(),
+        durability: Durability::Buffered,
+    })
+}
+
+/// The data of an entry.
+pub fn to_entry(changes: &Changes) -> Bytes {
+    let length = |(name, value): (&Name, &Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len) + 7;
+    let mut out = Vec::with_capacity(changes.iter().map(length).sum());
+    for (name, value) in changes {
+        name.pack(&mut out);
+        value.pack(&mut out);
+    }
+    out.into()
+}
+
+/// Shows each change of an entry, up to the first one that is malformed.
+pub fn read_entry<'a>(data: &'a Bytes, mut visit: impl FnMut(&'a [u8], Option<Bytes>)) -> Result<(), Malformed> {
+    let mut cursor = Cursor::new(data);
+    while cursor.left() > 0 {
+        let name = &data[cursor.range()?];
+        let value = bool::unpack(&mut cursor)?.then(|| cursor.range()).transpose()?;
+        if !is_name(name) {
+            return Err(Malformed);
+        }
+        visit(name, value.map(|value| data.slice(value)));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn names_and_entries_have_these_bytes_for_ever() {
+        assert_eq!(
+            key_of(BucketId(3), b"12345678ab").as_bytes(),
+            b"\0\0\0\x0312345678r\0\x01ab"
+        );
+        let changes = Changes::from([("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
+        assert_eq!(to_entry(&changes)[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
+    }
+
+    proptest! {
+        #[test]
+        fn the_store_keeps_the_order_of_names(name in vec(0_u8..2, 8..11), bound in vec(0_u8..2, 0..11)) {
+            let key = key_of(BucketId(3), &name);
+            prop_assert_eq!(key < key_of(BucketId(3), &bound), name < bound);
+            prop_assert_eq!(name_of(&key), name);
+        }
+
+        #[test]
+        fn any_entry_gives_only_names(data in vec(0_u8..12, 0..60)) {
+            let _ = read_entry(&data.into(), |name, _| assert!(is_name(name)));
+        }
+    }
+}

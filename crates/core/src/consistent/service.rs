@@ -1,0 +1,316 @@
+//! What a leader does with calls, from their arrival to their answers. It lives for one reign.
+//!
+//! Jobs run one at a time on the latest records, committed or not. What a turn's jobs have written becomes one entry. Their
+//! answers leave when that entry is committed. If they wrote nothing, the answers leave when all earlier entries are committed and
+//! a majority has answered a new beat. Either way a majority followed this leader after the jobs had run.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Page, Range, Step};
+
+use crate::consistent::journal::Journal;
+use crate::consistent::latest::Latest;
+use crate::consistent::queue::{Queue, Task};
+use crate::consistent::records;
+use crate::consistent::talk::Answer;
+use crate::id::{BucketId, NodeId, Token};
+use crate::key::RecordKey;
+use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::site::Site;
+use crate::storage::{Room, StoreError, StoreReply};
+use crate::time::Time;
+
+/// So many rounds may be under way. Meanwhile the next one gathers.
+const ROUNDS_MAX: usize = 2;
+/// Steps of jobs in one turn of the node: a millisecond's work, or two.
+const TURN_STEPS: usize = 1_000;
+/// While a job waits for the disk, the first records of so many later jobs are loaded.
+const LOOK_AHEAD: usize = 64;
+/// Each rescue lifts the revisions by so many bits. They stay exact as numbers of Lua and JavaScript.
+const RESCUE_SHIFT: u32 = 44;
+
+/// Answers that leave together.
+#[derive(Debug, Default)]
+pub struct Round {
+    pub answers: Vec<(NodeId, CallId, Answer)>,
+    pub published: Vec<(Bytes, Bytes)>,
+    bytes: usize,
+    /// They wait for this entry to be committed.
+    index: u64,
+    /// And for this beat to be confirmed.
+    beat: u64,
+}
+
+/// The job that runs.
+#[derive(Debug)]
+struct Running {
+    /// `None`: the leader tidies up.
+    task: Option<Task>,
+    deadline: Time,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Ready(Given),
+    Getting(Token, RecordKey),
+    Scanning(Token, Range),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Service {
+    pub term: u64,
+    pub queue: Queue,
+    /// The last beat that a majority has answered.
+    pub confirmed: u64,
+    /// It is time to look for expired keys and the like.
+    pub is_untidy: bool,
+    /// Entries proposed.
+    pub proposals: u64,
+    bucket: BucketId,
+    /// The store must show this entry before any job runs: earlier reigns may have committed all up to it.
+    first: u64,
+    database: Database,
+    latest: Latest,
+    running: Option<Running>,
+    steps_left: usize,
+    has_tidied: bool,
+    /// The last arrival whose first record was loaded ahead.
+    looked_ahead: u64,
+    gathering: Round,
+    rounds: VecDeque<Round>,
+}
+
+impl Service {
+    pub fn new(database: Database, journal: &Journal) -> Self {
+        Self {
+            term: journal.raft.term(),
+            queue: Queue::default(),
+            confirmed: 0,
+            is_untidy: true,
+            proposals: 0,
+            bucket: journal.bucket,
+            first: journal.raft.last().index,
+            database,
+            latest: Latest::default(),
+            running: None,
+            steps_left: TURN_STEPS,
+            has_tidied: false,
+            looked_ahead: 0,
+            gathering: Round::default(),
+            rounds: VecDeque::new(),
+        }
+    }
+
+    /// Runs jobs until one needs the store, or the turn's work is done.
+    pub fn run(&mut self, journal: &mut Journal, site: &mut Site) {
+        if journal.applied() < self.first {
+            journal.apply_now(site);
+        }
+        while self.steps_left > 0 {
+            let Some(mut running) = self.running.take().or_else(|| self.begin(journal, site)) else {
+                return;
+            };
+            let State::Ready(mut given) = running.state else {
+                self.running = Some(running);
+                return;
+            };
+            if site.now.time >= running.deadline {
+                (given, running.deadline) = (Given::Nothing, Time::NEVER);
+                self.database.abort(&format!(
+                    "ERR the command was stopped after {JOB_MS_MAX} ms, the longest that one may take; it has written nothing"
+                ));
+            }
+            self.steps_left -= 1;
+            running.state = match self.database.go_on(given) {
+                Step::Get(name) => self.get(&name, site),
+                Step::Scan(range) => self.scan(range, site),
+                Step::Pause => {
+                    self.steps_left = 0;
+                    State::Ready(Given::Nothing)
+                }
+                Step::Done(done) => {
+                    self.end(running.task, done);
+                    continue;
+                }
+            };
+            self.running = Some(running);
+        }
+    }
+
+    fn may_begin(&self, journal: &Journal) -> bool {
+        let unstored = journal.raft.bytes_between(journal.stored(), journal.raft.last().index);
+        let gathered = (self.latest.open_bytes() + self.gathering.bytes) as u64;
+        journal.stored() >= self.first && gathered < RAFT_APPEND_BYTES_MAX && unstored < RAFT_UNCOMMITTED_BYTES_MAX
+    }
+
+    fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
+        if !self.may_begin(journal) {
+            return None;
+        }
+        let now = site.now.time;
+        self.latest.forget(journal.stored());
+        // Tidying gets one piece of each round, and all the time that clients leave.
+        let tidies = self.is_untidy && !self.has_tidied;
+        let task = if tidies { None } else { self.queue.pop(now) };
+        if task.is_none() && !self.is_untidy {
+            return None;
+        }
+        let bucket = site.catalog.bucket(self.bucket)?;
+        let charter = site.places.ring().cluster().charter(self.bucket)?;
+        let moment = Moment {
+            time_ms: journal.time_ms(now),
+            wall_ms: site.now.wall.0,
+            seed: site.random.next_u64(),
+            revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
+            value_bytes_max: bucket.value_bytes_max,
+            default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
+            is_full: site.health.room != Room::Enough,
+            may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
+        };
+        match &task {
+            Some(task) => self.database.begin(task.call, &task.job, moment),
+            None => self.database.begin_tidying(moment),
+        }
+        let (deadline, state) = (now.plus_ms(JOB_MS_MAX), State::Ready(Given::Nothing));
+        Some(Running { task, deadline, state })
+    }
+
+    fn get(&self, name: &Bytes, site: &mut Site) -> State {
+        if let Some(record) = self.latest.get(name) {
+            return State::Ready(Given::Record(record));
+        }
+        let key = records::key_of(self.bucket, name);
+        State::Getting(records::get(key.clone(), site), key)
+    }
+
+    fn scan(&mut self, range: Range, site: &mut Site) -> State {
+        self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
+        let bounds = [&range.start, &range.end].map(|name| records::key_of(self.bucket, name).to_bytes());
+        State::Scanning(
+            records::scan(self.bucket, bounds.into(), range.records_max, site),
+            range,
+        )
+    }
+
+    /// True if the job that runs waits for this answer of the store.
+    pub fn awaits(&self, token: Token) -> bool {
+        let state = self.running.as_ref().map(|running| &running.state);
+        matches!(state, Some(State::Getting(asked, _) | State::Scanning(asked, _)) if *asked == token)
+    }
+
+    /// The store has answered the job that runs.
+    pub fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
+        let Some(running) = &mut self.running else { return };
+        let given = match (&running.state, reply) {
+            (State::Getting(..), StoreReply::Record(record)) => {
+                Some(Given::Record(record.as_deref().map(records::value_of)))
+            }
+            (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
+                site.note_damage(key);
+                None
+            }
+            (State::Scanning(_, range), reply) => records::sound_page_in(reply, site).map(|page| {
+                let next = page.next.as_deref().and_then(RecordKey::from_bytes);
+                let (records, next) = (records::of_page(&page), next.as_ref().map(records::name_of));
+                Given::Page(self.latest.over(Page { records, next }, range))
+            }),
+            (State::Getting(..) | State::Ready(_), _) => None,
+        };
+        if given.is_none() {
+            // If the record is damaged and others have it, this reign ends before the error is told.
+            self.database
+                .abort("IOERR the leader could not read a record from its disk; the command has written nothing");
+        }
+        running.state = State::Ready(given.unwrap_or(Given::Nothing));
+    }
+
+    fn end(&mut self, task: Option<Task>, done: Done) {
+        self.latest.write(done.writes);
+        self.gathering.bytes += done
+            .published
+            .iter()
+            .map(|(channel, message)| channel.len() + message.len())
+            .sum::<usize>();
+        self.gathering.published.extend(done.published);
+        self.queue.signal(done.signals);
+        let Some(task) = task else {
+            (self.is_untidy, self.has_tidied) = (matches!(done.ending, Ending::Tidied { is_more: true }), true);
+            return;
+        };
+        let answer = match done.ending {
+            Ending::Answered(replies) => Answer::Done(replies),
+            Ending::TimedOut(replies) => Answer::TimedOut(replies),
+            Ending::Waits(signals) => return self.queue.wait(task, signals),
+            Ending::Stale | Ending::Tidied { .. } => return self.queue.close(task.call),
+        };
+        let (Answer::Done(replies) | Answer::TimedOut(replies)) = &answer;
+        self.gathering.bytes += replies.0.len();
+        self.gathering.answers.push((task.from, task.call, answer));
+    }
+
+    fn has_round(&self, journal: &Journal) -> bool {
+        let has_gathered = self.latest.open_bytes() > 0 || !self.gathering.answers.is_empty();
+        has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
+    }
+
+    /// The node's turn ends: what has gathered goes to the other members.
+    pub fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
+        self.steps_left = TURN_STEPS;
+        self.look_ahead(site);
+        if !self.has_round(journal) {
+            return;
+        }
+        let mut round = std::mem::take(&mut self.gathering);
+        if self.latest.open_bytes() > 0 {
+            let proposed = journal.act(site, |raft, _, out| raft.propose(self.latest.entry(), out));
+            self.latest.on_logged(proposed.expect("it may propose"));
+            self.proposals += 1;
+        } else {
+            round.beat = journal.act(site, |raft, _, out| raft.read(out)).expect("it leads").beat;
+        }
+        // Tidying goes before clients again once some of them have had their turn.
+        self.has_tidied &= round.answers.is_empty();
+        round.index = journal.raft.last().index;
+        self.rounds.push_back(round);
+    }
+
+    /// Loads records into the store's cache side by side, so that jobs need not wait for them one after another.
+    fn look_ahead(&mut self, site: &mut Site) {
+        if !self
+            .running
+            .as_ref()
+            .is_some_and(|running| matches!(running.state, State::Getting(..)))
+        {
+            return;
+        }
+        let before = self.looked_ahead;
+        for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
+            self.looked_ahead = arrival;
+            if let Some(key) = job.first_key() {
+                self.get(&self.database.name_of(&key), site);
+            }
+        }
+    }
+
+    /// The next round whose answers may leave.
+    pub fn take_round(&mut self, journal: &Journal) -> Option<Round> {
+        let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.beat <= self.confirmed;
+        let round = self.rounds.pop_front_if(is_over)?;
+        round.answers.iter().for_each(|answer| self.queue.close(answer.1));
+        Some(round)
+    }
+
+    /// When the next turn is to end.
+    pub fn due(&self, journal: &Journal, now: Time) -> Time {
+        if self.steps_left == 0 || self.has_round(journal) {
+            now
+        } else if self.running.is_none() && self.may_begin(journal) {
+            self.queue.due()
+        } else {
+            Time::NEVER
+        }
+    }
+}

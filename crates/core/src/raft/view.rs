@@ -1,0 +1,86 @@
+//! What a member's node may want to know of the log and of the other members.
+
+use crate::raft::message::{Position, Seat};
+use crate::raft::{BEAT_MS, Raft, Role, agreed};
+use crate::time::Time;
+
+impl Raft {
+    /// The highest term that this member knows.
+    #[must_use]
+    pub fn term(&self) -> u64 {
+        self.ballot.term
+    }
+
+    /// The end of the log.
+    #[must_use]
+    pub fn last(&self) -> Position {
+        self.log.last()
+    }
+
+    /// Entries up to here are committed.
+    #[must_use]
+    pub fn committed(&self) -> u64 {
+        self.commit
+    }
+
+    /// The voters, if the last entry that names them is committed.
+    #[must_use]
+    pub fn settled_voters(&self) -> Option<&[Seat]> {
+        (self.log.changed_at() <= self.commit).then(|| self.log.voters())
+    }
+
+    /// Bytes of the entries after one and up to another.
+    #[must_use]
+    pub fn bytes_between(&self, after: u64, upto: u64) -> u64 {
+        self.log.bytes_between(after, upto)
+    }
+
+    /// Bytes of all entries that were not trimmed.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.log.bytes_between(0, self.log.last().index)
+    }
+
+    /// The entries after this one have about so many bytes, or are all there are.
+    #[must_use]
+    pub fn index_keeping(&self, bytes: u64) -> u64 {
+        self.log.index_keeping(bytes)
+    }
+
+    /// At the leader: every member has the log up to here.
+    #[must_use]
+    pub fn shared(&self) -> Option<u64> {
+        let Role::Leading(reign) = &self.role else { return None };
+        Some(reign.peers.iter().map(|peer| peer.matched).fold(self.commit, u64::min))
+    }
+
+    /// A majority has the log up to here, not counting members that lack records. So no copy needs these entries to be kept.
+    #[must_use]
+    pub fn held(&self) -> u64 {
+        let Role::Leading(reign) = &self.role else {
+            return self.held;
+        };
+        let whole_upto = |seat| {
+            let own = (self.log.durable(), self.copying);
+            let (upto, copying) = reign.peer(seat).map_or(own, |peer| (peer.matched, peer.copying));
+            if copying.is_none() { upto } else { 0 }
+        };
+        agreed(self.log.voters(), whole_upto).min(self.commit)
+    }
+
+    /// At a leader that is not handing over: the fit voter with the longest log among those that answer.
+    pub fn best_heir(&self, now: Time, is_fit: impl Fn(Seat) -> bool) -> Option<Seat> {
+        let Role::Leading(reign) = &self.role else { return None };
+        let voters = self
+            .log
+            .voters()
+            .iter()
+            .filter(|seat| self.goal.voters.contains(seat) && is_fit(**seat));
+        let peers = voters.filter_map(|seat| reign.peer(*seat));
+        let heard = peers.filter(|peer| peer.heard_at.is_some_and(|at| now < at.plus_ms(2 * BEAT_MS)));
+        let best = heard
+            .filter(|peer| peer.matched >= self.commit)
+            .max_by_key(|peer| peer.matched)?;
+        reign.heir.is_none().then_some(best.seat)
+    }
+}

@@ -1,0 +1,210 @@
+//! Stories of consistent buckets.
+
+use torc_core::cluster;
+use torc_core::command::{Call, Command, Options};
+use torc_core::consistent::{CopyView, GroupView, NoRescue};
+use torc_core::effect::Input;
+use torc_core::id::{BucketId, NodeId, RequestId};
+use torc_core::outcome::{Certainty, Outcome};
+use torc_redis::{Job, Reply};
+
+use crate::cluster::Cluster;
+
+const STRONG: BucketId = BucketId(3);
+const N1: NodeId = NodeId(1);
+
+fn call(line: &str) -> Command {
+    let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+    Command::Call(Call {
+        bucket: STRONG,
+        job: Job::of(&words),
+        wait_ms: if line.starts_with("BLPOP") { u64::MAX } else { 0 },
+        options: Options::default(),
+    })
+}
+
+fn reply(outcome: Outcome) -> Result<Reply, Certainty> {
+    match outcome {
+        Outcome::Replies(replies, _) => Ok(replies.decode().expect("replies").remove(0)),
+        Outcome::Failed(failure) => Err(failure.certainty),
+        other => panic!("a call gave {other:?}"),
+    }
+}
+
+impl Cluster {
+    /// Nodes whose bucket has `a` = 1; the leader comes first.
+    fn counting<const N: usize>() -> (Self, [NodeId; N]) {
+        let mut cluster = Self::new(N);
+        assert_eq!(cluster.call(N1, "INCR a"), Ok(Reply::Integer(1)));
+        cluster.run_for_ms(1_000);
+        let mut nodes = cluster.names.clone();
+        nodes.sort_by_key(|node| cluster.view(N1).leader != Some(*node));
+        (cluster, nodes.try_into().expect("N nodes"))
+    }
+
+    fn call(&mut self, node: NodeId, line: &str) -> Result<Reply, Certainty> {
+        reply(self.ask(node, call(line)))
+    }
+
+    fn reply_to(&mut self, request: RequestId) -> Result<Reply, Certainty> {
+        self.run_until(|cluster| cluster.is_answered(request));
+        reply(self.outcome(request).expect("answered"))
+    }
+
+    fn view(&self, node: NodeId) -> GroupView {
+        self.nodes[&node].groups().remove(0)
+    }
+
+    fn copy(&self, node: NodeId) -> CopyView {
+        self.view(node).copy.expect("a member")
+    }
+
+    fn until_equal(&mut self, a: NodeId, b: NodeId) {
+        self.run_until(|cluster| cluster.copy(a).is_whole && cluster.disks[&a].records == cluster.disks[&b].records);
+    }
+}
+
+#[test]
+fn every_node_counts_on_the_same_counter() {
+    let (mut cluster, nodes) = Cluster::counting::<5>();
+    cluster.repeats = true;
+    for (count, node) in (2..).zip(nodes) {
+        assert_eq!(cluster.call(node, "INCR a"), Ok(Reply::Integer(count)));
+    }
+}
+
+#[test]
+fn a_command_whose_leader_dies_before_it_answers_runs_once() {
+    let (mut cluster, [leader, other, _]) = Cluster::counting();
+    cluster.is_slow = true;
+    let (last, request) = (cluster.copy(other).last, cluster.begin(other, call("INCR a")));
+    cluster.run_until(|cluster| cluster.copy(other).last > last);
+    cluster.cut(leader);
+    assert!(!cluster.is_answered(request));
+    assert_eq!(cluster.reply_to(request), Ok(Reply::Integer(2)));
+    assert_eq!(cluster.call(other, "GET a"), Ok(Reply::bulk("2")));
+}
+
+#[test]
+fn a_leader_that_is_cut_off_neither_reads_nor_writes() {
+    let (mut cluster, [leader, other, _]) = Cluster::counting();
+    cluster.cut(leader);
+    assert_eq!(cluster.call(other, "INCR a"), Ok(Reply::Integer(2)));
+    assert!(cluster.copy(leader).is_leading);
+    for (line, ms) in [("GET a", 5_100), ("INCR a", 3_100), ("INCR a", 100)] {
+        let request = cluster.begin(leader, call(line));
+        for _ in 0..ms / 20 {
+            cluster.run_for_ms(20);
+            cluster.step(leader, Input::Tick);
+        }
+        assert_eq!(cluster.outcome(request).map(reply), Some(Err(Certainty::NotApplied)));
+    }
+    cluster.mend();
+    cluster.run_for_ms(500);
+    assert_eq!(cluster.call(leader, "GET a"), Ok(Reply::bulk("2")));
+}
+
+#[test]
+fn a_member_that_has_missed_too_much_copies_the_records_and_keeps_no_deleted_one() {
+    let (mut cluster, [leader, away, _]) = Cluster::counting();
+    cluster.nodes.values_mut().for_each(|node| node.set_log_bytes_max(100));
+    cluster.cut(away);
+    let pairs: String = (0..1_500).map(|key| format!(" {key} v")).collect();
+    for line in ["DEL a", &format!("MSET{pairs}"), "INCR b", "INCR b", "INCR b", "INCR b"] {
+        cluster.call(leader, line).expect("a majority is there");
+    }
+    cluster.mend();
+    cluster.run_until(|cluster| !cluster.copy(away).is_whole);
+    assert_eq!(cluster.call(away, "INCR b"), Ok(Reply::Integer(5)));
+    cluster.until_equal(away, leader);
+}
+
+#[test]
+fn a_leader_with_damaged_records_hands_over_and_its_client_sees_no_error() {
+    let (mut cluster, [leader, other, _]) = Cluster::counting();
+    let disk = cluster.disks.get_mut(&leader).expect("a disk");
+    disk.damaged = disk
+        .records
+        .keys()
+        .filter(|key| key.as_bytes().ends_with(b"a"))
+        .cloned()
+        .collect();
+    assert!(!disk.damaged.is_empty());
+    assert_eq!(cluster.call(other, "INCR a"), Ok(Reply::Integer(2)));
+    cluster.until_equal(leader, other);
+    assert!(cluster.disks[&leader].damaged.is_empty());
+}
+
+#[test]
+fn the_group_follows_the_ring_and_leaves_nothing_behind() {
+    let (mut cluster, [first]) = Cluster::counting();
+    let newcomers = [cluster.join(), cluster.join(), cluster.join()];
+    cluster.rebalance();
+    cluster.decide(|expected| cluster::Command::Wish {
+        expected,
+        capacities: vec![(first, 0)],
+        removed: Vec::new(),
+        awaited: 0,
+    });
+    cluster.rebalance();
+    assert!(cluster.disks[&first].records.is_empty());
+    cluster.cut(first);
+    cluster.cut(newcomers[0]);
+    assert_eq!(cluster.call(newcomers[1], "INCR a"), Ok(Reply::Integer(2)));
+    assert_eq!(cluster.view(newcomers[1]).voters.len(), 3);
+}
+
+#[test]
+fn a_survivor_goes_on_only_after_a_rescue_and_its_tokens_pass_those_that_it_missed() {
+    let (mut cluster, [leader, other, survivor]) = Cluster::counting();
+    cluster.cut(survivor);
+    let Ok(Reply::Integer(missed)) = cluster.call(leader, "TORC.LOCK l 1000 x") else {
+        panic!("no lock")
+    };
+    cluster.cut(leader);
+    cluster.cut(other);
+    cluster.bring_back(survivor);
+    cluster.run_until(|cluster| cluster.nodes[&survivor].rescue_plan().is_ok());
+    let rescue = |cluster: &mut Cluster| {
+        cluster.step(survivor, Input::LookAtGroups);
+        cluster.nodes[&survivor].bucket_rescue(STRONG)
+    };
+    assert!(matches!(rescue(&mut cluster), Err(NoRescue::Unheard(_))));
+    let lost = cluster.nodes[&survivor].rescue_plan().expect("no leader");
+    cluster.step(survivor, Input::Rescue(lost));
+    assert_eq!(cluster.call(survivor, "INCR a"), Err(Certainty::NotApplied));
+    let command = rescue(&mut cluster).expect("the majority is lost").command;
+    cluster.decide(|_| command);
+    cluster.run_for_ms(100);
+    assert!(matches!(cluster.call(survivor, "TORC.LOCK l 1000 y"), Ok(Reply::Integer(token)) if token > missed));
+    assert_eq!(cluster.call(survivor, "INCR a"), Ok(Reply::Integer(2)));
+}
+
+#[test]
+fn waiters_keep_their_order_over_a_change_of_leader_and_one_that_has_gone_takes_nothing() {
+    let (mut cluster, [leader, a, b]) = Cluster::counting();
+    let [gone, first, second] = [a, b, a].map(|node| {
+        cluster.run_for_ms(7_000);
+        cluster.begin(node, call("BLPOP q 0"))
+    });
+    cluster.cut(leader);
+    cluster.run_for_ms(3_000);
+    cluster.step(a, Input::Abandon(gone));
+    cluster.deliver();
+    assert_eq!(cluster.call(b, "RPUSH q x y z"), Ok(Reply::Integer(3)));
+    let popped = |element: &'static str| Ok(Reply::Array(vec![Reply::bulk("q"), Reply::bulk(element)]));
+    assert_eq!(
+        [first, second].map(|request| cluster.reply_to(request)),
+        [popped("x"), popped("y")]
+    );
+    assert_eq!(cluster.call(a, "LLEN q"), Ok(Reply::Integer(1)));
+}
+
+#[test]
+fn a_bucket_that_is_dropped_ends_its_waits_and_leaves_no_record() {
+    let (mut cluster, [_, other, _]) = Cluster::counting();
+    let waiter = cluster.begin(other, call("BLPOP q 0"));
+    cluster.decide(|_| cluster::Command::Drop(STRONG));
+    assert!(cluster.reply_to(waiter).is_err());
+    cluster.run_until(|cluster| cluster.disks.values().all(|disk| disk.records.is_empty()));
+}
