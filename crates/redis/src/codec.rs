@@ -61,6 +61,11 @@ impl<'a> Reader<'a> {
         Some(self.whole.slice_ref(self.slice()?))
     }
 
+    /// Bytes whose length is known.
+    pub fn take(&mut self, length: usize) -> Option<Bytes> {
+        Some(self.whole.slice_ref(self.left.split_off(..length)?))
+    }
+
     pub fn rest(&mut self) -> Bytes {
         self.whole.slice_ref(std::mem::take(&mut self.left))
     }

@@ -6,6 +6,7 @@
 
 mod answers;
 mod codec;
+mod collection;
 mod commands;
 mod database;
 mod error;
@@ -30,6 +31,7 @@ mod word;
 
 pub use answers::CallId;
 pub use commands::SHARD_CHANNEL_PREFIX;
+pub use commands::collections::streams::{pin_job, pinned};
 pub use database::Database;
 pub use interpreter::Interpreter;
 pub use job::{Job, JobBuilder};

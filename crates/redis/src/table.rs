@@ -43,9 +43,10 @@ pub struct Spec {
     pub(crate) wait: Option<Wait>,
 }
 
-/// A row of the table. The handler is an `async fn(&Tx, &[Bytes]) -> Result<Reply>`.
+/// A row of the table. The handler is an `async fn(&Tx, &[Bytes]) -> Result<Reply>`. It gets what follows the summary
+/// as further arguments.
 macro_rules! spec {
-    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $handler:expr, $summary:expr $(,)?) => {
+    ($name:expr, $arity:expr, $flags:expr, $keys:expr, $group:expr, $run:expr, $summary:expr $(, $more:expr)* $(,)?) => {
         $crate::table::Spec {
             name: $name,
             arity: $arity,
@@ -53,7 +54,7 @@ macro_rules! spec {
             keys: $keys,
             group: $group,
             summary: $summary,
-            handler: |tx, words| Box::pin($handler(tx, words)),
+            handler: |tx, words| Box::pin($run(tx, words $(, $more)*)),
             wait: None,
         }
     };

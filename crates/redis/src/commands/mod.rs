@@ -1,5 +1,6 @@
 //! The commands, a file for each family. A handler gets all words, the name first, and as many as its arity promises.
 
+pub mod collections;
 mod expiry;
 mod keys;
 mod locks;
@@ -12,6 +13,16 @@ use crate::table::Spec;
 pub use server::SHARD_CHANNEL_PREFIX;
 
 pub static FILES: &[&[Spec]] = &[
+    collections::algebra::SPECS,
+    collections::hashes::SPECS,
+    collections::listings::SPECS,
+    collections::lists::SPECS,
+    collections::pops::SPECS,
+    collections::ranges::SPECS,
+    collections::sets::SPECS,
+    collections::sort::SPECS,
+    collections::sorted_sets::SPECS,
+    collections::streams::SPECS,
     expiry::SPECS,
     keys::SPECS,
     locks::SPECS,

@@ -239,10 +239,15 @@ impl Tx {
     /// Lets the job wait for elements at this key, unless the command is part of a pipeline, transaction or script. The
     /// command then returns its reply for a timeout.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
-        let draft = &mut self.state().draft;
-        if draft.is_single && draft.depth == 1 {
-            draft.waits.push(kind.signal(key));
+        if self.can_wait() {
+            self.state().draft.waits.push(kind.signal(key));
         }
+    }
+
+    /// Whether the command is a job of its own.
+    pub fn can_wait(&self) -> bool {
+        let draft = &self.state().draft;
+        draft.is_single && draft.depth == 1
     }
 
     pub fn publish(&self, channel: Bytes, message: Bytes) {

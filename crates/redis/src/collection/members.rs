@@ -1,0 +1,136 @@
+//! Finds, adds and removes the fields of a hash and the members of a set or sorted set.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use siphasher::sip::SipHasher13;
+
+use crate::collection::{Collection, Entry, Side};
+use crate::error::Result;
+use crate::head::Kind;
+use crate::limits::ORDERED_MEMBERS_MAX;
+use crate::number;
+
+/// Where a member is, or where it would be inserted.
+pub struct Found {
+    pub rank: u64,
+    pub hash: u64,
+    pub entry: Option<Entry>,
+}
+
+/// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
+pub fn hash_of(member: &[u8]) -> u64 {
+    SipHasher13::new().hash(member) >> 16
+}
+
+impl Collection<'_> {
+    pub async fn find(&mut self, member: &[u8]) -> Result<Found> {
+        self.tx.work(member.len() / 1024).await;
+        let hash = hash_of(member);
+        let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
+        while rank < self.members.len() {
+            let entry = self.members.at(rank).await?;
+            if entry.order != hash {
+                break;
+            }
+            if self.parts.is_equal(&entry.key, member).await? {
+                return Ok(Found {
+                    rank,
+                    hash,
+                    entry: Some(entry),
+                });
+            }
+            rank += 1;
+        }
+        Ok(Found {
+            rank,
+            hash,
+            entry: None,
+        })
+    }
+
+    pub async fn contains(&mut self, member: &[u8]) -> Result<bool> {
+        Ok(self.find(member).await?.entry.is_some())
+    }
+
+    /// The value of a field, for a reply.
+    pub async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
+        match self.find(field).await?.entry {
+            Some(entry) => self.parts.hold(&entry.value).await.map(Some),
+            None => self.tx.hold(0).map(|()| None),
+        }
+    }
+
+    /// Sets a field of a hash. Returns whether it is new.
+    pub async fn put(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
+        let found = self.find(field).await?;
+        let Some(old) = found.entry else {
+            return self.insert(found, field, value).await.map(|()| true);
+        };
+        self.parts.release(&old.value);
+        let value = self.parts.keep(value)?;
+        self.members.replace(found.rank, Entry { value, ..old }).await?;
+        Ok(false)
+    }
+
+    /// Adds a member to a set. Returns whether it is new.
+    pub async fn add(&mut self, member: &Bytes) -> Result<bool> {
+        let found = self.find(member).await?;
+        if found.entry.is_some() {
+            return Ok(false);
+        }
+        self.insert(found, member, &Bytes::new()).await.map(|()| true)
+    }
+
+    /// Removes a field or member. Returns whether it was there.
+    pub async fn remove(&mut self, member: &Bytes) -> Result<bool> {
+        let found = self.find(member).await?;
+        let Some(entry) = found.entry else { return Ok(false) };
+        if self.kind == Kind::SortedSet {
+            let rank = self.rank_of(member, &entry).await?;
+            self.sequence.remove(rank).await?;
+        }
+        self.members.remove(found.rank).await?;
+        self.release(&entry);
+        Ok(true)
+    }
+
+    /// The ranks of all members. A small collection has the order that Redis's clients are used to: a sorted set by
+    /// score, a set of integers by value, any other by insertion.
+    pub async fn listing(&mut self) -> Result<Box<dyn Iterator<Item = u64>>> {
+        let length = self.members.len();
+        if length > ORDERED_MEMBERS_MAX {
+            return Ok(Box::new(0..length));
+        }
+        let mut by_note = BTreeMap::new();
+        for rank in 0..length {
+            let entry = self.members.at(rank).await?;
+            let key = if self.kind == Kind::Hash {
+                &[]
+            } else {
+                entry.key.inline()
+            };
+            by_note.insert((entry.note, key.to_vec(), rank), rank);
+        }
+        if self.kind == Kind::Set {
+            let integers = by_note
+                .keys()
+                .map(|(_, key, rank)| Some((number::integer(key)?, *rank)));
+            if let Some(by_value) = integers.collect::<Option<BTreeMap<i64, u64>>>() {
+                return Ok(Box::new(by_value.into_values()));
+            }
+        }
+        Ok(Box::new(by_note.into_values()))
+    }
+
+    async fn insert(&mut self, found: Found, key: &Bytes, value: &Bytes) -> Result<()> {
+        self.serial = self.serial.wrapping_add(1);
+        let entry = Entry {
+            order: found.hash,
+            note: self.serial as u64,
+            key: self.parts.keep(key)?,
+            value: self.parts.keep(value)?,
+        };
+        self.members.insert(found.rank, entry).await
+    }
+}

@@ -1,0 +1,250 @@
+//! A hash, list, set, sorted set or stream: two trees whose roots stand in the key's head. Most types use only one.
+//!
+//! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
+//! |---|---|---|
+//! | list | value | |
+//! | stream | order and key: the id; value: the fields | |
+//! | hash, set | | key, value; note: counts insertions |
+//! | sorted set | order: the score; key | key; note: the score |
+
+mod members;
+mod node;
+mod parts;
+mod scores;
+mod tree;
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::codec::{Reader, put_number};
+pub use crate::collection::members::hash_of;
+use crate::collection::node::Node;
+pub use crate::collection::node::{Entry, Text};
+use crate::collection::parts::Parts;
+pub use crate::collection::scores::{order_of, score_of};
+pub use crate::collection::tree::{Place, Side};
+use crate::collection::tree::{Sorted, Tree};
+use crate::error::{Error, Result};
+use crate::head::{Head, Kind};
+use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
+use crate::tx::Tx;
+
+/// A key as one command sees it. A command that changes it ends with [`Collection::save`].
+pub struct Collection<'a> {
+    pub tx: &'a Tx,
+    pub kind: Kind,
+    pub parts: Rc<Parts<'a>>,
+    pub sequence: Tree<'a>,
+    pub members: Tree<'a>,
+    /// The last id of a stream, or the number of insertions into a hash or set.
+    pub serial: u128,
+    key: &'a Bytes,
+    head: Option<Head>,
+    length_before: u64,
+}
+
+/// The body of a head: the last part, both halves of the serial, both roots.
+#[derive(Default)]
+struct Body {
+    last_part: u64,
+    serial: u128,
+    sequence: Node,
+    members: Node,
+}
+
+impl<'a> Collection<'a> {
+    /// The collection at a key. It is empty if the key does not exist.
+    pub async fn open(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Result<Self> {
+        Self::open_any(tx, key, &[kind]).await
+    }
+
+    /// Like [`Collection::open`], for a command that takes several types.
+    pub async fn open_any(tx: &'a Tx, key: &'a Bytes, kinds: &[Kind]) -> Result<Self> {
+        let Some(head) = tx.head(key).await? else {
+            return Ok(Self::of(tx, key, kinds[0], None, Body::default()));
+        };
+        if !kinds.contains(&head.kind) {
+            return Err(Error::WRONG_TYPE);
+        }
+        let body = Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?;
+        Ok(Self::of(tx, key, head.kind, Some(head), body))
+    }
+
+    /// An empty collection that replaces whatever the key holds when it is saved.
+    pub fn replacing(tx: &'a Tx, key: &'a Bytes, kind: Kind) -> Self {
+        let mut collection = Self::of(tx, key, kind, None, Body::default());
+        collection.sequence.is_changed = true;
+        collection
+    }
+
+    fn of(tx: &'a Tx, key: &'a Bytes, kind: Kind, head: Option<Head>, body: Body) -> Self {
+        let id = Cell::new(head.as_ref().and_then(|head| head.id));
+        let parts = Rc::new(Parts {
+            tx,
+            id,
+            last: Cell::new(body.last_part),
+        });
+        Collection {
+            length_before: body.sequence.count(),
+            sequence: Tree::new(parts.clone(), body.sequence, Sorted::ByOrderAndKey),
+            members: Tree::new(parts.clone(), body.members, Sorted::ByOrder),
+            serial: body.serial,
+            tx,
+            kind,
+            parts,
+            key,
+            head,
+        }
+    }
+
+    /// Whether the key existed when it was opened.
+    pub fn exists(&self) -> bool {
+        self.head.is_some()
+    }
+
+    pub fn len(&self) -> u64 {
+        self.sequence.len().max(self.members.len())
+    }
+
+    /// Writes what has changed, and returns the length. Only a stream can exist without elements.
+    pub async fn save(&mut self) -> Result<u64> {
+        let length = self.len();
+        if !self.sequence.is_changed && !self.members.is_changed {
+            return Ok(length);
+        }
+        if length == 0 && self.kind != Kind::Stream {
+            match &self.head {
+                // Each part went with its element, so a queue that runs empty leaves nothing to tidy.
+                Some(head) if self.has_stored_parts() => self.tx.detach(self.key, head),
+                _ => _ = self.tx.remove(self.key).await?,
+            }
+            return Ok(0);
+        }
+        let mut body = Vec::with_capacity(LEAF_BYTES);
+        for number in [self.parts.last.get(), (self.serial >> 64) as u64, self.serial as u64] {
+            put_number(&mut body, number);
+        }
+        self.sequence.store(&mut body);
+        self.members.store(&mut body);
+        let head = self
+            .head
+            .get_or_insert_with(|| self.tx.new_head(self.kind, Bytes::new()));
+        (head.id, head.body) = (self.parts.id.get(), body.into());
+        self.tx.put_head(self.key, head).await?;
+        if self.sequence.len() > self.length_before {
+            self.tx.signal(self.kind, self.key);
+        }
+        Ok(length)
+    }
+
+    /// The ranks between two places of the sequence.
+    pub async fn between(&mut self, from: &Place, to: &Place) -> Result<Range<u64>> {
+        let start = self.sequence.rank(from).await?;
+        Ok(start..self.sequence.rank(to).await?.max(start))
+    }
+
+    /// The value at a rank of the sequence, for a reply.
+    pub async fn value_at(&mut self, rank: u64) -> Result<Bytes> {
+        self.parts.hold(&self.sequence.at(rank).await?.value).await
+    }
+
+    /// Inserts an element into a list.
+    pub async fn insert_at(&mut self, rank: u64, value: &Bytes) -> Result<()> {
+        let value = self.parts.keep(value)?;
+        self.sequence
+            .insert(
+                rank,
+                Entry {
+                    value,
+                    ..Entry::default()
+                },
+            )
+            .await
+    }
+
+    /// Removes the element at a rank of the sequence.
+    pub async fn remove_at(&mut self, rank: u64) -> Result<()> {
+        let entry = self.sequence.remove(rank).await?;
+        if self.kind == Kind::SortedSet {
+            let found = self.find(&self.parts.read(&entry.key).await?).await?;
+            found.entry.ok_or(Error::DAMAGED)?;
+            self.members.remove(found.rank).await?;
+        }
+        self.release(&entry);
+        Ok(())
+    }
+
+    /// Removes the elements at some ranks of the sequence.
+    pub async fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
+        if self.rebuild([0..ranks.start, ranks.end..self.len()]).await? {
+            return Ok(());
+        }
+        for rank in ranks.rev() {
+            self.remove_at(rank).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes all other elements of the sequence.
+    pub async fn keep_range(&mut self, ranks: Range<u64>) -> Result<()> {
+        if !self.rebuild([ranks.clone(), 0..0]).await? {
+            self.remove_range(ranks.end..self.len()).await?;
+            self.remove_range(0..ranks.start).await?;
+        }
+        Ok(())
+    }
+
+    /// If only a small share of the elements is kept, copies it to new trees. The old ones are tidied away later.
+    async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
+        let count: u64 = kept.iter().map(|ranks| ranks.end - ranks.start).sum();
+        if count >= self.len() / 8 || !self.has_stored_parts() {
+            return Ok(false);
+        }
+        let mut bytes = 0;
+        for rank in kept.clone().into_iter().flatten() {
+            bytes += size_of::<Entry>() + self.sequence.at(rank).await?.bytes();
+            if bytes > REBUILD_BYTES_MAX {
+                return Ok(false);
+            }
+        }
+        let mut new = Self::replacing(self.tx, self.key, self.kind);
+        for rank in kept.into_iter().flatten() {
+            let entry = self.sequence.at(rank).await?;
+            if self.kind == Kind::SortedSet {
+                new.put_score(&self.parts.read(&entry.key).await?, score_of(entry.order))
+                    .await?;
+            } else {
+                let value = new.parts.keep(&self.parts.read(&entry.value).await?)?;
+                new.sequence.insert(new.len(), Entry { value, ..entry }).await?;
+            }
+        }
+        (self.parts, self.sequence, self.members) = (new.parts, new.sequence, new.members);
+        Ok(true)
+    }
+
+    /// Whether the stored head names the id of the parts. Only then does a new head have them tidied away.
+    fn has_stored_parts(&self) -> bool {
+        self.head
+            .as_ref()
+            .is_some_and(|head| head.id.is_some() && head.id == self.parts.id.get())
+    }
+
+    fn release(&self, entry: &Entry) {
+        self.parts.release(&entry.key);
+        self.parts.release(&entry.value);
+    }
+}
+
+impl Body {
+    fn decode(reader: &mut Reader) -> Option<Body> {
+        Some(Body {
+            last_part: reader.number()?,
+            serial: u128::from(reader.number()?) << 64 | u128::from(reader.number()?),
+            sequence: Node::decode(reader)?,
+            members: Node::decode(reader)?,
+        })
+    }
+}

@@ -1,0 +1,94 @@
+//! The records of a collection beside its head: nodes and long texts. Each has a number that is used once.
+
+use std::cell::Cell;
+
+use bytes::Bytes;
+
+use crate::Name;
+use crate::collection::node::Text;
+use crate::error::{Error, Result};
+use crate::limits::SHORT_TEXT_BYTES_MAX;
+use crate::tx::Tx;
+
+/// Reads and writes the parts of one collection.
+pub struct Parts<'a> {
+    pub tx: &'a Tx,
+    /// The id that their names begin with. The first part draws it.
+    pub id: Cell<Option<u64>>,
+    /// The highest number that a part has had.
+    pub last: Cell<u64>,
+}
+
+impl Parts<'_> {
+    /// The number for a new part.
+    pub fn draw(&self) -> u64 {
+        self.last.set(self.last.get().wrapping_add(1));
+        self.last.get()
+    }
+
+    pub async fn get(&self, part: u64) -> Result<Bytes> {
+        let name = self.name(self.id.get().ok_or(Error::DAMAGED)?, part);
+        self.tx.get(&name).await.ok_or(Error::DAMAGED)
+    }
+
+    pub fn put(&self, part: u64, record: Bytes) {
+        let id = self.id.get().unwrap_or_else(|| self.tx.new_id());
+        self.id.set(Some(id));
+        self.tx.put(self.name(id, part), record);
+    }
+
+    pub fn delete(&self, part: u64) {
+        if let Some(id) = self.id.get() {
+            self.tx.delete(self.name(id, part));
+        }
+    }
+
+    /// Makes a text for an entry. A long one is written as a part.
+    pub fn keep(&self, bytes: &Bytes) -> Result<Text> {
+        let length = bytes.len();
+        self.tx.check_value(length)?;
+        if length <= SHORT_TEXT_BYTES_MAX {
+            return Ok(Text::Short(bytes.clone()));
+        }
+        let part = self.draw();
+        // A slice would keep the whole job in memory for as long as the record is cached.
+        self.put(part, Bytes::copy_from_slice(bytes));
+        Ok(Text::Long { part, length })
+    }
+
+    /// Deletes the part of a text, if it has one.
+    pub fn release(&self, text: &Text) {
+        if let Text::Long { part, .. } = text {
+            self.delete(*part);
+        }
+    }
+
+    /// The bytes of a text, for a short look.
+    pub async fn read(&self, text: &Text) -> Result<Bytes> {
+        match text {
+            Text::Short(bytes) => Ok(bytes.clone()),
+            Text::Long { part, length } => {
+                let bytes = self.get(*part).await?;
+                (bytes.len() == *length).then_some(bytes).ok_or(Error::DAMAGED)
+            }
+        }
+    }
+
+    /// The bytes of a text, counted against the memory of the command.
+    pub async fn hold(&self, text: &Text) -> Result<Bytes> {
+        self.tx.hold(text.len())?;
+        match text {
+            // A slice would keep its whole node in memory.
+            Text::Short(bytes) => Ok(Bytes::copy_from_slice(bytes)),
+            Text::Long { .. } => self.read(text).await,
+        }
+    }
+
+    pub async fn is_equal(&self, text: &Text, bytes: &[u8]) -> Result<bool> {
+        Ok(text.len() == bytes.len() && self.read(text).await? == bytes)
+    }
+
+    fn name(&self, id: u64, part: u64) -> Name {
+        self.tx.name(id, &[&part.to_be_bytes()])
+    }
+}

@@ -1,0 +1,103 @@
+//! The commands that name fields of a hash.
+
+use bytes::Bytes;
+
+use crate::collection::Collection;
+use crate::commands::collections::counted;
+use crate::commands::collections::sets::{contains, length, remove};
+use crate::error::{Error, Result};
+use crate::flags::{FAST, GROWS, READ, WRITE};
+use crate::head::Kind::Hash;
+use crate::number;
+use crate::reply::Reply;
+use crate::table::{ONE, Spec, spec};
+use crate::tx::Tx;
+use crate::word::Word;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("hset", -4, WRITE | GROWS | FAST, ONE, "hash", hset, "Sets fields, and counts the new ones"),
+    spec!("hmset", -4, WRITE | GROWS | FAST, ONE, "hash", hmset, "Sets fields"),
+    spec!("hsetnx", 4, WRITE | GROWS | FAST, ONE, "hash", hsetnx, "Sets a field that does not exist"),
+    spec!("hincrby", 4, WRITE | GROWS | FAST, ONE, "hash", hincrby, "Adds an integer to a field"),
+    spec!("hincrbyfloat", 4, WRITE | GROWS | FAST, ONE, "hash", hincrbyfloat, "Adds a float to a field"),
+    spec!("hdel", -3, WRITE | FAST, ONE, "hash", remove, "Deletes fields", Hash),
+    spec!("hget", 3, READ | FAST, ONE, "hash", hget, "Reads a field"),
+    spec!("hmget", -3, READ | FAST, ONE, "hash", hmget, "Reads fields"),
+    spec!("hstrlen", 3, READ | FAST, ONE, "hash", hstrlen, "Counts the bytes of a field's value"),
+    spec!("hexists", 3, READ | FAST, ONE, "hash", contains, "Tells whether a field exists", Hash),
+    spec!("hlen", 2, READ | FAST, ONE, "hash", length, "Counts the fields", Hash),
+];
+
+async fn hset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (pairs, []) = words[2..].as_chunks() else {
+        return Err(Error::arity(&words[0].shown().to_lowercase()));
+    };
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let before = hash.len();
+    for [field, value] in pairs {
+        hash.put(field, value).await?;
+    }
+    Ok(counted(hash.save().await? - before))
+}
+
+async fn hmset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    hset(tx, words).await.map(|_| Reply::OK)
+}
+
+async fn hsetnx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let is_set = !hash.contains(&words[2]).await? && hash.put(&words[2], &words[3]).await?;
+    hash.save().await?;
+    Ok(Reply::flag(is_set))
+}
+
+async fn hincrby(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let step = words[3].integer()?;
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let old = hash
+        .value(&words[2])
+        .await?
+        .map_or(Some(0), |old| number::integer(&old));
+    let sum = old
+        .ok_or(Error::fixed("ERR hash value is not an integer"))?
+        .checked_add(step);
+    let sum = sum.ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
+    hash.put(&words[2], &sum.to_string().into()).await?;
+    hash.save().await?;
+    Ok(Reply::Integer(sum))
+}
+
+async fn hincrbyfloat(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    if words[3].float()?.is_infinite() {
+        return Err(Error::fixed("ERR value is NaN or Infinity"));
+    }
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let old = hash.value(&words[2]).await?.unwrap_or(Bytes::from_static(b"0"));
+    number::float(&old).ok_or(Error::fixed("ERR hash value is not a float"))?;
+    let sum = number::float_sum(&old, &words[3]).map(Bytes::from);
+    let sum = sum.ok_or(Error::fixed("ERR increment would produce NaN or Infinity"))?;
+    hash.put(&words[2], &sum).await?;
+    hash.save().await?;
+    Ok(Reply::Bulk(sum))
+}
+
+async fn hget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    Ok(Reply::optional(hash.value(&words[2]).await?))
+}
+
+async fn hmget(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let mut values = Vec::new();
+    for field in &words[2..] {
+        values.push(Reply::optional(hash.value(field).await?));
+    }
+    Ok(Reply::Array(values))
+}
+
+async fn hstrlen(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let entry = hash.find(&words[2]).await?.entry;
+    Ok(Reply::count(entry.map_or(0, |entry| entry.value.len())))
+}

@@ -1,0 +1,166 @@
+//! The commands that list the members of a hash, set or sorted set: all, some at random, or page by page.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::collection::{Collection, Entry, Side, Text, score_of};
+use crate::commands::collections::arguments::signed;
+use crate::error::{Error, Result};
+use crate::flags::READ;
+use crate::head::Kind::{self, Hash, Set, SortedSet};
+use crate::limits::{ITEM_BYTES, MEMBERS_PAGE_BYTES, ONE_PAGE_MEMBERS_MAX};
+use crate::number;
+use crate::reply::Reply;
+use crate::table::{ONE, Spec, spec};
+use crate::tx::Tx;
+use crate::word::Word;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("hgetall", 2, READ, ONE, "hash", hgetall, "Lists the fields with their values"),
+    spec!("hkeys", 2, READ, ONE, "hash", column, "Lists the fields", |entry| entry.key),
+    spec!("hvals", 2, READ, ONE, "hash", column, "Lists the values", |entry| entry.value),
+    spec!("smembers", 2, READ, ONE, "set", smembers, "Lists the members"),
+    spec!("hrandfield", -2, READ, ONE, "hash", sample, "Picks fields at random", Hash),
+    spec!("srandmember", -2, READ, ONE, "set", sample, "Picks members at random", Set),
+    spec!("zrandmember", -2, READ, ONE, "sorted-set", sample, "Picks members at random", SortedSet),
+    spec!("hscan", -3, READ, ONE, "hash", scan, "Lists a page of fields with their values", Hash),
+    spec!("sscan", -3, READ, ONE, "set", scan, "Lists a page of members", Set),
+    spec!("zscan", -3, READ, ONE, "sorted-set", scan, "Lists a page of members with their scores", SortedSet),
+];
+
+type Ranks<'a> = Box<dyn Iterator<Item = u64> + 'a>;
+
+async fn hgetall(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let ranks = hash.listing().await?;
+    pairs(&mut hash, ranks).await.map(Reply::Map)
+}
+
+async fn column(tx: &Tx, words: &[Bytes], text: fn(Entry) -> Text) -> Result<Reply> {
+    let mut hash = Collection::open(tx, &words[1], Hash).await?;
+    let ranks = hash.listing().await?;
+    texts(&mut hash, ranks, text).await.map(Reply::Array)
+}
+
+pub async fn smembers(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut set = Collection::open(tx, &words[1], Set).await?;
+    let ranks = set.listing().await?;
+    texts(&mut set, ranks, |entry| entry.key).await.map(Reply::Set)
+}
+
+async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+    if kind == Set && words.len() > 3 {
+        return Err(Error::SYNTAX);
+    }
+    let count = words.get(2).map_or(Ok(-1), |count| signed(count))?;
+    let has_values = match words.get(3..) {
+        None | Some([]) => false,
+        Some([option]) if option.is(if kind == Hash { "withvalues" } else { "withscores" }) => true,
+        Some(_) => return Err(Error::SYNTAX),
+    };
+    if has_values && count.abs() > i64::MAX / 2 {
+        return Err(Error::fixed("ERR value is out of range"));
+    }
+    let mut collection = Collection::open(tx, &words[1], kind).await?;
+    let length = collection.len();
+    let ranks: Ranks = if length == 0 || count >= length as i64 {
+        collection.listing().await?
+    } else if count < 0 {
+        Box::new((count..0).map(|_| tx.random() % length))
+    } else {
+        Box::new(shuffled(tx, length).take(count as usize))
+    };
+    if has_values {
+        return pairs(&mut collection, ranks).await.map(Reply::Pairs);
+    }
+    let mut members = texts(&mut collection, ranks, |entry| entry.key).await?;
+    Ok(match words.get(2) {
+        Some(_) => Reply::Array(members),
+        None => members.pop().unwrap_or(Reply::Nil),
+    })
+}
+
+/// All ranks in random order: the shuffle of Fisher and Yates, which here remembers only the ranks that it has moved.
+fn shuffled(tx: &Tx, length: u64) -> impl Iterator<Item = u64> {
+    let mut moved = BTreeMap::new();
+    (0..length).rev().map(move |last| {
+        let drawn = tx.random() % (last + 1);
+        let filler = moved.get(&last).copied().unwrap_or(last);
+        moved.insert(drawn, filler).unwrap_or(drawn)
+    })
+}
+
+async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+    let cursor = number::cursor(&words[2]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let mut collection = Collection::open(tx, &words[1], kind).await?;
+    let (mut count, mut pattern) = (10, None);
+    for option in words[3..].chunks(2).filter(|_| collection.exists()) {
+        match option {
+            [name, word] if name.is("count") && word.integer()? > 0 => count = word.integer()? as u64,
+            [name, word] if name.is("match") => pattern = Some(word),
+            _ => return Err(Error::SYNTAX),
+        }
+    }
+    let (ranks, next) = page(&mut collection, cursor, count).await?;
+    let mut items = Vec::new();
+    for rank in ranks {
+        let entry = collection.members.at(rank).await?;
+        let member = collection.parts.hold(&entry.key).await?;
+        if let Some(pattern) = pattern
+            && !tx.matches(pattern, &member).await
+        {
+            continue;
+        }
+        items.push(Reply::Bulk(member));
+        if kind == Hash {
+            items.push(Reply::Bulk(collection.parts.hold(&entry.value).await?));
+        } else if kind == SortedSet {
+            items.push(Reply::bulk(number::double_text(score_of(entry.note))));
+        }
+    }
+    Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(items)]))
+}
+
+/// The ranks of a page, and the next cursor. A cursor is a hash, so a page never ends between equal hashes.
+async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Result<(Ranks<'static>, u64)> {
+    let length = collection.members.len();
+    let count = if length <= ONE_PAGE_MEMBERS_MAX { length } else { count };
+    let start = collection.members.rank(&Side::Before.of_order(cursor)).await?;
+    let (mut bytes, mut last_hash) = (0, 0);
+    for rank in start..length {
+        let entry = collection.members.at(rank).await?;
+        if (rank - start >= count || bytes >= MEMBERS_PAGE_BYTES) && entry.order != last_hash {
+            return Ok((Box::new(start..rank), entry.order));
+        }
+        bytes += ITEM_BYTES + entry.bytes();
+        last_hash = entry.order;
+    }
+    match start {
+        0 => Ok((collection.listing().await?, 0)),
+        _ => Ok((Box::new(start..length), 0)),
+    }
+}
+
+async fn texts(collection: &mut Collection<'_>, ranks: Ranks<'_>, text: fn(Entry) -> Text) -> Result<Vec<Reply>> {
+    let mut texts = Vec::new();
+    for rank in ranks {
+        let entry = collection.members.at(rank).await?;
+        texts.push(Reply::Bulk(collection.parts.hold(&text(entry)).await?));
+    }
+    Ok(texts)
+}
+
+/// Fields with their values, or members with their scores.
+async fn pairs(collection: &mut Collection<'_>, ranks: Ranks<'_>) -> Result<Vec<(Reply, Reply)>> {
+    let mut pairs = Vec::new();
+    for rank in ranks {
+        let entry = collection.members.at(rank).await?;
+        let key = Reply::Bulk(collection.parts.hold(&entry.key).await?);
+        let value = Reply::Bulk(collection.parts.hold(&entry.value).await?);
+        let score = Reply::Double(score_of(entry.note));
+        pairs.push((key, if collection.kind == Hash { value } else { score }));
+    }
+    Ok(pairs)
+}

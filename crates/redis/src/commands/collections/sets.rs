@@ -1,0 +1,102 @@
+//! The commands that add, find and remove members of a set. Some serve other types too.
+
+use bytes::Bytes;
+
+use crate::collection::Collection;
+use crate::commands::collections::arguments::{NOT_POSITIVE, at_least};
+use crate::commands::collections::counted;
+use crate::commands::collections::listings::smembers;
+use crate::error::{Error, Result};
+use crate::flags::{FAST, GROWS, READ, WRITE};
+use crate::head::Kind::{self, Set};
+use crate::reply::Reply;
+use crate::table::{ONE, Spec, TWO, spec};
+use crate::tx::Tx;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("sadd", -3, WRITE | GROWS | FAST, ONE, "set", sadd, "Adds members"),
+    spec!("srem", -3, WRITE | FAST, ONE, "set", remove, "Removes members", Set),
+    spec!("smove", 4, WRITE | FAST, TWO, "set", smove, "Moves a member to another set"),
+    spec!("spop", -2, WRITE | FAST, ONE, "set", spop, "Takes members at random"),
+    spec!("sismember", 3, READ | FAST, ONE, "set", contains, "Tells whether a member is there", Set),
+    spec!("smismember", -3, READ | FAST, ONE, "set", smismember, "Tells which members are there"),
+    spec!("scard", 2, READ | FAST, ONE, "set", length, "Counts the members", Set),
+];
+
+pub async fn length(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+    Ok(counted(Collection::open(tx, &words[1], kind).await?.len()))
+}
+
+pub async fn contains(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+    let mut collection = Collection::open(tx, &words[1], kind).await?;
+    Ok(Reply::flag(collection.contains(&words[2]).await?))
+}
+
+pub async fn remove(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
+    let mut collection = Collection::open(tx, &words[1], kind).await?;
+    let before = collection.len();
+    for member in &words[2..] {
+        collection.remove(member).await?;
+    }
+    Ok(counted(before - collection.save().await?))
+}
+
+async fn sadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut set = Collection::open(tx, &words[1], Set).await?;
+    let before = set.len();
+    for member in &words[2..] {
+        set.add(member).await?;
+    }
+    Ok(counted(set.save().await? - before))
+}
+
+async fn smismember(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut set = Collection::open(tx, &words[1], Set).await?;
+    let mut flags = Vec::new();
+    for member in &words[2..] {
+        tx.hold(0)?;
+        flags.push(Reply::flag(set.contains(member).await?));
+    }
+    Ok(Reply::Array(flags))
+}
+
+async fn smove(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut source = Collection::open(tx, &words[1], Set).await?;
+    if !source.exists() || words[1] == words[2] {
+        return Ok(Reply::flag(source.contains(&words[3]).await?));
+    }
+    let mut target = Collection::open(tx, &words[2], Set).await?;
+    let is_moved = source.remove(&words[3]).await?;
+    if is_moved {
+        target.add(&words[3]).await?;
+        source.save().await?;
+        target.save().await?;
+    }
+    Ok(Reply::flag(is_moved))
+}
+
+async fn spop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let count = match &words[2..] {
+        [] => None,
+        [count] => Some(at_least(0, count, NOT_POSITIVE)?),
+        _ => return Err(Error::SYNTAX),
+    };
+    let mut set = Collection::open(tx, &words[1], Set).await?;
+    if count >= Some(set.len()) {
+        let all = smembers(tx, words).await?;
+        tx.remove(&words[1]).await?;
+        return Ok(all);
+    }
+    let mut members = Vec::new();
+    for _ in 0..count.unwrap_or(1).min(set.len()) {
+        let entry = set.members.remove(tx.random() % set.len()).await?;
+        members.push(Reply::Bulk(set.parts.hold(&entry.key).await?));
+        set.parts.release(&entry.key);
+    }
+    set.save().await?;
+    Ok(match count {
+        Some(_) => Reply::Set(members),
+        None => members.pop().unwrap_or(Reply::Nil),
+    })
+}

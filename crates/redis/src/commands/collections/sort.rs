@@ -1,0 +1,152 @@
+//! SORT: the elements of a list, set or sorted set, in the order of their own values or of other keys.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::collection::{Collection, order_of};
+use crate::commands::collections::arguments::{End, lenient_float, unless_negative};
+use crate::commands::collections::counted;
+use crate::error::{Error, Result};
+use crate::flags::{GROWS, READ, WRITE};
+use crate::head::Kind;
+use crate::limits::ITEM_BYTES;
+use crate::reply::Reply;
+use crate::table::{ONE, Spec, spec};
+use crate::tx::Tx;
+use crate::word::Word;
+
+#[rustfmt::skip]
+pub const SPECS: &[Spec] = &[
+    spec!("sort", -2, WRITE | GROWS, ONE, "generic", sort, "Sorts the elements of a list, set or sorted set"),
+    spec!("sort_ro", -2, READ, ONE, "generic", sort, "SORT without STORE"),
+];
+
+const NOT_A_NUMBER: Error = Error::fixed("ERR One or more scores can't be converted into double");
+
+#[derive(Default)]
+struct Options<'a> {
+    by: Option<&'a Bytes>,
+    gets: Vec<&'a Bytes>,
+    target: Option<&'a Bytes>,
+    limit: Option<(u64, u64)>,
+    is_descending: bool,
+    is_alphabetic: bool,
+    keeps_order: bool,
+}
+
+async fn sort(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut options = Options::parse(words)?;
+    let mut source = Collection::open_any(tx, &words[1], &[Kind::List, Kind::Set, Kind::SortedSet]).await?;
+    // A set has no order to keep. Redis sorts it by name for scripts and for STORE.
+    if options.keeps_order && source.kind == Kind::Set {
+        (options.keeps_order, options.is_alphabetic, options.by) = (false, true, None);
+    }
+    let sorted = if options.keeps_order {
+        None
+    } else {
+        Some(sorted(&mut source, &options).await?)
+    };
+    let end = if options.is_descending { End::High } else { End::Low };
+    let (skipped, count) = options.limit.unwrap_or((0, u64::MAX));
+    let mut values = Vec::new();
+    for rank in end.walk(end.part(0..source.len(), skipped, count)) {
+        let element = match &sorted {
+            Some(sorted) => sorted[rank as usize].clone(),
+            None => element_at(&mut source, rank).await?,
+        };
+        for pattern in &options.gets {
+            values.push(look_up(tx, pattern, &element).await?);
+        }
+    }
+    let Some(target) = options.target else {
+        return Ok(Reply::Array(values.into_iter().map(Reply::optional).collect()));
+    };
+    let mut list = Collection::replacing(tx, target, Kind::List);
+    for value in values {
+        list.insert_at(list.len(), &value.unwrap_or_default()).await?;
+    }
+    list.save().await.map(counted)
+}
+
+impl<'a> Options<'a> {
+    fn parse(words: &'a [Bytes]) -> Result<Self> {
+        static ELEMENT: Bytes = Bytes::from_static(b"#");
+        let (mut options, mut rest) = (Options::default(), &words[2..]);
+        while let Some(name) = rest.split_off_first() {
+            let mut next = || rest.split_off_first().ok_or(Error::SYNTAX);
+            if name.is("asc") || name.is("desc") {
+                options.is_descending = name.is("desc");
+            } else if name.is("alpha") {
+                options.is_alphabetic = true;
+            } else if name.is("limit") {
+                let (skipped, count) = (next()?, next()?);
+                options.limit = Some((skipped.integer()?.max(0) as u64, unless_negative(count.integer()?)));
+            } else if name.is("store") && words[0].is("sort") {
+                options.target = Some(next()?);
+            } else if name.is("by") {
+                options.keeps_order |= !options.by.insert(next()?).contains(&b'*');
+            } else if name.is("get") {
+                options.gets.push(next()?);
+            } else {
+                return Err(Error::SYNTAX);
+            }
+        }
+        if options.gets.is_empty() {
+            options.gets.push(&ELEMENT);
+        }
+        Ok(options)
+    }
+}
+
+/// All elements in rising order. They go into a tree one by one, because a sort of a vector could not pause.
+async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Vec<Bytes>> {
+    let (tx, mut sorted) = (source.tx, BTreeSet::new());
+    for rank in 0..source.len() {
+        let element = element_at(source, rank).await?;
+        let weight = match options.by {
+            Some(pattern) => look_up(tx, pattern, &element).await?,
+            None => Some(element.clone()),
+        };
+        tx.hold(ITEM_BYTES)?;
+        tx.work(1 + (element.len() + weight.as_ref().map_or(0, Bytes::len)) / 1024)
+            .await;
+        if options.is_alphabetic {
+            sorted.insert((0, weight, element, rank));
+        } else {
+            let number = lenient_float(&weight.unwrap_or_default()).ok_or(NOT_A_NUMBER)?;
+            sorted.insert((order_of(number), None, element, rank));
+        }
+    }
+    Ok(sorted.into_iter().map(|(_, _, element, _)| element).collect())
+}
+
+async fn element_at(source: &mut Collection<'_>, rank: u64) -> Result<Bytes> {
+    match source.kind {
+        Kind::Set => source.parts.hold(&source.members.at(rank).await?.key).await,
+        Kind::SortedSet => Ok(source.scored_at(rank).await?.0),
+        _ => source.value_at(rank).await,
+    }
+}
+
+/// What a pattern names: `#` the element, `a*b` a string, `a*b->c` a field. The element takes the place of the star.
+async fn look_up(tx: &Tx, pattern: &[u8], element: &Bytes) -> Result<Option<Bytes>> {
+    tx.work(1 + (pattern.len() + element.len()) / 1024).await;
+    let held = |value: Option<Bytes>| tx.hold(value.as_ref().map_or(0, Bytes::len)).map(|()| value);
+    let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
+        return held((pattern == b"#").then(|| element.clone()));
+    };
+    let rest = &pattern[star + 1..];
+    let arrow = rest.windows(3).position(|bytes| bytes.starts_with(b"->"));
+    let key = Bytes::from([&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat());
+    match (tx.head(&key).await?, arrow) {
+        (Some(head), None) if head.kind == Kind::String => held(Some(head.body)),
+        (Some(head), Some(arrow)) if head.kind == Kind::Hash => {
+            Collection::open(tx, &key, Kind::Hash)
+                .await?
+                .value(&rest[arrow + 2..])
+                .await
+        }
+        _ => held(None),
+    }
+}

@@ -1,0 +1,69 @@
+//! The id of a stream's entry.
+
+use bytes::Bytes;
+
+use crate::collection::{Entry, Place, Side, Text};
+use crate::error::{Error, Result};
+use crate::number;
+use crate::reply::Reply;
+
+const INVALID: Error = Error::fixed("ERR Invalid stream ID specified as stream command argument");
+
+/// Milliseconds in the upper half, a sequence number in the lower.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Id(pub u128);
+
+impl Id {
+    pub const MAX: Id = Id(u128::MAX);
+
+    pub fn new(ms: u64, sequence: u64) -> Id {
+        Id(u128::from(ms) << 64 | u128::from(sequence))
+    }
+
+    /// Reads `ms-sequence`, or `ms` alone, which gets the given sequence number.
+    pub fn parse(word: &[u8], sequence: u64) -> Result<Id> {
+        match word.iter().position(|byte| *byte == b'-') {
+            Some(dash) => Ok(Id::new(Id::half(&word[..dash])?, Id::half(&word[dash + 1..])?)),
+            None => Ok(Id::new(Id::half(word)?, sequence)),
+        }
+    }
+
+    /// Reads one of the two numbers.
+    pub fn half(digits: &[u8]) -> Result<u64> {
+        number::cursor(digits).filter(|_| !digits.is_empty()).ok_or(INVALID)
+    }
+
+    pub fn of(entry: &Entry) -> Result<Id> {
+        let sequence = entry.key.inline().try_into().map_err(|_| Error::DAMAGED)?;
+        Ok(Id::new(entry.order, u64::from_be_bytes(sequence)))
+    }
+
+    pub fn ms(self) -> u64 {
+        (self.0 >> 64) as u64
+    }
+
+    pub fn entry(self, value: Text) -> Entry {
+        Entry {
+            order: self.ms(),
+            note: 0,
+            key: Text::Short(self.key()),
+            value,
+        }
+    }
+
+    pub fn before(self) -> Place {
+        Side::Before.of(self.ms(), self.key())
+    }
+
+    pub fn after(self) -> Place {
+        Side::After.of(self.ms(), self.key())
+    }
+
+    pub fn reply(self) -> Reply {
+        Reply::bulk(format!("{}-{}", self.ms(), self.0 as u64))
+    }
+
+    fn key(self) -> Bytes {
+        Bytes::copy_from_slice(&(self.0 as u64).to_be_bytes())
+    }
+}
