@@ -18,50 +18,6 @@ pub struct Absent {
 #[rustfmt::skip]
 pub static ABSENT: &[Absent] = &[
     Absent {
-        what: "lists",
-        names: &[
-            "blmove", "blmpop", "blpop", "brpop", "brpoplpush", "lindex", "linsert", "llen", "lmove", "lmpop", "lpop", "lpos", "lpush",
-            "lpushx", "lrange", "lrem", "lset", "ltrim", "rpop", "rpoplpush", "rpush", "rpushx",
-        ],
-        instead: "strings and hashes",
-    },
-    Absent {
-        what: "sets",
-        names: &[
-            "sadd", "scard", "sdiff", "sdiffstore", "sinter", "sintercard", "sinterstore", "sismember", "smembers", "smismember", "smove",
-            "spop", "srandmember", "srem", "sscan", "sunion", "sunionstore",
-        ],
-        instead: "hashes, whose fields are a set: HSET, HEXISTS, HKEYS, HDEL",
-    },
-    Absent {
-        what: "sorted sets",
-        names: &[
-            "bzmpop", "bzpopmax", "bzpopmin", "zadd", "zcard", "zcount", "zdiff", "zdiffstore", "zincrby", "zinter", "zintercard",
-            "zinterstore", "zlexcount", "zmpop", "zmscore", "zpopmax", "zpopmin", "zrandmember", "zrange", "zrangebylex", "zrangebyscore",
-            "zrangestore", "zrank", "zrem", "zremrangebylex", "zremrangebyrank", "zremrangebyscore", "zrevrange", "zrevrangebylex",
-            "zrevrangebyscore", "zrevrank", "zscan", "zscore", "zunion", "zunionstore",
-        ],
-        instead: "strings and hashes, and over HTTP sort keys, which are listed in order",
-    },
-    Absent {
-        what: "streams",
-        names: &[
-            "xack", "xadd", "xautoclaim", "xclaim", "xdel", "xgroup", "xinfo", "xlen", "xpending", "xrange", "xread", "xreadgroup",
-            "xrevrange", "xsetid", "xtrim",
-        ],
-        instead: "strings and hashes, and over HTTP sort keys, which are listed in order",
-    },
-    Absent {
-        what: "publish and subscribe",
-        names: &["psubscribe", "publish", "pubsub", "punsubscribe", "spublish", "ssubscribe", "subscribe", "sunsubscribe", "unsubscribe"],
-        instead: "keys that clients read",
-    },
-    Absent {
-        what: "scripts and functions",
-        names: &["eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "script"],
-        instead: "MULTI and EXEC, without isolation",
-    },
-    Absent {
         what: "bitmaps, HyperLogLog and places",
         names: &[
             "bitcount", "bitfield", "bitfield_ro", "bitop", "bitpos", "geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro",
@@ -111,7 +67,7 @@ pub fn refusal(name: &[u8]) -> Option<Refused> {
     let Absent { what, instead, .. } = absent;
     let name = name.to_uppercase();
     Some(Refused::of(format!(
-        "ERR {name} is not in this version: Torc has no {what}, but {instead}"
+        "ERR {name} is not supported: Torc has no {what}, but {instead}"
     )))
 }
 

@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_redis::number;
 
-use crate::resp::number;
 use crate::resp::parser::Span;
 use crate::resp::refused::Refused;
 
@@ -38,6 +38,16 @@ impl<'a> Args<'a> {
     pub fn bytes(&self, index: usize) -> Bytes {
         let (start, end) = self.bounds(index);
         self.frame.slice(start..end)
+    }
+
+    /// All words.
+    pub fn words(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
+        (0..self.len()).map(move |index| self.at(index))
+    }
+
+    /// All words, sharing the frame's memory.
+    pub fn to_vec(self) -> Vec<Bytes> {
+        (0..self.len()).map(|index| self.bytes(index)).collect()
     }
 
     /// True if the word is `lower`, in any case.

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_core::bucket::{Bucket, Conflict};
 use torc_core::command::{Command, Target};
+use torc_core::id::BucketId;
 use torc_core::keyspace::{ExpiryChange, Update, Want};
 use torc_core::seal::Seal;
 use torc_core::time::Wall;
 
-use crate::resp::answer::{Answer, Gather, Gathering, StringPart};
+use crate::resp::answer::{Answer, Gather, Gathering, Run, StringPart};
 use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::connection::Host;
+use crate::resp::host::Host;
 use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
 use crate::resp::session::{Session, target};
@@ -48,8 +49,10 @@ pub enum Plan {
     Barrier(Command, Answer),
     /// As `Barrier`, but nothing is asked of the core.
     Pause(Answer),
-    /// EXEC: these commands as one barrier.
+    /// EXEC in an available bucket: these commands as one barrier.
     Transaction(Vec<OwnedArgs>),
+    /// A job of its own for a consistent bucket.
+    Job(Run),
 }
 
 impl Call<'_> {
@@ -59,6 +62,16 @@ impl Call<'_> {
     /// NOBUCKET.
     pub fn bucket(&mut self) -> Result<&Arc<Bucket>, Refused> {
         self.session.bucket(self.host.catalog())
+    }
+
+    /// The connection's bucket, if it is consistent.
+    pub fn consistent_bucket(&mut self) -> Option<BucketId> {
+        self.session.consistent_bucket(self.host.catalog())
+    }
+
+    /// The refusal of what only a consistent bucket can do.
+    pub fn needs_agreement(&mut self, what: &str) -> Refused {
+        self.session.needs_agreement(what, self.host.catalog())
     }
 
     /// The key in word `index` of the connection's bucket.

@@ -2,34 +2,34 @@
 //! key are done; replies leave in the order of the requests. What waits is bounded: past the bounds the connection takes no
 //! more input.
 
+mod backlog;
+mod dispatch;
 mod held;
-mod script;
+mod jobs;
+mod listening;
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use torc_core::bucket::Catalog;
-use torc_core::command::{Command, Options};
-use torc_core::id::BucketId;
+use torc_core::command::Command;
 use torc_core::limits::VALUE_BYTES_MAX;
 use torc_core::outcome::Outcome;
-use torc_core::seal::Seals;
-use torc_core::time::Wall;
 
-use crate::resp::absent;
 use crate::resp::answer::{Answer, Next, Turn};
 use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::call::{Call, Plan};
+use crate::resp::call::Plan;
+use crate::resp::channels::Channels;
+use crate::resp::host::{Host, Ticket};
 use crate::resp::inline;
 use crate::resp::parser::{Parsed, Parser};
 use crate::resp::refused::Refused;
 use crate::resp::reply_size::ReplySize;
-use crate::resp::scope::Scope;
-use crate::resp::session::{Session, TRANSACTION_BYTES_MAX};
+use crate::resp::session::Session;
 use crate::resp::slots::{Order, ReplyLength, Slot, Slots, State};
-use crate::resp::table::{self, AT_ONCE};
 use crate::resp::writer::{Protocol, Writer};
-use script::{Script, Step};
+use backlog::{Backlog, Step};
+use jobs::Gathered;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;
@@ -38,65 +38,6 @@ const LARGE_BYTES: usize = 256 << 10;
 /// A bulk string may be this much longer than the longest value: then it is refused by name, not by closing.
 const BULK_SLACK_BYTES: usize = 1 << 20;
 
-/// Names a submitted command of one connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Ticket(pub u64);
-
-/// What a connection needs of the node.
-pub trait Host {
-    /// Hands a command to the core. Its outcome comes later by [`Connection::on_outcome`], never from inside this call.
-    fn submit(&mut self, ticket: Ticket, command: Command);
-    /// The outcome of a command that can be answered inside this call; `None`: submit it.
-    fn answer_now(&mut self, command: &Command) -> Option<Outcome>;
-    /// Shows a string of a bucket, or that there is none, if that can be known inside this call; false: submit a get.
-    fn show_now(
-        &mut self,
-        bucket: BucketId,
-        key: &[u8],
-        options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
-    ) -> bool;
-    /// The buckets.
-    fn catalog(&self) -> &Arc<Catalog>;
-    /// What the cluster seals contexts with.
-    fn seals(&self) -> &Seals;
-    /// The calendar.
-    fn now(&self) -> Wall;
-    /// About the node; asked for only where a client wants to know.
-    fn facts(&self) -> ServerFacts;
-    /// 64 random bits.
-    fn random(&mut self) -> u64;
-    /// A command that ran in several parts is done. The core knows only how long each of them took.
-    fn has_run(&mut self, _scope: &Scope) {}
-}
-
-/// What a node says about itself in INFO and CLIENT LIST.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ServerFacts {
-    /// Torc's version.
-    pub version: String,
-    /// The node's name.
-    pub node: String,
-    /// Its process.
-    pub process_id: u32,
-    /// The port that Redis clients use.
-    pub port: u16,
-    /// Since the process began to serve.
-    pub uptime_seconds: u64,
-    /// Memory in use, in bytes.
-    pub used_memory_bytes: u64,
-    /// The memory budget, in bytes.
-    pub memory_bytes_max: u64,
-    /// Commands since the start.
-    pub requests: u64,
-    /// Connections accepted since the start.
-    pub connections: u64,
-    /// Open connections of Redis clients: number and address.
-    pub clients: Vec<(u64, String)>,
-    /// Bytes on disk.
-    pub disk_bytes: u64,
-}
-
 /// One client connection's protocol state.
 #[derive(Debug)]
 pub struct Connection {
@@ -104,8 +45,8 @@ pub struct Connection {
     parser: Parser,
     slots: Slots,
     reply_size: ReplySize,
-    /// Commands of a transaction, and what was read together with its EXEC: they go before all further input.
-    script: Script,
+    gathered: Option<Gathered>,
+    backlog: Backlog,
     output: BytesMut,
     /// Replies on their way into a slot.
     scratch: BytesMut,
@@ -122,15 +63,22 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A client that has just connected.
+    /// A client that has just connected, and shares no channels with others.
     #[must_use]
     pub fn new(id: u64, address: String) -> Self {
+        Self::among(Arc::new(Channels::new(usize::MAX)), id, address)
+    }
+
+    /// A client that has just connected to a node with these channels.
+    #[must_use]
+    pub fn among(channels: Arc<Channels>, id: u64, address: String) -> Self {
         Self {
-            session: Session::new(id, address),
+            session: Session::new(id, address, channels),
             parser: Parser::default(),
             slots: Slots::default(),
             reply_size: ReplySize::default(),
-            script: Script::default(),
+            gathered: None,
+            backlog: Backlog::default(),
             output: BytesMut::new(),
             scratch: BytesMut::new(),
             turn: Vec::new(),
@@ -146,9 +94,14 @@ impl Connection {
     /// Takes every whole command from the front of `input` and starts what may start. Leaves the rest in `input` once
     /// [`Self::wants_input`] says no: call again with it when it says yes.
     pub fn receive(&mut self, input: &mut BytesMut, host: &mut impl Host) {
-        self.run_script(host);
+        self.run_backlog(host);
+        self.read_commands(input, host);
+        self.end_turn(host);
+    }
+
+    fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
         let bulk_bytes_max = self.bulk_bytes_max(host.catalog());
-        while self.script.is_empty() && self.wants_input() {
+        while self.backlog.is_empty() && self.wants_input() {
             let room = self.room().min(TURN_COMMANDS_MAX);
             let mut read = 0;
             self.turn.clear();
@@ -182,7 +135,8 @@ impl Connection {
     /// Takes a command's outcome.
     pub fn on_outcome(&mut self, ticket: Ticket, outcome: Outcome, host: &mut impl Host) {
         self.settle(ticket, outcome, host);
-        self.run_script(host);
+        self.run_backlog(host);
+        self.end_turn(host);
     }
 
     /// Replies in the order of the requests; what is sent is taken off by the caller.
@@ -205,7 +159,13 @@ impl Connection {
     /// False while too much is under way, or nothing more is to be read.
     #[must_use]
     pub fn wants_input(&self) -> bool {
-        !self.is_closing && self.has_room()
+        !self.is_closing && self.has_room() && !self.waits_for_replies()
+    }
+
+    /// True if commands have waited for the output to be sent, and [`Self::receive`] would now go on with them.
+    #[must_use]
+    pub fn can_go_on(&self) -> bool {
+        self.has_job_to_start() || (!self.backlog.is_empty() && self.wants_input())
     }
 
     /// Commands whose reply is not written yet.
@@ -231,8 +191,8 @@ impl Connection {
         let (mut base, mut used) = (0, 0);
         for &(bytes, arguments) in &turn {
             let args = Args::new(frame, base, &spans[used..used + arguments]);
-            if !self.script.is_empty() {
-                self.script.push(args.to_owned());
+            if !self.backlog.is_empty() {
+                self.backlog.push(args.to_owned());
             } else if !self.is_closing {
                 self.dispatch(args, bytes, host);
             }
@@ -241,7 +201,7 @@ impl Connection {
         }
         self.turn = turn;
         self.parser.give_back(spans, used);
-        self.run_script(host);
+        self.run_backlog(host);
     }
 
     /// What is at the front of the input and no array of bulk strings.
@@ -256,7 +216,7 @@ impl Connection {
                 drop(input.split_to(bytes));
                 let owned = OwnedArgs::of_words(&arguments);
                 self.dispatch(owned.args(), bytes, host);
-                self.run_script(host);
+                self.run_backlog(host);
             }
             Some(Parsed::Broken(words)) => {
                 self.close(format!("ERR Protocol error: {words}"));
@@ -265,66 +225,29 @@ impl Connection {
         }
     }
 
-    /// Goes on with a transaction while there is room.
-    fn run_script(&mut self, host: &mut dyn Host) {
-        while self.is_closing || self.has_room() {
-            match self.script.next() {
-                None => return,
-                Some(Step::Command(_)) if self.is_closing => {}
+    /// Goes on with the backlog while there is room.
+    fn run_backlog(&mut self, host: &mut dyn Host) {
+        while !self.backlog.is_empty() && (self.is_closing || self.has_room()) && !self.waits_for_replies() {
+            match self.backlog.next() {
+                _ if self.is_closing => {}
                 Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),
-                Some(Step::EndOfTransaction) => self.place(Plan::Pause(Answer::Silent), 0, host),
+                Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
+                Some(Step::Wait | Step::EndOfTransaction) | None => {}
             }
         }
     }
 
-    fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
-        let Some(spec) = table::find(args.at(0)) else {
-            let refused = absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args));
-            return self.refuse_before_start(&refused);
-        };
-        if !spec.takes(args.len()) {
-            return self.refuse_before_start(&Refused::arity(spec.name));
+    /// True if the backlog can't go on before all that is under way is answered.
+    fn waits_for_replies(&self) -> bool {
+        self.backlog.waits() && (!self.slots.is_empty() || self.gathered.is_some())
+    }
+
+    /// Starts the next job if nothing is before it. Until then more commands may join it.
+    fn end_turn(&mut self, host: &mut dyn Host) {
+        if self.slots.is_empty() {
+            self.seal();
         }
-        if !spec.has(AT_ONCE)
-            && let Some(transaction) = &mut self.session.transaction
-        {
-            // EXEC will refuse it whatever follows: as Redis does, answer and keep nothing.
-            if transaction.is_refused {
-                return self.answer(|writer| writer.simple("QUEUED"));
-            }
-            let owned = args.to_owned();
-            transaction.bytes += owned.weight();
-            if transaction.bytes > TRANSACTION_BYTES_MAX {
-                transaction.give_up();
-                let text = format!("ERR a transaction may have {TRANSACTION_BYTES_MAX} bytes");
-                return self.refuse_before_start(&Refused::of(text));
-            }
-            transaction.commands.push(owned);
-            return self.answer(|writer| writer.simple("QUEUED"));
-        }
-        let is_front = self.slots.is_empty();
-        let out = if is_front { &mut self.output } else { &mut self.scratch };
-        let length = out.len();
-        let protocol = self.session.protocol;
-        let mut call = Call {
-            spec,
-            args,
-            session: &mut self.session,
-            host: &mut *host,
-            slots: &self.slots,
-            reply: Writer { out, protocol },
-        };
-        match (spec.handler)(&mut call) {
-            Ok(plan) => {
-                self.find_room(is_front, length, false);
-                self.place(plan, bytes, host);
-            }
-            Err(refused) => {
-                let out = if is_front { &mut self.output } else { &mut self.scratch };
-                out.truncate(length);
-                self.refuse(&refused);
-            }
-        }
+        self.start_job(host);
     }
 
     /// Does what a handler decided.
@@ -361,10 +284,11 @@ impl Connection {
                 self.release(false, host);
             }
             Plan::Transaction(commands) => {
-                let count = commands.len();
-                self.script.begin(commands);
-                self.place(Plan::Pause(Answer::Array(count)), 0, host);
+                self.answer(|writer| writer.array(commands.len()));
+                self.backlog
+                    .begin_transaction(commands.into_iter().map(Step::Command).collect());
             }
+            Plan::Job(run) => self.push_job(run),
         }
     }
 
@@ -417,6 +341,9 @@ impl Connection {
             return;
         }
         let answer = std::mem::replace(&mut slot.answer, Answer::Silent);
+        if let Answer::Job(run) = answer {
+            return self.settle_job(run, outcome, host);
+        }
         let (protocol, reply_length, mut held) = (slot.protocol, slot.length, answer.held_bytes());
         let out = if index == 0 {
             &mut self.output
@@ -477,6 +404,9 @@ impl Connection {
             let Some(slot) = self.slots.waiting_barrier() else {
                 break;
             };
+            if matches!(slot.answer, Answer::Job(_)) {
+                return self.start_job(host);
+            }
             let State::Waiting(command) = std::mem::replace(&mut slot.state, State::Running) else {
                 break;
             };
@@ -509,19 +439,12 @@ impl Connection {
         }
     }
 
-    /// An error before a command has begun; in a transaction it will end it.
-    fn refuse_before_start(&mut self, refused: &Refused) {
-        if let Some(transaction) = &mut self.session.transaction {
-            transaction.is_refused = true;
-        }
-        self.refuse(refused);
-    }
-
     fn refuse(&mut self, refused: &Refused) {
         self.answer(|writer| writer.error(&refused.0));
     }
 
     fn answer(&mut self, write: impl FnOnce(&mut Writer<'_>)) {
+        self.seal();
         let protocol: Protocol = self.session.protocol;
         let out = if self.slots.is_empty() {
             &mut self.output
@@ -575,15 +498,4 @@ fn length_of(command: &Command) -> ReplyLength {
         | Command::Inspect(_) => ReplyLength::Any,
         Command::Put(_) | Command::Clear(_) | Command::Import(_) => ReplyLength::Short,
     }
-}
-
-fn unknown_command(args: Args<'_>) -> Refused {
-    let mut text = format!("ERR unknown command '{}', with args beginning with: ", args.shown(0));
-    for index in 1..args.len() {
-        if text.len() >= 128 {
-            break;
-        }
-        text.push_str(&format!("'{}' ", args.shown(index)));
-    }
-    Refused::of(text)
 }

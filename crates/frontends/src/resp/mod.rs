@@ -5,11 +5,11 @@ mod absent;
 mod answer;
 mod args;
 mod call;
+mod channels;
 mod commands;
 mod connection;
-mod glob;
+mod host;
 mod inline;
-mod number;
 mod parser;
 mod refused;
 mod reply_size;
@@ -17,10 +17,13 @@ mod scope;
 mod session;
 mod slots;
 mod table;
+mod watches;
 mod writer;
 
 #[cfg(test)]
 mod tests;
 
-pub use connection::{Connection, Host, ServerFacts, Ticket};
+pub use channels::Channels;
+pub use connection::Connection;
+pub use host::{Host, ServerFacts, Ticket};
 pub use scope::Scope;

@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use torc_core::bucket::{Bucket, Conflict, Mode};
 use torc_core::outcome::{Cause, Certainty, Failure};
+use torc_redis::JOB_BYTES_MAX;
 
 use crate::NO_ROOM;
 
@@ -43,35 +43,11 @@ impl Refused {
         Self(format!("NOBUCKET there is no bucket '{name}'").into())
     }
 
-    /// A command that replicas must agree on.
-    pub fn needs_agreement(name: &str, bucket: &Bucket) -> Self {
-        let bucket_name = &bucket.name;
-        Self(match bucket.mode {
-            Mode::Available => {
-                let today = without_agreement(name, bucket.conflict == Conflict::Siblings);
-                format!(
-                    "WRONGMODE '{name}' needs agreement; bucket '{bucket_name}' is available, and consistent buckets are not in this \
-                     version: {today}"
-                )
-                .into()
-            }
-            Mode::Consistent => {
-                format!("ERR '{name}' in bucket '{bucket_name}': consistent buckets are not in this version").into()
-            }
-        })
-    }
-}
-
-/// What comes nearest to a command that needs agreement, in a bucket that keeps siblings or in another.
-fn without_agreement(name: &str, keeps_siblings: bool) -> &'static str {
-    let is_counter = name.contains("incr") || name.contains("decr");
-    match (is_counter, keeps_siblings) {
-        (true, false) => "count in a field of each writer's own (HSET key writer number), and add them up",
-        (true, true) => "count in a key of each writer's own (SET key:writer number), and add them up",
-        (false, false) => {
-            "bucket 'default' keeps what is written at the same time side by side (TORC.USE default, TORC.GET, TORC.PUT)"
-        }
-        (false, true) => "TORC.GET and TORC.PUT replace only what was read, and keep what was written at the same time",
+    /// A command or transaction that no job can hold.
+    pub fn job_too_large(what: &str) -> Self {
+        Self::of(format!(
+            "TOOLARGE a {what} in a consistent bucket may have {JOB_BYTES_MAX} bytes; split it"
+        ))
     }
 }
 

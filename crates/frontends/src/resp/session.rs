@@ -8,8 +8,10 @@ use torc_core::id::BucketId;
 
 use bytes::Bytes;
 
-use crate::resp::args::OwnedArgs;
+use crate::resp::args::{Args, OwnedArgs};
+use crate::resp::channels::{Channels, Subscriber};
 use crate::resp::refused::Refused;
+use crate::resp::watches::Watches;
 use crate::resp::writer::Protocol;
 
 /// Most bytes that MULTI queues.
@@ -36,9 +38,56 @@ pub struct Session {
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
     pub transaction: Option<Transaction>,
-    bucket_name: Arc<str>,
+    /// WATCH.
+    pub watches: Watches,
+    /// The node's channels.
+    pub channels: Arc<Channels>,
+    /// Its subscriptions, if it has any.
+    pub subscriber: Option<Subscriber>,
+    choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
+}
+
+/// How a connection has chosen its bucket.
+#[derive(Debug)]
+pub enum Choice {
+    /// By SELECT. If an operator gives the number to another bucket, the connection follows.
+    Database(u64),
+    /// By TORC.USE.
+    Named(String),
+}
+
+impl Choice {
+    const OUT_OF_RANGE: &str = "ERR DB index is out of range";
+
+    /// Of `SELECT index`.
+    ///
+    /// # Errors
+    /// Redis's words.
+    pub fn database(args: Args<'_>) -> Result<Self, Refused> {
+        let number = u64::try_from(args.integer(1)?);
+        number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
+    }
+
+    /// Of `TORC.USE bucket`.
+    pub fn named(args: Args<'_>) -> Self {
+        Self::Named(args.shown(1))
+    }
+
+    /// The bucket that it stands for now.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
+        let name: &str = match self {
+            Self::Database(number) => catalog
+                .database(*number)
+                .ok_or_else(|| Refused::of(Self::OUT_OF_RANGE))?,
+            Self::Named(name) => name,
+        };
+        catalog.named(name).ok_or_else(|| Refused::no_bucket(name))
+    }
 }
 
 /// What MULTI has queued.
@@ -63,8 +112,8 @@ impl Transaction {
 }
 
 impl Session {
-    /// A fresh connection's, in bucket `redis`.
-    pub fn new(id: u64, address: String) -> Self {
+    /// A fresh connection's, in database 0.
+    pub fn new(id: u64, address: String, channels: Arc<Channels>) -> Self {
         Self {
             id,
             address,
@@ -75,35 +124,35 @@ impl Session {
             options: Options::default(),
             last_written_at: 0,
             transaction: None,
-            bucket_name: "redis".into(),
+            watches: Watches::default(),
+            channels,
+            subscriber: None,
+            choice: Choice::Database(0),
             bucket: None,
         }
     }
 
     /// As if just connected (RESET).
     pub fn reset(&mut self) {
-        *self = Self::new(self.id, std::mem::take(&mut self.address));
+        *self = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
     }
 
     /// Chooses the bucket.
     ///
     /// # Errors
-    /// NOBUCKET, or that the bucket can't be used.
-    pub fn use_bucket(&mut self, name: &str, catalog: &Catalog) -> Result<(), Refused> {
-        let bucket = catalog.named(name).ok_or_else(|| Refused::no_bucket(name))?;
-        if bucket.mode == Mode::Consistent {
-            return Err(Refused::of(format!(
-                "ERR bucket '{name}' is consistent, and consistent buckets are not in this version"
-            )));
-        }
-        self.bucket_name = name.into();
-        self.bucket = None;
+    /// There is no such bucket.
+    pub fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
+        choice.bucket(catalog)?;
+        (self.choice, self.bucket) = (choice, None);
         Ok(())
     }
 
-    /// The chosen bucket's name.
-    pub fn bucket_name(&self) -> &str {
-        &self.bucket_name
+    /// The number of its database; 0 for a bucket that was chosen by name.
+    pub fn database(&self) -> u64 {
+        match self.choice {
+            Choice::Database(number) => number,
+            Choice::Named(_) => 0,
+        }
     }
 
     /// The chosen bucket.
@@ -111,14 +160,50 @@ impl Session {
     /// # Errors
     /// NOBUCKET, if it was dropped or never there.
     pub fn bucket(&mut self, catalog: &Arc<Catalog>) -> Result<&Arc<Bucket>, Refused> {
-        let is_current = |(known, _): &(Arc<Catalog>, _)| Arc::ptr_eq(known, catalog);
-        if !self.bucket.as_ref().is_some_and(is_current) {
-            let bucket = catalog.named(&self.bucket_name);
-            let bucket = bucket.ok_or_else(|| Refused::no_bucket(&self.bucket_name))?;
-            self.bucket = Some((Arc::clone(catalog), Arc::clone(bucket)));
-        }
-        let bucket = self.bucket.as_ref().map(|bucket| &bucket.1);
-        bucket.ok_or_else(|| Refused::no_bucket(&self.bucket_name))
+        let current = match self.bucket.take() {
+            Some(known) if Arc::ptr_eq(&known.0, catalog) => known,
+            _ => (Arc::clone(catalog), Arc::clone(self.choice.bucket(catalog)?)),
+        };
+        Ok(&self.bucket.insert(current).1)
+    }
+
+    /// The chosen bucket, if it is consistent.
+    pub fn consistent_bucket(&mut self, catalog: &Arc<Catalog>) -> Option<BucketId> {
+        let bucket = self.bucket(catalog).ok()?;
+        (bucket.mode == Mode::Consistent).then_some(bucket.id)
+    }
+
+    /// The refusal of what only a consistent bucket can do. It names one, and the ways to it.
+    pub fn needs_agreement(&self, what: &str, catalog: &Catalog) -> Refused {
+        let own = match self.choice.bucket(catalog) {
+            Ok(bucket) => &bucket.name,
+            Err(refused) => return refused,
+        };
+        let advice = match catalog.iter().find(|bucket| bucket.mode == Mode::Consistent) {
+            None => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
+            Some(bucket) => {
+                let (name, database) = (&bucket.name, self.database());
+                let is_second = Choice::Database(1)
+                    .bucket(catalog)
+                    .is_ok_and(|second| second.id == bucket.id);
+                let way = if is_second {
+                    "SELECT 1".to_owned()
+                } else {
+                    format!("TORC.USE {name}")
+                };
+                format!(
+                    "Use the consistent bucket '{name}': send {way}, or run `torc cluster set-database {database} {name}`"
+                )
+            }
+        };
+        Refused::of(format!(
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}"
+        ))
+    }
+
+    /// True if it has subscriptions in RESP2, where a client can't tell replies from messages.
+    pub fn only_listens(&self) -> bool {
+        self.subscriber.is_some() && self.protocol == Protocol::Resp2
     }
 }
 

@@ -49,7 +49,7 @@ impl Slot {
 /// How far a command is.
 #[derive(Debug)]
 pub enum State {
-    /// For its turn. `None`: nothing is to be asked of the core.
+    /// For its turn. `None`: the answer has its own job, or needs nothing of the core.
     Waiting(Option<Box<Command>>),
     /// For its outcome.
     Running,
@@ -152,6 +152,11 @@ impl Slots {
     /// The ticket of a slot.
     pub fn ticket_of(&self, index: usize) -> u64 {
         self.first + index as u64
+    }
+
+    /// The oldest slot.
+    pub fn front(&self) -> Option<&Slot> {
+        self.slots.front()
     }
 
     /// A slot.

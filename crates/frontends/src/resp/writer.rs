@@ -1,6 +1,7 @@
 //! Replies in RESP2 or RESP3: the same calls, the form that the connection asked for by HELLO.
 
 use bytes::BytesMut;
+use torc_redis::{Reply, number};
 
 /// The version of the protocol that a reply is written in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -56,8 +57,12 @@ impl Writer<'_> {
 
     /// A string of any bytes.
     pub fn bulk(&mut self, bytes: &[u8]) {
+        self.string(b'$', bytes);
+    }
+
+    fn string(&mut self, kind: u8, bytes: &[u8]) {
         self.out.reserve(bytes.len() + 24);
-        self.header(b'$', bytes.len() as i64);
+        self.header(kind, bytes.len() as i64);
         self.out.extend_from_slice(bytes);
         self.out.extend_from_slice(b"\r\n");
     }
@@ -117,6 +122,70 @@ impl Writer<'_> {
         match self.protocol {
             Protocol::Resp2 => self.header(b'*', items as i64),
             Protocol::Resp3 => self.header(b'~', items as i64),
+        }
+    }
+
+    /// A message of this many replies, which follow; in RESP2 an array.
+    pub fn push(&mut self, items: usize) {
+        match self.protocol {
+            Protocol::Resp2 => self.header(b'*', items as i64),
+            Protocol::Resp3 => self.header(b'>', items as i64),
+        }
+    }
+
+    /// A reply of a consistent bucket. Decoding has bounded its depth.
+    pub fn reply(&mut self, reply: &Reply) {
+        use Protocol::{Resp2, Resp3};
+        match (reply, self.protocol) {
+            (Reply::Nil, _) => self.nil(),
+            (Reply::NilArray, _) => self.nil_array(),
+            (Reply::Status(text), _) => self.any_line(b'+', text),
+            (Reply::Error(text), _) => self.any_line(b'-', text),
+            (Reply::Integer(number), _) => self.integer(*number),
+            (Reply::Bool(is), Resp2) => self.integer(i64::from(*is)),
+            (Reply::Bool(is), Resp3) => self.line(b'#', if *is { b"t" } else { b"f" }),
+            (Reply::Double(number), Resp2) => self.bulk(number::double_text(*number).as_ref()),
+            (Reply::Double(number), Resp3) => self.line(b',', number::double_text(*number).as_ref()),
+            (Reply::Bulk(bytes), _) | (Reply::BigNumber(bytes), Resp2) => self.bulk(bytes),
+            (Reply::BigNumber(digits), Resp3) => self.any_line(b'(', digits),
+            (Reply::Verbatim(text), Resp2) => self.bulk(text.get("txt:".len()..).unwrap_or_default()),
+            (Reply::Verbatim(text), Resp3) => self.string(b'=', text),
+            (Reply::Array(items), _) | (Reply::Set(items), Resp2) => self.items(b'*', items),
+            (Reply::Set(items), Resp3) => self.items(b'~', items),
+            (Reply::Map(pairs), _) | (Reply::Pairs(pairs), Resp2) | (Reply::Keyed(pairs), Resp3) => {
+                self.map(pairs.len());
+                self.pairs(b"", pairs);
+            }
+            (Reply::Pairs(pairs), Resp3) | (Reply::Keyed(pairs), Resp2) => {
+                self.array(pairs.len());
+                self.pairs(b"*2\r\n", pairs);
+            }
+        }
+    }
+
+    fn items(&mut self, kind: u8, items: &[Reply]) {
+        self.header(kind, items.len() as i64);
+        for item in items {
+            self.reply(item);
+        }
+    }
+
+    fn pairs(&mut self, before_each: &[u8], pairs: &[(Reply, Reply)]) {
+        for (first, second) in pairs {
+            self.out.extend_from_slice(before_each);
+            self.reply(first);
+            self.reply(second);
+        }
+    }
+
+    /// One line, whatever a script has put into the text.
+    fn any_line(&mut self, kind: u8, text: &[u8]) {
+        let start = self.out.len() + 1;
+        self.line(kind, text);
+        for byte in &mut self.out[start..start + text.len()] {
+            if matches!(byte, b'\r' | b'\n') {
+                *byte = b' ';
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::sync::Notify;
@@ -30,7 +31,7 @@ use super::links::{Links, Postponed, Resumed};
 use super::measures::{Measures, Operation};
 use super::notices;
 use super::steering::Decisions;
-use super::waiters::{Slots, Subject, Waiter, Waiting};
+use super::waiters::{Slots, Subject, Waiter, Waiting, may_block};
 
 /// A node's core with its store, its peers and its clients.
 pub struct Engine {
@@ -144,16 +145,33 @@ impl Engine {
         let operation = Operation::of(&command);
         note_keys(&command, &mut self.hot_keys, self.now.time);
         let subject = Subject::of(&command);
+        let may_block = may_block(&command);
+        if may_block {
+            waiter.blocks_as(self.waiters.next_number());
+            self.common.clients.blocked.fetch_add(1, Ordering::Relaxed);
+        }
         let id = self.waiters.insert(Waiting {
             waiter,
             operation,
             started,
+            may_block,
             subject,
         });
         let id = RequestId(u64::from(id));
         let request = Request { id, command };
         self.node.request(self.now, request, &mut self.store, &mut self.out);
         self.stepped();
+    }
+
+    /// Nobody waits for the blocking command of this number any more.
+    pub fn abandon(&mut self, number: u32) {
+        self.begin_turn();
+        self.step(Input::Abandon(RequestId(u64::from(number))));
+    }
+
+    /// Passes a client's message to the other nodes.
+    pub fn publish(&mut self, channel: Bytes, message: Bytes) {
+        self.step(Input::Publish { channel, message });
     }
 
     /// A peer says something. Its reads wait while earlier answers to it have not left.
@@ -333,7 +351,9 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    Effect::Published { .. } => {}
+                    Effect::Published { channel, message } => {
+                        self.common.clients.channels.deliver(&channel, &message);
+                    }
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }
@@ -384,9 +404,14 @@ impl Engine {
             return;
         };
         let took_us = self.now.time.0.saturating_sub(waiting.started.0);
-        self.measures.answered(waiting.operation, &outcome, took_us);
-        if self.slow_us > 0 && took_us >= self.slow_us {
-            notices::slow(request, &waiting, took_us, &outcome, self.node.catalog());
+        if waiting.may_block {
+            self.common.clients.blocked.fetch_sub(1, Ordering::Relaxed);
+            self.measures.unblocked(waiting.operation, &outcome);
+        } else {
+            self.measures.answered(waiting.operation, &outcome, took_us);
+            if self.slow_us > 0 && took_us >= self.slow_us {
+                notices::slow(request, &waiting, took_us, &outcome, self.node.catalog());
+            }
         }
         // The client counts what it gets, and needs the room for it.
         self.share.holds(self.node.room_taken());

@@ -200,6 +200,11 @@ impl Measures {
         }
     }
 
+    /// A blocking command was answered. How long it has waited is not measured.
+    pub fn unblocked(&mut self, operation: Operation, outcome: &Outcome) {
+        self.operations[operation as usize].verdicts[Verdict::of(outcome) as usize] += 1;
+    }
+
     /// A read was answered on the spot, by one value or none.
     pub fn shown(&mut self, is_there: bool) {
         let measures = &mut self.operations[Operation::Get as usize];

@@ -8,7 +8,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use torc_core::bucket::Catalog;
 use torc_core::command::{Command, Options};
@@ -35,13 +36,21 @@ const ROUNDS_MAX: u32 = 8;
 const OUTCOMES_KEPT: usize = 16;
 /// The most time that a client may go on sending after its last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
+/// Clients that block or subscribe have no deadline. After this silence the system asks whether their machine is still there.
+const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
+    .with_time(Duration::from_secs(60))
+    .with_interval(Duration::from_secs(10));
 
 /// Serves a Redis client until its connection ends.
 pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Client>) {
     let address = client.address();
-    shard.common.clients.add_redis(id, address.to_string());
+    let clients = &shard.common.clients;
+    clients.add_redis(id, address.to_string(), String::new());
+    if let Err(error) = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE) {
+        tracing::debug!(%error, "cannot set SO_KEEPALIVE");
+    }
     let mut talk = Talk {
-        connection: Connection::new(id, address.to_string()),
+        connection: Connection::among(Arc::clone(&clients.channels), id, address.to_string()),
         stream,
         input: BytesMut::new(),
         read_bytes: READ_BYTES_MIN,
@@ -52,7 +61,9 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         client: Rc::clone(client),
         shard: Rc::clone(shard),
     };
-    match std::future::poll_fn(|context| client.turn(context, |context| talk.turn(context))).await {
+    let ended = std::future::poll_fn(|context| client.turn(context, |context| talk.turn(context))).await;
+    shard.abandon(client);
+    match ended {
         Ok(()) if talk.connection.is_closing() || talk.has_unread() => talk.linger().await,
         Ok(()) => {}
         Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
@@ -98,6 +109,14 @@ impl Talk {
         }
         self.connection.may_hold(self.client.may_hold());
         let polled = self.talk(context);
+        if polled.is_pending() && self.connection.is_blocked() {
+            if self.has_hung_up(context) {
+                return Poll::Ready(Ok(()));
+            }
+            if self.client.ending() != Ending::Never {
+                self.shard.abandon(&self.client);
+            }
+        }
         self.give_back_buffers();
         for _ in 0..self.connection.take_without_room() {
             self.shard.common.clients.room.refuse();
@@ -106,10 +125,14 @@ impl Talk {
         self.client.holds(self.held() + self.kept_bytes.saturating_sub(filled));
         self.client.enter(if !self.connection.output().is_empty() {
             State::Reading
+        } else if self.connection.is_blocked() {
+            State::Listening
         } else if self.connection.in_flight() > 0 {
             State::Waiting
         } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
             State::Sending
+        } else if self.connection.is_subscribed() {
+            State::Listening
         } else {
             State::Idle
         });
@@ -120,8 +143,19 @@ impl Talk {
     fn talk(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         for _ in 0..ROUNDS_MAX {
             self.take_outcomes();
-            if self.write(context)?.is_pending() {
+            let keeps_up = self.connection.take_messages(context.waker());
+            let is_unsent = self.write(context)?.is_pending();
+            // Publishers don't wait, so nothing else bounds what a subscriber holds.
+            if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
+                tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too slowly");
+                return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+            }
+            if is_unsent {
                 return Poll::Pending;
+            }
+            if self.connection.can_go_on() {
+                self.receive();
+                continue;
             }
             // What was read is answered first.
             let must_end = self.client.ending() != Ending::Never;
@@ -189,6 +223,20 @@ impl Talk {
     fn has_grown_to(&mut self, bytes: usize) {
         if bytes > OWN_BYTES {
             self.kept_bytes = self.kept_bytes.max(bytes);
+        }
+    }
+
+    /// True if the client has gone, even if the connection reads nothing at present.
+    fn has_hung_up(&self, context: &mut Context<'_>) -> bool {
+        match self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0])) {
+            Poll::Pending => false,
+            Poll::Ready(Ok(0) | Err(_)) => true,
+            Poll::Ready(Ok(_)) => {
+                // An end behind unread bytes wakes nobody.
+                self.client.wake_next_round();
+                let ready = pin!(self.stream.ready(Interest::READABLE)).poll(context);
+                matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+            }
         }
     }
 
@@ -339,6 +387,15 @@ impl Host for TalkHost<'_> {
         if slow_ms > 0 && took_ms >= slow_ms {
             notices::slow_in_parts(scope, self.client.address(), took_ms, self.ring.catalog());
         }
+    }
+
+    fn publish(&mut self, channel: &Bytes, message: &[u8]) -> bool {
+        self.ring.members().len() == 1 || self.shard.publish(channel.clone(), Bytes::copy_from_slice(message))
+    }
+
+    fn on_name(&mut self, id: u64, name: &str) {
+        let address = self.client.address().to_string();
+        self.shard.common.clients.add_redis(id, address, name.to_owned());
     }
 
     fn random(&mut self) -> u64 {

@@ -32,6 +32,14 @@ impl Waiter {
         }
     }
 
+    /// Its command blocks, and can be abandoned under this number until it is answered.
+    pub fn blocks_as(&self, number: u32) {
+        match self {
+            Self::Client(client, _) => client.blocked.set(Some(number)),
+            Self::Shard(returns, slot, _) => returns.blocks_as(*slot, number),
+        }
+    }
+
     /// Where the client is.
     pub fn client(&self) -> SocketAddr {
         match self {
@@ -39,6 +47,11 @@ impl Waiter {
             Self::Shard(_, _, address) => *address,
         }
     }
+}
+
+/// True if a command may wait for other clients.
+pub fn may_block(command: &Command) -> bool {
+    matches!(command, Command::Call(call) if call.wait_ms > 0)
 }
 
 /// A request in flight.
@@ -50,6 +63,8 @@ pub struct Waiting {
     pub operation: Operation,
     /// When it came.
     pub started: Time,
+    /// It may wait for other clients, so its time says nothing about the node.
+    pub may_block: bool,
     /// For the log.
     pub subject: Subject,
 }
@@ -106,6 +121,11 @@ impl<T> Default for Slots<T> {
 }
 
 impl<T> Slots<T> {
+    /// The number that the next one gets.
+    pub fn next_number(&self) -> u32 {
+        self.free.last().copied().unwrap_or(self.slots.len() as u32)
+    }
+
     /// Numbers somebody who waits.
     pub fn insert(&mut self, waiting: T) -> u32 {
         match self.free.pop() {

@@ -28,6 +28,7 @@ mod overload;
 mod quorums;
 mod reaping;
 mod redis_clients;
+mod redis_waits;
 mod restarts;
 mod retries;
 mod scaling;

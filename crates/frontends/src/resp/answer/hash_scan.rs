@@ -4,11 +4,11 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use torc_redis::glob;
 
 use crate::resp::answer::hash::{Field, weight};
 use crate::resp::answer::items::fits;
 use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
-use crate::resp::glob;
 use crate::resp::writer::Writer;
 
 /// See the module.

@@ -6,6 +6,7 @@ mod gather;
 mod hash;
 mod hash_scan;
 mod items;
+mod job;
 mod string;
 mod walk;
 
@@ -17,7 +18,7 @@ use torc_core::keyspace::{KeyKind, KeyView, UpdateReply, Want};
 use torc_core::outcome::{Answered, Failure, Found, Outcome};
 use torc_core::seal::Seal;
 
-use crate::resp::connection::Host;
+use crate::resp::host::Host;
 use crate::resp::refused::{self, Refused};
 use crate::resp::scope::Scope;
 use crate::resp::session::Session;
@@ -28,8 +29,9 @@ pub use gather::{Gather, Gathering};
 pub use hash::{AllFields, Fields, HashPart};
 pub use hash_scan::HashScan;
 pub use items::Items;
+pub use job::{Purpose, Run};
 pub use string::StringPart;
-pub use walk::{Keys, Scan, Walk};
+pub use walk::{Keys, Scan, Walk, keyspace_line};
 
 /// What an answer may look at while it writes.
 pub struct Turn<'a> {
@@ -62,10 +64,10 @@ pub struct TtlForm {
 /// What becomes of an outcome.
 #[derive(Debug)]
 pub enum Answer {
-    /// Nothing: the end of a transaction.
+    /// Nothing: the reply is written already.
     Silent,
-    /// The head of a transaction's replies.
-    Array(usize),
+    /// The replies of a consistent bucket.
+    Job(Run),
     /// WAIT.
     Holders,
     /// OK, if it was written.
@@ -129,6 +131,7 @@ impl Answer {
             Self::AllFields(all) => all.held_bytes(),
             Self::Walk(walk) => walk.held_bytes(),
             Self::Gather(gather) => gather.held_bytes(),
+            Self::Job(run) => run.held_bytes(),
             _ => 0,
         }
     }
@@ -147,7 +150,6 @@ impl Answer {
     pub fn without_outcome(self, reply: &mut Writer<'_>, session: &Session) {
         match self {
             Self::Silent => {}
-            Self::Array(count) => reply.array(count),
             Self::Holders => reply.integer(i64::from(session.last_written_at.saturating_sub(1))),
             other => reply.error(&format!("ERR {other:?} has no outcome")),
         }

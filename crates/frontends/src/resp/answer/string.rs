@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use torc_core::keyspace::KeyView;
+use torc_redis::number;
 
 use crate::resp::answer::hash::Field;
-use crate::resp::number;
 use crate::resp::writer::Writer;
 
 /// Longest string that Redis keeps beside its object.

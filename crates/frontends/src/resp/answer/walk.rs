@@ -8,12 +8,12 @@ use torc_core::keyspace::{KeyKind, KeyView};
 use torc_core::limits::STEP_RECORDS_MAX;
 use torc_core::outcome::{KeyItem, KeysPage};
 use torc_core::time::Wall;
+use torc_redis::glob;
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, TtlForm, Turn};
-use crate::resp::glob;
 use crate::resp::scope::Scope;
-use crate::resp::writer::Writer;
+use crate::resp::session::Session;
 
 /// SCAN: how many keys a page has, and which of them are shown.
 #[derive(Debug)]
@@ -123,13 +123,14 @@ impl Walk {
             (None, _) => None,
         };
         let Some(start) = start else {
-            self.finish(page.next_hash.unwrap_or_default(), &mut turn.reply);
+            self.finish(page.next_hash.unwrap_or_default(), turn);
             return Ok(Next::Done);
         };
         Ok(Next::Ask(self.page(start), Answer::Walk(self)))
     }
 
-    fn finish(self, cursor: u64, reply: &mut Writer<'_>) {
+    fn finish(self, cursor: u64, turn: &mut Turn<'_>) {
+        let reply = &mut turn.reply;
         match self.keys {
             Keys::Scanned(_, items) => {
                 let mut digits = itoa::Buffer::new();
@@ -139,15 +140,18 @@ impl Walk {
             }
             Keys::Matching(_, items) => items.write(false, reply),
             Keys::Counted(count) => reply.integer(count as i64),
-            Keys::CountedAfter(mut text, count) => {
-                if count > 0 {
-                    text.push_str(&format!("db0:keys={count},expires=0,avg_ttl=0\r\n"));
-                }
-                reply.verbatim(&text);
-            }
+            Keys::CountedAfter(text, count) => reply.verbatim(&(text + &keyspace_line(turn.session, count))),
             Keys::Any { .. } => reply.nil(),
         }
     }
+}
+
+/// What INFO says of the connection's bucket, if that has so many keys.
+pub fn keyspace_line(session: &Session, count: u64) -> String {
+    if count == 0 {
+        return String::new();
+    }
+    format!("db{}:keys={count},expires=0,avg_ttl=0\r\n", session.database())
 }
 
 /// −2: no key; −1: no expiry.

@@ -1,9 +1,10 @@
 //! What clients ask before they work: COMMAND and INFO.
 
 use crate::resp::call::{Call, Plan};
+use crate::resp::channels::Kind;
 use crate::resp::commands::scans;
 use crate::resp::refused::Refused;
-use crate::resp::table::{self, AT_ONCE, COMMANDS, CommandSpec, FAST, READ, WRITE};
+use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
 use crate::resp::writer::Writer;
 
 /// The Redis whose words Torc speaks.
@@ -13,7 +14,7 @@ pub const REDIS_VERSION: &str = "7.0.15";
 pub fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 1 {
         call.reply.array(COMMANDS.len());
-        for spec in COMMANDS {
+        for spec in COMMANDS.iter() {
             row(spec, &mut call.reply);
         }
         return Ok(Plan::Replied);
@@ -26,7 +27,7 @@ pub fn command(call: &mut Call<'_>) -> Result<Plan, Refused> {
         b"count" if named.is_empty() => call.reply.integer(COMMANDS.len() as i64),
         b"list" if named.is_empty() => {
             call.reply.array(COMMANDS.len());
-            for spec in COMMANDS {
+            for spec in COMMANDS.iter() {
                 call.reply.bulk(spec.name.as_bytes());
             }
         }
@@ -76,7 +77,8 @@ fn row(spec: &CommandSpec, reply: &mut Writer<'_>) {
         (WRITE, "write"),
         (READ, "readonly"),
         (FAST, "fast"),
-        (AT_ONCE, "no_multi"),
+        (BLOCKING, "blocking"),
+        (NO_MULTI, "no_multi"),
     ];
     let flags: Vec<_> = names.iter().filter(|flag| spec.has(flag.0)).collect();
     reply.set(flags.len());
@@ -109,7 +111,7 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     } else {
         usize::from(last.unsigned_abs())
     };
-    let keys: Vec<usize> = (usize::from(first.unsigned_abs())..=last)
+    let keys: Vec<usize> = (usize::from(first.unsigned_abs())..=last.min(words - 1))
         .step_by(usize::from(step.unsigned_abs()))
         .collect();
     call.reply.array(keys.len());
@@ -151,14 +153,17 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "Clients",
             vec![
                 ("connected_clients", facts.clients.len().to_string()),
-                // There are no commands that wait for others.
-                ("blocked_clients", "0".to_owned()),
+                ("blocked_clients", facts.blocked_clients.to_string()),
             ],
         ),
         (
             "Memory",
             vec![
                 ("used_memory", facts.used_memory_bytes.to_string()),
+                (
+                    "used_memory_human",
+                    format!("{:.2}M", facts.used_memory_bytes as f64 / f64::from(1 << 20)),
+                ),
                 // Data may be larger than memory.
                 ("maxmemory", "0".to_owned()),
                 ("torc_memory_max", facts.memory_bytes_max.to_string()),
@@ -174,6 +179,14 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             vec![
                 ("total_connections_received", facts.connections.to_string()),
                 ("total_commands_processed", facts.requests.to_string()),
+                (
+                    "pubsub_channels",
+                    call.session.channels.count(Kind::Channel).to_string(),
+                ),
+                (
+                    "pubsub_patterns",
+                    call.session.channels.count(Kind::Pattern).to_string(),
+                ),
             ],
         ),
         (

@@ -1,19 +1,20 @@
 //! The connection itself: protocol, name, bucket.
 
+use torc_redis::number;
+
 use crate::resp::call::{Call, Plan};
+use crate::resp::channels::Kind;
 use crate::resp::commands::about::REDIS_VERSION;
-use crate::resp::number;
 use crate::resp::refused::Refused;
+use crate::resp::session::Choice;
 use crate::resp::writer::Protocol;
+
+/// Longest name of a client or its library.
+const NAME_BYTES_MAX: usize = 1_024;
 
 /// `SELECT index`
 pub fn select(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    let name = match call.args.integer(1)? {
-        0 => "redis",
-        1 => "strong",
-        _ => return Err(Refused::of("ERR DB index is out of range")),
-    };
-    call.session.use_bucket(name, call.host.catalog())?;
+    call.session.choose(Choice::database(call.args)?, call.host.catalog())?;
     call.reply.ok();
     Ok(Plan::Replied)
 }
@@ -74,7 +75,7 @@ pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     call.session.protocol = protocol;
     if let Some(name) = name {
-        call.session.name = name;
+        set_name(call, name);
     }
     let reply = &mut call.reply;
     reply.protocol = protocol;
@@ -99,6 +100,7 @@ pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// `RESET`
 pub fn reset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     call.session.reset();
+    set_name(call, String::new());
     call.reply.protocol = Protocol::Resp2;
     call.reply.simple("RESET");
     Ok(Plan::Replied)
@@ -131,7 +133,7 @@ pub fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
         b"getname" if call.session.name.is_empty() => call.reply.nil(),
         b"getname" => call.reply.bulk(call.session.name.as_bytes()),
         b"setname" => {
-            call.session.name = name_at(call, 2)?;
+            set_name(call, name_at(call, 2)?);
             call.reply.ok();
         }
         b"setinfo" => {
@@ -174,8 +176,18 @@ pub fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
+fn set_name(call: &mut Call<'_>, name: String) {
+    call.host.on_name(call.session.id, &name);
+    call.session.name = name;
+}
+
 fn name_at(call: &Call<'_>, index: usize) -> Result<String, Refused> {
     let word = call.args.at(index);
+    if word.len() > NAME_BYTES_MAX {
+        return Err(Refused::of(format!(
+            "TOOLARGE a client's name may have {NAME_BYTES_MAX} bytes"
+        )));
+    }
     let text = std::str::from_utf8(word)
         .ok()
         .filter(|text| text.bytes().all(|byte| byte.is_ascii_graphic()));
@@ -185,13 +197,21 @@ fn name_at(call: &Call<'_>, index: usize) -> Result<String, Refused> {
 
 fn own_line(call: &Call<'_>) -> String {
     let session = &*call.session;
+    let count = |kind| {
+        session
+            .subscriber
+            .as_ref()
+            .map_or(0, |subscriber| subscriber.names(kind).len())
+    };
     format!(
-        "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub=0 psub=0 multi={} qbuf=0 qbuf-free=0 events=r \
+        "id={} addr={} laddr= fd=0 name={} age=0 idle=0 flags=N db={} sub={} psub={} multi={} qbuf=0 qbuf-free=0 events=r \
          cmd={} user=default resp={} lib-name={} lib-ver={}\n",
         session.id,
         session.address,
         session.name,
-        if session.bucket_name() == "strong" { 1 } else { 0 },
+        session.database(),
+        count(Kind::Channel),
+        count(Kind::Pattern),
         session
             .transaction
             .as_ref()
@@ -203,7 +223,7 @@ fn own_line(call: &Call<'_>) -> String {
     )
 }
 
-/// This connection in full; of others the shell knows number and address.
+/// This connection in full; of others the shell knows number, address and name.
 fn list(call: &Call<'_>) -> Result<String, Refused> {
     let mut only: Option<Vec<i64>> = None;
     if call.args.len() > 2 {
@@ -223,17 +243,19 @@ fn list(call: &Call<'_>) -> Result<String, Refused> {
     let mut text = String::new();
     let mut others = call.host.facts().clients;
     if !others.iter().any(|client| client.0 == own) {
-        others.push((own, call.session.address.clone()));
+        others.push((own, call.session.address.clone(), String::new()));
     }
     others.sort_unstable();
-    for (id, address) in others {
+    for (id, address, name) in others {
         if !is_shown(id) {
             continue;
         }
         if id == own {
             text.push_str(&own_line(call));
         } else {
-            text.push_str(&format!("id={id} addr={address} fd=0 name= flags=N user=default\n"));
+            text.push_str(&format!(
+                "id={id} addr={address} fd=0 name={name} flags=N user=default\n"
+            ));
         }
     }
     Ok(text)

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use torc_core::bucket::{Bucket, Durability, StorageClass};
+use torc_redis::glob;
 
 use crate::resp::call::{Call, Plan};
-use crate::resp::glob;
 use crate::resp::refused::Refused;
 
 /// What CONFIG GET answers: what a Redis that behaves as this node does would say.

@@ -7,15 +7,6 @@ use crate::resp::call::{Call, Plan};
 use crate::resp::commands::expiry::{self, AT_MS, AT_SECONDS, IN_MS, IN_SECONDS, TimeForm};
 use crate::resp::refused::Refused;
 
-/// What only a consistent bucket can do: INCR, SETNX and their kin.
-pub fn agreed(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    let name = call.spec.name;
-    if name == "msetnx" && call.args.len().is_multiple_of(2) {
-        return Err(Refused::arity(name));
-    }
-    Err(Refused::needs_agreement(name, call.bucket()?))
-}
-
 /// `DEL key …`, `UNLINK key …`
 pub fn del(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() == 2 {

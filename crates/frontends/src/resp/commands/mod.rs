@@ -6,6 +6,7 @@ pub mod config;
 pub mod expiry;
 pub mod hashes;
 pub mod keys;
+pub mod messages;
 pub mod scans;
 pub mod server;
 pub mod strings;

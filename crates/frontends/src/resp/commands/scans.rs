@@ -4,10 +4,10 @@ use bytes::Bytes;
 use torc_core::command::{Clear, Command, KeysStart};
 use torc_core::keyspace::KeyKind;
 use torc_core::limits::PAGE_ITEMS_MAX;
+use torc_redis::{Job, number};
 
-use crate::resp::answer::{Answer, Items, Keys, Scan, Walk};
+use crate::resp::answer::{Answer, Items, Keys, Purpose, Run, Scan, Walk};
 use crate::resp::call::{Call, Plan};
-use crate::resp::number;
 use crate::resp::refused::Refused;
 
 /// Keys of a page that names no COUNT, as in Redis.
@@ -110,6 +110,13 @@ pub fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// # Errors
 /// NOBUCKET.
 pub fn keyspace(call: &mut Call<'_>, text: String) -> Result<Plan, Refused> {
+    if let Some(bucket) = call.consistent_bucket() {
+        return Ok(Plan::Job(Run::new(
+            bucket,
+            Job::of(&[b"dbsize"]),
+            Purpose::Keyspace(text),
+        )));
+    }
     walk(call, KeysStart::Beginning, Keys::CountedAfter(text, 0))
 }
 

@@ -7,6 +7,11 @@ use crate::resp::refused::Refused;
 /// `PING [message]`
 pub fn ping(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.len() {
+        1 | 2 if call.session.only_listens() => {
+            call.reply.array(2);
+            call.reply.bulk(b"pong");
+            call.reply.bulk(call.args.words().nth(1).unwrap_or_default());
+        }
         1 => call.reply.simple("PONG"),
         2 => call.reply.bulk(call.args.at(1)),
         _ => return Err(Refused::arity(call.spec.name)),
@@ -53,12 +58,10 @@ pub fn debug(_: &mut Call<'_>) -> Result<Plan, Refused> {
     ))
 }
 
-/// `FUNCTION FLUSH [ASYNC | SYNC]`
+/// `FUNCTION FLUSH [ASYNC | SYNC]` in an available bucket, which has no functions.
 pub fn function(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if !call.args.is(1, "flush") {
-        return Err(Refused::of(
-            "ERR Torc has no functions; FUNCTION FLUSH alone is answered",
-        ));
+        return Err(call.needs_agreement(call.spec.name));
     }
     call.reply.ok();
     Ok(Plan::Replied)

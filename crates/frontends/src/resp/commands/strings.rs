@@ -77,7 +77,7 @@ pub fn set(call: &mut Call<'_>) -> Result<Plan, Refused> {
         None => None,
     };
     if let Some(name) = options.condition {
-        return Err(Refused::needs_agreement(name, call.bucket()?));
+        return Err(call.needs_agreement(name));
     }
     if !options.returns_old && !options.keeps_ttl {
         return set_until(call, 2, at.map_or(Ttl::BucketDefault, Ttl::At));

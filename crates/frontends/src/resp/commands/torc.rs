@@ -7,6 +7,7 @@ use torc_core::quorum::QuorumSize;
 use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};
 use crate::resp::refused::Refused;
+use crate::resp::session::Choice;
 
 /// `TORC.GET key` → context, value, …
 pub fn get(call: &mut Call<'_>) -> Result<Plan, Refused> {
@@ -59,8 +60,7 @@ fn size(call: &Call<'_>, index: usize) -> Result<Option<QuorumSize>, Refused> {
 
 /// `TORC.USE bucket`
 pub fn use_bucket(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    let name = call.args.shown(1);
-    call.session.use_bucket(&name, call.host.catalog())?;
+    call.session.choose(Choice::named(call.args), call.host.catalog())?;
     call.reply.ok();
     Ok(Plan::Replied)
 }

@@ -1,9 +1,20 @@
-//! MULTI, EXEC, DISCARD: the queued commands run in order, without isolation: others may see and write in between. As in
-//! a pipeline, those on one key follow one another, those on different keys overlap.
+//! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands are one job: atomic and isolated. In an available
+//! bucket they run as a pipeline does, and other clients may read and write in between.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::bucket::{Catalog, Mode};
+use torc_core::id::BucketId;
+use torc_redis::{JOB_BYTES_MAX, Job, JobBuilder};
+
+use crate::resp::answer::{Purpose, Run};
+use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::{Call, Plan};
 use crate::resp::refused::Refused;
-use crate::resp::session::Transaction;
+use crate::resp::session::{Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
+use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI};
+use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
 
 /// `MULTI`
 pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
@@ -15,17 +26,91 @@ pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
+/// Keeps a command for EXEC.
+///
+/// # Errors
+/// The transaction can't have this command.
+pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, catalog: &Arc<Catalog>) -> Result<(), Refused> {
+    let bucket = session.consistent_bucket(catalog);
+    if spec.has(NO_MULTI) {
+        return Err(Refused::of("ERR Command not allowed inside a transaction"));
+    }
+    let choice = match spec.name {
+        "select" => Choice::database(args).ok(),
+        "torc.use" => Some(Choice::named(args)),
+        _ => None,
+    };
+    if let Some(next) = choice.and_then(|choice| choice.bucket(catalog).ok())
+        && (next.mode == Mode::Consistent).then_some(next.id) != bucket
+    {
+        return Err(Refused::of(
+            "ERR a transaction can't enter or leave a consistent bucket; choose the bucket before MULTI",
+        ));
+    }
+    // If EXEC will be refused whatever follows, nothing is kept.
+    if let Some(transaction) = session
+        .transaction
+        .as_mut()
+        .filter(|transaction| !transaction.is_refused)
+    {
+        let owned = args.to_owned();
+        transaction.bytes += owned.weight();
+        if transaction.bytes > TRANSACTION_BYTES_MAX {
+            return Err(Refused::of(format!(
+                "ERR a transaction may have {TRANSACTION_BYTES_MAX} bytes"
+            )));
+        }
+        transaction.commands.push(owned);
+    }
+    Ok(())
+}
+
 /// `EXEC`
 pub fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let Some(transaction) = call.session.transaction.take() else {
         return Err(Refused::of("ERR EXEC without MULTI"));
     };
+    let watches = std::mem::take(&mut call.session.watches);
     if transaction.is_refused {
         return Err(Refused::of(
             "EXECABORT Transaction discarded because of previous errors.",
         ));
     }
-    Ok(Plan::Transaction(transaction.commands))
+    let bucket = call.consistent_bucket();
+    if watches.are_outside(bucket) {
+        return Err(Refused::of(
+            "EXECABORT Transaction discarded because it watches keys of another bucket.",
+        ));
+    }
+    match (watches.into_keys(), bucket) {
+        (None, _) => {
+            call.reply.nil_array();
+            Ok(Plan::Replied)
+        }
+        (Some(watched), Some(bucket)) => as_job(bucket, &watched, transaction.commands),
+        (Some(_), None) => Ok(Plan::Transaction(transaction.commands)),
+    }
+}
+
+fn as_job(bucket: BucketId, watched: &[(Bytes, u64)], commands: Vec<OwnedArgs>) -> Result<Plan, Refused> {
+    let mut builder = JobBuilder::transaction(watched);
+    let mut own = Vec::with_capacity(commands.len());
+    for command in commands {
+        let is_in_job = table::find(command.args().at(0)).is_some_and(|spec| spec.has(DATA) || spec.has(IN_JOB));
+        if is_in_job {
+            builder.push(command.args().words());
+        }
+        own.push((!is_in_job).then_some(command));
+    }
+    if builder.bytes() > JOB_BYTES_MAX {
+        return Err(Refused::job_too_large("transaction"));
+    }
+    let purpose = if own.iter().any(Option::is_some) {
+        Purpose::Mixed(own)
+    } else {
+        Purpose::Pipeline(1)
+    };
+    Ok(Plan::Job(Run::new(bucket, builder.finish(), purpose)))
 }
 
 /// `DISCARD`
@@ -33,8 +118,7 @@ pub fn discard(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.take().is_none() {
         return Err(Refused::of("ERR DISCARD without MULTI"));
     }
-    call.reply.ok();
-    Ok(Plan::Replied)
+    unwatch(call)
 }
 
 /// `WATCH key …`
@@ -42,11 +126,28 @@ pub fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.session.transaction.is_some() {
         return Err(Refused::of("ERR WATCH inside MULTI is not allowed"));
     }
-    Err(Refused::needs_agreement(call.spec.name, call.bucket()?))
+    let Some(bucket) = call.consistent_bucket() else {
+        return Err(call.needs_agreement(call.spec.name));
+    };
+    let watches = &mut call.session.watches;
+    if watches.are_outside(Some(bucket)) || !watches.has_room_for(call.args) {
+        watches.fail();
+        return Err(Refused::of(format!(
+            "ERR a connection may watch {WATCHED_BYTES_MAX} bytes of keys, all in one bucket; send UNWATCH"
+        )));
+    }
+    let mut words: Vec<&[u8]> = call.args.words().collect();
+    words[0] = b"torc.watch";
+    Ok(Plan::Job(Run::new(
+        bucket,
+        Job::of(&words),
+        Purpose::Watch(call.args.to_owned()),
+    )))
 }
 
 /// `UNWATCH`
 pub fn unwatch(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    call.session.watches = Watches::default();
     call.reply.ok();
     Ok(Plan::Replied)
 }

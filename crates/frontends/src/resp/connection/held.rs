@@ -4,6 +4,7 @@ use bytes::BytesMut;
 use torc_core::outcome::{Cause, Failure};
 
 use super::Connection;
+use crate::resp::channels::Subscriber;
 use crate::resp::refused::{Refused, of_failure};
 use crate::resp::writer::Writer;
 
@@ -32,17 +33,18 @@ impl Connection {
     /// How many commands more may be under way.
     pub(super) fn room(&self) -> usize {
         let expected = self.slots.awaited() * self.reply_size.bytes();
-        let under_way = self.slots.bytes() + self.output.len() + expected;
+        let under_way = self.slots.bytes() + self.gathered_bytes() + self.output.len() + expected;
         let bytes_left = self.held_bytes_max.min(HELD_BYTES_MAX).saturating_sub(under_way);
         let of_bytes = bytes_left.div_ceil(self.reply_size.bytes().max(1));
         let of_awaited = AWAITED_MAX.saturating_sub(self.slots.awaited());
-        of_bytes.min(of_awaited).min(SLOTS_MAX - self.slots.len())
+        of_bytes.min(of_awaited).min(SLOTS_MAX.saturating_sub(self.slots.len()))
     }
 
-    /// What it holds: commands without a reply, and replies that are not sent. The input is the caller's.
+    /// What it holds: commands without a reply, replies that are not sent, and subscriptions. The input is the caller's.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
-        self.slots.bytes() + self.output.len() + self.queued_bytes() + self.parser.held_bytes()
+        let commands = self.slots.bytes() + self.gathered_bytes() + self.queued_bytes() + self.parser.held_bytes();
+        commands + self.output.len() + self.session.subscriber.as_ref().map_or(0, Subscriber::bytes)
     }
 
     /// How many replies have found no room since this was asked last.
@@ -87,7 +89,7 @@ impl Connection {
             .transaction
             .as_ref()
             .map_or(0, |transaction| transaction.bytes);
-        queued + self.script.bytes()
+        queued + self.session.watches.bytes() + self.backlog.bytes()
     }
 
     /// There is no room for the rest of what has begun to arrive, and nothing under way that would make some: a command at the

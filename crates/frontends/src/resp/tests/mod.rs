@@ -1,5 +1,7 @@
 //! Commands against a whole node with a store in memory: what a client sends, what it gets.
 
+mod jobs;
+mod messages;
 mod node;
 mod order;
 mod parts;

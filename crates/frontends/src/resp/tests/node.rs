@@ -236,7 +236,8 @@ impl Host for World {
             requests: 3,
             connections: 2,
             disk_bytes: 5,
-            clients: vec![(1, "127.0.0.1:1".into()), (2, "127.0.0.1:2".into())],
+            clients: [1, 2].map(|id| (id, format!("127.0.0.1:{id}"), String::new())).into(),
+            blocked_clients: 0,
         }
     }
 

@@ -116,7 +116,7 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
          WATCH a => -ERR WATCH inside MULTI is not allowed
          INCR a => +QUEUED
          GET a => +QUEUED
-         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available, and consistent buckets are not in this version: count in a field of each writer's own (HSET key writer number), and add them up|$1|9",
+         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket 'strong': send SELECT 1, or run `torc cluster set-database 0 strong`|$1|9",
     );
 }
 

@@ -349,10 +349,10 @@ fn commands_on_a_key_of_the_other_type_say_so() {
 #[test]
 fn a_command_of_redis_that_is_missing_is_told_from_one_that_nobody_knows() {
     let mut client = Client::new();
-    for line in ["LPUSH k v", "zadd k 1 v", "SADD k v", "PUBLISH c m", "EVAL script 0"] {
+    for line in ["GEOADD k 1 2 m", "dump k", "MONITOR"] {
         let answer = client.ask(line);
         let name = line.split(' ').next().expect("a name").to_uppercase();
-        let words = format!("-ERR {name} is not in this version: Torc has no ");
+        let words = format!("-ERR {name} is not supported: Torc has no ");
         assert!(
             answer.starts_with(&words) && answer.contains(", but "),
             "{line}: {answer}"
@@ -361,7 +361,7 @@ fn a_command_of_redis_that_is_missing_is_told_from_one_that_nobody_knows() {
     client.story(
         "LPUSHY k v => -ERR unknown command 'LPUSHY', with args beginning with: 'k' 'v'
          MULTI => +OK
-         SADD k v => -ERR SADD is not in this version: Torc has no sets, but hashes, whose fields are a set: HSET, HEXISTS, HKEYS, HDEL
+         ACL LIST => -ERR ACL is not supported: Torc has no users, but AUTH as a Redis without a password
          EXEC => -EXECABORT Transaction discarded because of previous errors.",
     );
 }
@@ -381,40 +381,18 @@ fn what_needs_agreement_is_refused_by_name() {
         ("HINCRBY h f 1", "hincrby"),
         ("SET k v NX", "set nx"),
         ("SET k v XX", "set xx"),
+        ("LPUSH k v", "lpush"),
+        ("EVAL script 0", "eval"),
         ("WATCH k", "watch"),
         ("TORC.LOCK l 10 me", "torc.lock"),
     ] {
         let answer = client.ask(line);
-        let words = format!(
-            "-WRONGMODE '{name}' needs agreement; bucket 'redis' is available, and consistent buckets are not in"
-        );
-        assert!(answer.starts_with(&words), "{line}: {answer}");
-        let is_counter = name.contains("incr") || name.contains("decr");
-        let today = if is_counter {
-            "HSET key writer number"
-        } else {
-            "TORC.PUT"
-        };
-        assert!(answer.contains(today), "{line}: what works today is not told: {answer}");
-    }
-    // A hash is no help where there are none.
-    client.story("TORC.USE default => +OK");
-    let answer = client.ask("INCR k");
-    assert!(answer.contains("SET key:writer number"), "{answer}");
-}
-
-/// SELECT 1 was answered OK, and every command after it was refused.
-#[test]
-fn a_bucket_that_holds_no_data_yet_is_refused_when_it_is_chosen() {
-    let mut client = Client::new();
-    for line in ["SELECT 1", "TORC.USE strong"] {
-        let answer = client.ask(line);
+        let words = format!("-WRONGMODE '{name}' needs agreement; bucket 'redis' is available. ");
         assert!(
-            answer.starts_with("-ERR ") && answer.contains("not in this version"),
+            answer.starts_with(&words) && answer.contains("SELECT 1"),
             "{line}: {answer}"
         );
     }
-    client.story("SET k v => +OK");
 }
 
 /// The core saw the parts of KEYS and DBSIZE, each of them short, and nobody the whole.

@@ -36,11 +36,13 @@ pub enum State {
     Waiting,
     /// The client has not read its answers.
     Reading,
+    /// A Redis client waits for other clients: it has subscribed, or its command blocks.
+    Listening,
 }
 
 impl State {
     /// All of them.
-    pub const ALL: [Self; 4] = [Self::Idle, Self::Sending, Self::Waiting, Self::Reading];
+    pub const ALL: [Self; 5] = [Self::Idle, Self::Sending, Self::Waiting, Self::Reading, Self::Listening];
 
     /// As it stands in metrics.
     pub fn name(self) -> &'static str {
@@ -49,6 +51,7 @@ impl State {
             Self::Sending => "sending",
             Self::Waiting => "waiting",
             Self::Reading => "reading",
+            Self::Listening => "listening",
         }
     }
 }
@@ -77,6 +80,9 @@ pub struct Client {
     /// Taken of its answers since then.
     read_bytes: Cell<usize>,
     ending: Cell<Ending>,
+    /// The number under which its blocking command waits: in the engine, or in the line of its shard.
+    pub blocked: Cell<Option<u32>>,
+    wakes_next_round: Cell<bool>,
     share: Share,
 }
 
@@ -92,6 +98,8 @@ impl Client {
             rounds: Cell::new(0),
             read_bytes: Cell::new(0),
             ending: Cell::new(Ending::Never),
+            blocked: Cell::new(None),
+            wakes_next_round: Cell::new(false),
             share: Share::new(clients),
         }
     }
@@ -103,6 +111,8 @@ impl Client {
 
     /// Leaves an outcome, which is the client's to hold from now on, and wakes the connection's task.
     pub fn put(&self, ticket: Ticket, outcome: Outcome) {
+        // Nothing else is under way beside a blocking command.
+        self.blocked.set(None);
         self.share.holds_more(outcome.found_bytes());
         self.outcomes.borrow_mut().push((ticket, outcome));
         self.wake();
@@ -155,6 +165,11 @@ impl Client {
         });
     }
 
+    /// Has the connection's task run again in the next round.
+    pub fn wake_next_round(&self) {
+        self.wakes_next_round.set(true);
+    }
+
     fn wake(&self) {
         if self.sleeps.replace(false)
             && let Some(waker) = &*self.waker.borrow()
@@ -195,7 +210,7 @@ impl Client {
 
     /// True if nothing was asked for a whole round.
     pub fn is_silent(&self) -> bool {
-        self.state.get() == State::Idle && self.rounds.get() > 0
+        matches!(self.state.get(), State::Idle | State::Listening) && self.rounds.get() > 0
     }
 
     /// How much the connection may hold in memory; it has to ask before it reads.
@@ -224,22 +239,22 @@ impl Client {
         let rounds = self.rounds.get() + 1;
         self.rounds.set(rounds);
         let state = self.state.get();
-        if rounds == 1 && state == State::Idle && self.share.is_taken() {
-            // It gives back the buffers that it had kept for more.
+        // A silent connection gives back the buffers that it had kept for more.
+        if self.wakes_next_round.take() || (rounds == 1 && self.is_silent() && self.share.is_taken()) {
             self.wake();
         }
         let most = clients.patience.rounds(state, is_short && self.share.is_taken());
         // Whoever was told, and stands as before, is told once.
         let is_told = match self.ending.get() {
             Ending::Never => false,
-            Ending::Answered => state == State::Idle,
+            Ending::Answered => self.is_silent(),
             Ending::Late => true,
         };
         if rounds <= most || is_told {
             return None;
         }
         self.ending.set(match state {
-            State::Idle => Ending::Answered,
+            State::Idle | State::Listening => Ending::Answered,
             State::Sending | State::Waiting | State::Reading => Ending::Late,
         });
         self.wake();
@@ -278,6 +293,7 @@ mod tests {
             (State::Idle, Some(50), Ending::Answered),
             (State::Sending, Some(20), Ending::Late),
             (State::Waiting, None, Ending::Never),
+            (State::Listening, None, Ending::Never),
             (State::Reading, Some(20), Ending::Late),
         ] {
             let client = connected(&clients);
@@ -287,7 +303,7 @@ mod tests {
             assert_eq!(rounds(&client, &clients, false), None, "told once");
         }
         let counts: Vec<u64> = clients.timed_out().map(|(_, count)| count).collect();
-        assert_eq!(counts, [1, 1, 0, 1]);
+        assert_eq!(counts, [1, 1, 0, 1, 0]);
     }
 
     #[test]

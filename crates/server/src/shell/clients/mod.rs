@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use torc_frontends::resp::Channels;
+
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
 pub use patience::{Patience, ROUND};
@@ -27,6 +29,10 @@ pub struct Clients {
     pub room: Room,
     /// How long each may take.
     pub patience: Patience,
+    /// What they have subscribed to.
+    pub channels: Arc<Channels>,
+    /// How many wait in a blocking command.
+    pub blocked: AtomicU64,
     next_id: AtomicU64,
     accepted: AtomicU64,
     refused: AtomicU64,
@@ -34,8 +40,8 @@ pub struct Clients {
     timed_out: [AtomicU64; State::ALL.len()],
     /// By shard.
     open: Box<[AtomicUsize]>,
-    /// Redis clients by number, with their addresses.
-    redis: Mutex<BTreeMap<u64, String>>,
+    /// Redis clients by number, with their addresses and names.
+    redis: Mutex<BTreeMap<u64, (String, String)>>,
 }
 
 /// A connection that was let in. Its place is free again once this is dropped.
@@ -62,6 +68,8 @@ impl Clients {
             max: AtomicUsize::new(max),
             room: Room::new(limits.in_flight_bytes_max.0 as usize),
             patience: Patience::new(limits),
+            channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize / 4)),
+            blocked: AtomicU64::new(0),
             next_id: AtomicU64::new(1),
             accepted: AtomicU64::new(0),
             refused: AtomicU64::new(0),
@@ -100,16 +108,16 @@ impl Clients {
             .unwrap_or(0)
     }
 
-    /// Keeps a Redis client in the list.
-    pub fn add_redis(&self, id: u64, address: String) {
-        self.names().insert(id, address);
+    /// Keeps a Redis client in the list, under this name.
+    pub fn add_redis(&self, id: u64, address: String, name: String) {
+        self.names().insert(id, (address, name));
     }
 
-    /// The Redis clients: number and address.
-    pub fn redis(&self) -> Vec<(u64, String)> {
+    /// The Redis clients: number, address and name.
+    pub fn redis(&self) -> Vec<(u64, String, String)> {
         self.names()
             .iter()
-            .map(|(&id, address)| (id, address.clone()))
+            .map(|(&id, (address, name))| (id, address.clone(), name.clone()))
             .collect()
     }
 
@@ -142,7 +150,7 @@ impl Clients {
         State::ALL.into_iter().zip(counts)
     }
 
-    fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, String>> {
+    fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (String, String)>> {
         self.redis.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -37,6 +37,8 @@ impl Patience {
             State::Idle => self.idle,
             // The node is late, not the client; requests have deadlines of their own.
             State::Waiting => u32::MAX,
+            State::Listening if holds_up_others => self.transfer,
+            State::Listening => u32::MAX,
             State::Sending | State::Reading if holds_up_others => (self.transfer / SHORT_PART).max(1),
             State::Sending | State::Reading => self.transfer,
         }

@@ -44,7 +44,7 @@ impl AsyncRead for Watched {
             match self.client.state() {
                 State::Idle => self.client.enter(State::Sending),
                 State::Sending => {}
-                State::Waiting | State::Reading => self.is_ahead.set(true),
+                State::Waiting | State::Reading | State::Listening => self.is_ahead.set(true),
             }
         }
         polled

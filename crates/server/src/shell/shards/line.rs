@@ -1,11 +1,13 @@
 //! The line between a shard and the node's thread: commands one way, outcomes the other, a turn's worth at a time.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use http::Method;
 use tokio::sync::oneshot;
 use torc_core::command::Command;
@@ -15,14 +17,21 @@ use torc_frontends::http::{HttpReply, NodeRequest};
 
 use super::super::common::Common;
 use super::super::handover::{Handover, Turn};
-use super::super::waiters::{Slots, Waiter};
+use super::super::waiters::{Slots, Waiter, may_block};
 use super::super::{Shell, TURN_INPUTS_MAX, answers};
+
+/// Most bytes of published messages on their way to the node's thread. Publishers don't wait for it.
+const PUBLISHED_BYTES_MAX: usize = 16 << 20;
 
 /// What a shard asks of the node's thread.
 #[derive(Debug)]
 enum Ask {
     /// Since when it waits, and for which client; the outcome goes back to this slot.
     Command(u32, Command, Time, SocketAddr),
+    /// Nobody waits for the blocking command of this slot any more.
+    Abandon(u32),
+    /// A channel and a message for the other nodes.
+    Publish(Bytes, Bytes),
     /// A document that the node writes by itself.
     Document(NodeRequest, Method, oneshot::Sender<HttpReply>),
 }
@@ -34,6 +43,7 @@ pub struct Line {
     told: Handover<(u32, Outcome)>,
     /// Commands asked and not yet answered.
     in_flight: AtomicUsize,
+    published_bytes: AtomicUsize,
 }
 
 impl Line {
@@ -79,8 +89,27 @@ impl Near {
     pub fn request(&self, command: Command, waiter: Waiter) {
         self.line.in_flight.fetch_add(1, Ordering::AcqRel);
         let client = waiter.client();
+        if may_block(&command) {
+            waiter.blocks_as(self.waiters.borrow().next_number());
+        }
         let slot = self.waiters.borrow_mut().insert(waiter);
         self.asks.push(Ask::Command(slot, command, self.now().time, client));
+    }
+
+    /// Ends the wait of the blocking command in this slot.
+    pub fn abandon(&self, slot: u32) {
+        self.asks.push(Ask::Abandon(slot));
+    }
+
+    /// Passes a message on to the other nodes. False if too many wait.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        let waiting = &self.line.published_bytes;
+        let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
+        if has_room {
+            waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
+            self.asks.push(Ask::Publish(channel, message));
+        }
+        has_room
     }
 
     /// Asks for a document; `None` if the node is gone.
@@ -118,11 +147,19 @@ impl Near {
 #[derive(Debug, Default)]
 pub struct Returns {
     turn: Turn<(u32, Outcome)>,
+    /// The engine's number for each slot whose command blocks.
+    blocked: RefCell<BTreeMap<u32, u32>>,
 }
 
 impl Returns {
+    /// The command of a slot blocks, and has this number in the engine.
+    pub fn blocks_as(&self, slot: u32, number: u32) {
+        self.blocked.borrow_mut().insert(slot, number);
+    }
+
     /// Leaves an outcome for a slot.
     pub fn put(&self, slot: u32, outcome: Outcome) {
+        self.blocked.borrow_mut().remove(&slot);
         self.turn.push((slot, outcome));
     }
 
@@ -148,6 +185,17 @@ pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
                     let waiter = Waiter::Shard(Rc::clone(&returns), slot, client);
                     shell.engine.borrow_mut().answer_or_request(command, waiter, since);
                 }
+                Ask::Abandon(slot) => {
+                    let number = returns.blocked.borrow_mut().remove(&slot);
+                    if let Some(number) = number {
+                        shell.engine.borrow_mut().abandon(number);
+                    }
+                }
+                Ask::Publish(channel, message) => {
+                    line.published_bytes
+                        .fetch_sub(weight(&channel, &message), Ordering::Relaxed);
+                    shell.engine.borrow_mut().publish(channel, message);
+                }
                 Ask::Document(request, method, sender) => {
                     tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, sender));
                 }
@@ -155,6 +203,10 @@ pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
         }
         shell.publish();
     }
+}
+
+fn weight(channel: &[u8], message: &[u8]) -> usize {
+    size_of::<Ask>() + channel.len() + message.len()
 }
 
 /// Writes a document, unless the client hangs up first.

@@ -98,6 +98,26 @@ impl Shard {
         }
     }
 
+    /// Ends the wait of the client's blocking command, if it has one. The outcome comes soon.
+    pub fn abandon(&self, client: &Client) {
+        let Some(number) = client.blocked.take() else { return };
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().abandon(number),
+            Way::Across(near) => near.abandon(number),
+        }
+    }
+
+    /// Passes a message to the other nodes. False if there is no room for it.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        match &self.way {
+            Way::Here(shell) => {
+                shell.engine.borrow_mut().publish(channel, message);
+                true
+            }
+            Way::Across(near) => near.publish(channel, message),
+        }
+    }
+
     /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a [`Self::request`].
     pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
         match &self.way {
@@ -149,6 +169,7 @@ impl Shard {
             requests: common.requests.load(Ordering::Relaxed),
             connections: common.clients.counts().0,
             clients: common.clients.redis(),
+            blocked_clients: common.clients.blocked.load(Ordering::Relaxed),
             disk_bytes: common.disk_bytes.load(Ordering::Relaxed),
         }
     }

@@ -1,0 +1,93 @@
+//! A job for a consistent bucket, and what its replies are for.
+
+use bytes::Bytes;
+use torc_core::command::{Call, Options};
+use torc_core::id::BucketId;
+use torc_redis::{Job, JobBuilder};
+
+use crate::resp::args::{Args, OwnedArgs};
+
+/// A job that has not been answered yet.
+#[derive(Debug)]
+pub struct Run {
+    /// Where it runs.
+    pub bucket: BucketId,
+    /// The commands.
+    pub job: Job,
+    /// How long its one command may block; 0 for all other jobs.
+    pub wait_ms: u64,
+    /// What becomes of the replies.
+    pub purpose: Purpose,
+}
+
+/// What becomes of a job's replies.
+#[derive(Debug)]
+pub enum Purpose {
+    /// The client gets so many. If fewer come, the rest of the job is submitted.
+    Pipeline(usize),
+    /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
+    Mixed(Vec<Option<OwnedArgs>>),
+    /// WATCH, with its words: the session keeps the revision.
+    Watch(OwnedArgs),
+    /// INFO keyspace: this text, then the number of keys.
+    Keyspace(String),
+}
+
+impl Run {
+    /// A job that does not block.
+    pub fn new(bucket: BucketId, job: Job, purpose: Purpose) -> Self {
+        Self {
+            bucket,
+            job,
+            wait_ms: 0,
+            purpose,
+        }
+    }
+
+    /// The job of a command that may block; `None` if these words don't make it wait.
+    pub fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
+        let words = args.to_vec();
+        Self::waiting(bucket, &words)
+    }
+
+    /// The job that waits with exactly these words.
+    pub fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
+        let wait_ms = torc_redis::wait_of(words)?;
+        let mut builder = JobBuilder::pipeline();
+        builder.push(words);
+        Some(Self {
+            wait_ms,
+            ..Self::new(bucket, builder.finish(), Purpose::Pipeline(1))
+        })
+    }
+
+    /// What the core is asked.
+    pub fn call(&self) -> Call {
+        Call {
+            bucket: self.bucket,
+            job: self.job.clone(),
+            wait_ms: self.wait_ms,
+            options: Options::default(),
+        }
+    }
+
+    /// How many replies the whole job has.
+    pub fn replies_due(&self) -> usize {
+        if let Purpose::Pipeline(count) = self.purpose {
+            count
+        } else {
+            1
+        }
+    }
+
+    /// What it holds in memory.
+    pub fn held_bytes(&self) -> usize {
+        let beside = match &self.purpose {
+            Purpose::Pipeline(_) => 0,
+            Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
+            Purpose::Watch(words) => words.weight(),
+            Purpose::Keyspace(text) => text.len(),
+        };
+        self.job.as_bytes().len() + beside
+    }
+}

@@ -1,0 +1,155 @@
+//! Publish and subscribe within one node: which connection listens to what. All threads share it. A publisher leaves its
+//! message in each listener's inbox and waits for none of them.
+
+mod subscriber;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
+
+use crate::resp::refused::Refused;
+pub use subscriber::Subscriber;
+use subscriber::{Inbox, Message};
+
+/// Longest channel or pattern.
+pub const NAME_BYTES_MAX: usize = 1_024;
+/// Every message is matched against every pattern. This bounds the sum of their [`weight`]s, and so the time of a PUBLISH.
+const PATTERNS_WEIGHT_MAX: usize = 16 << 10;
+/// What a subscription holds in memory beside its name: mostly a node of a map.
+const SUBSCRIPTION_BYTES: usize = 384;
+
+/// What a connection can subscribe to. Each kind has its own names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// SUBSCRIBE.
+    Channel,
+    /// PSUBSCRIBE.
+    Pattern,
+    /// SSUBSCRIBE.
+    Shard,
+}
+
+/// The subscriptions of all connections of a node.
+#[derive(Debug)]
+pub struct Channels {
+    bytes_max: usize,
+    table: Mutex<Table>,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// By kind, name and the number of the connection.
+    listeners: [BTreeMap<Bytes, BTreeMap<u64, Arc<Inbox>>>; 3],
+    bytes: usize,
+    patterns_weight: usize,
+}
+
+impl Channels {
+    /// None yet. All subscriptions together may hold so many bytes.
+    #[must_use]
+    pub fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            table: Mutex::default(),
+        }
+    }
+
+    /// Gives a message to this node's subscribers, and counts them.
+    pub fn deliver(&self, channel: &[u8], text: &[u8]) -> usize {
+        let (kind, channel) = channel
+            .strip_prefix(SHARD_CHANNEL_PREFIX)
+            .map_or((Kind::Channel, channel), |name| (Kind::Shard, name));
+        if channel.len() > NAME_BYTES_MAX {
+            return 0;
+        }
+        let table = self.table();
+        let exact = table.listeners[kind as usize]
+            .get_key_value(channel)
+            .map(|found| (kind, found));
+        let patterns = table.listeners[Kind::Pattern as usize].iter();
+        let matching = patterns.filter(|(pattern, _)| kind == Kind::Channel && glob::matches(pattern, channel));
+        // One copy for all: a slice would keep the whole buffer that the message came in.
+        let mut copy = None;
+        let mut count = 0;
+        for (kind, (name, inboxes)) in exact.into_iter().chain(matching.map(|found| (Kind::Pattern, found))) {
+            let [channel, text] = copy
+                .get_or_insert_with(|| [channel, text].map(Bytes::copy_from_slice))
+                .clone();
+            let message = Arc::new(Message {
+                kind,
+                name: name.clone(),
+                channel,
+                text,
+            });
+            inboxes.values().for_each(|inbox| inbox.put(&message));
+            count += inboxes.len();
+        }
+        count
+    }
+
+    /// The names that have subscribers.
+    pub(super) fn names(&self, kind: Kind) -> Vec<Bytes> {
+        self.table().listeners[kind as usize].keys().cloned().collect()
+    }
+
+    /// How many names have subscribers.
+    pub(super) fn count(&self, kind: Kind) -> usize {
+        self.table().listeners[kind as usize].len()
+    }
+
+    /// How many subscribers a name has.
+    pub(super) fn subscribers(&self, kind: Kind, name: &[u8]) -> usize {
+        self.table().listeners[kind as usize].get(name).map_or(0, BTreeMap::len)
+    }
+
+    fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
+        let mut table = self.table();
+        if table.bytes + held_by(name) > self.bytes_max {
+            return Err(Refused::of(format!(
+                "BUSY subscriptions at this node may hold {} bytes (a quarter of limits.in_flight_bytes_max); use another node",
+                self.bytes_max
+            )));
+        }
+        if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
+            if table.patterns_weight + weight(name) > PATTERNS_WEIGHT_MAX {
+                return Err(Refused::of(format!(
+                    "BUSY the patterns at this node may have {PATTERNS_WEIGHT_MAX} bytes from their first * on; use fewer, or SUBSCRIBE"
+                )));
+            }
+            table.patterns_weight += weight(name);
+        }
+        table.bytes += held_by(name);
+        let inboxes = table.listeners[kind as usize].entry(name.clone()).or_default();
+        inboxes.insert(id, Arc::clone(inbox));
+        Ok(())
+    }
+
+    fn remove(&self, kind: Kind, name: &[u8], id: u64) {
+        let table = &mut *self.table();
+        let names = &mut table.listeners[kind as usize];
+        let Some(inboxes) = names.get_mut(name) else { return };
+        inboxes.remove(&id);
+        table.bytes -= held_by(name);
+        if inboxes.is_empty() {
+            names.remove(name);
+            if kind == Kind::Pattern {
+                table.patterns_weight -= weight(name);
+            }
+        }
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn held_by(name: &[u8]) -> usize {
+    SUBSCRIPTION_BYTES + name.len()
+}
+
+/// The most steps that matching takes for each byte of a name: only what follows a star is tried again and again.
+pub fn weight(pattern: &[u8]) -> usize {
+    memchr::memchr(b'*', pattern).map_or(1, |star| pattern.len() - star)
+}

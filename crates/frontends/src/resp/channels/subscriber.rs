@@ -1,0 +1,159 @@
+//! One connection's subscriptions, and the messages that wait for it.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Waker;
+
+use bytes::Bytes;
+
+use super::{Channels, Kind, held_by};
+use crate::resp::refused::Refused;
+use crate::resp::writer::Writer;
+
+/// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
+const UNREAD_BYTES_MAX: usize = 32 << 20;
+
+/// A message for the subscribers of one name.
+#[derive(Debug)]
+pub(super) struct Message {
+    pub kind: Kind,
+    /// What they have subscribed to.
+    pub name: Bytes,
+    pub channel: Bytes,
+    pub text: Bytes,
+}
+
+/// Where publishers of any thread leave messages for one connection.
+#[derive(Debug, Default)]
+pub(super) struct Inbox(Mutex<Waiting>);
+
+#[derive(Debug, Default)]
+struct Waiting {
+    messages: Vec<Arc<Message>>,
+    bytes: usize,
+    has_lost: bool,
+    waker: Option<Waker>,
+}
+
+impl Inbox {
+    pub fn put(&self, message: &Arc<Message>) {
+        let mut waiting = self.waiting();
+        waiting.has_lost |= waiting.bytes > UNREAD_BYTES_MAX;
+        if !waiting.has_lost {
+            waiting.bytes += size_of::<Message>() + message.name.len() + message.channel.len() + message.text.len();
+            waiting.messages.push(Arc::clone(message));
+        }
+        if let Some(waker) = waiting.waker.take() {
+            waker.wake();
+        }
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A connection that has subscriptions. They end when this is dropped.
+#[derive(Debug)]
+pub struct Subscriber {
+    id: u64,
+    channels: Arc<Channels>,
+    inbox: Arc<Inbox>,
+    /// By kind.
+    names: [BTreeSet<Bytes>; 3],
+    bytes: usize,
+}
+
+impl Subscriber {
+    /// The connection of this number, before its first subscription.
+    pub fn new(id: u64, channels: Arc<Channels>) -> Self {
+        Self {
+            id,
+            channels,
+            inbox: Arc::default(),
+            names: Default::default(),
+            bytes: 0,
+        }
+    }
+
+    /// What it has subscribed to.
+    pub fn names(&self, kind: Kind) -> &BTreeSet<Bytes> {
+        &self.names[kind as usize]
+    }
+
+    /// What its subscriptions hold in memory.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// True if it has no subscription left, and no loss that must close the connection.
+    pub fn is_over(&self) -> bool {
+        self.bytes == 0 && !self.inbox.waiting().has_lost
+    }
+
+    /// Subscribes. False if it had the subscription already.
+    ///
+    /// # Errors
+    /// BUSY: the node has too many.
+    pub fn add(&mut self, kind: Kind, name: &[u8]) -> Result<bool, Refused> {
+        if self.names(kind).contains(name) {
+            return Ok(false);
+        }
+        let name = Bytes::copy_from_slice(name);
+        self.channels.add(kind, &name, self.id, &self.inbox)?;
+        self.bytes += held_by(&name);
+        Ok(self.names[kind as usize].insert(name))
+    }
+
+    /// Unsubscribes.
+    pub fn remove(&mut self, kind: Kind, name: &[u8]) {
+        if self.names[kind as usize].remove(name) {
+            self.channels.remove(kind, name, self.id);
+            self.bytes -= held_by(name);
+        }
+    }
+
+    /// Has the next message wake a task. False if the client is too far behind, with so many bytes still in its output.
+    pub fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
+        let mut waiting = self.inbox.waiting();
+        waiting.waker.get_or_insert_with(|| waker.clone());
+        let is_behind = waiting.bytes > 0 && unsent_bytes > UNREAD_BYTES_MAX;
+        !waiting.has_lost && !is_behind
+    }
+
+    /// Writes the messages that have come.
+    pub fn write_messages(&self, writer: &mut Writer<'_>) {
+        let messages = {
+            let mut waiting = self.inbox.waiting();
+            waiting.bytes = 0;
+            std::mem::take(&mut waiting.messages)
+        };
+        for message in messages {
+            let Message {
+                kind,
+                name,
+                channel,
+                text,
+            } = &*message;
+            let words: &[&[u8]] = match kind {
+                Kind::Channel => &[b"message", channel, text],
+                Kind::Pattern => &[b"pmessage", name, channel, text],
+                Kind::Shard => &[b"smessage", channel, text],
+            };
+            writer.push(words.len());
+            for word in words {
+                writer.bulk(word);
+            }
+        }
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        for kind in [Kind::Channel, Kind::Pattern, Kind::Shard] {
+            for name in self.names(kind) {
+                self.channels.remove(kind, name, self.id);
+            }
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Publish and subscribe. Channels belong to no bucket. Messages reach all nodes; counts are those of this node.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
+
+use crate::resp::call::{Call, Plan};
+use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, weight};
+use crate::resp::refused::Refused;
+
+/// Most steps of matching in one PUBSUB CHANNELS.
+const MATCH_STEPS_MAX: usize = 64 << 20;
+
+/// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
+pub fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    call.args.words().try_for_each(check_name)?;
+    with_subscriber(call, |call, subscriber, kind| {
+        let mut added = Vec::new();
+        for name in call.args.words().skip(1) {
+            match subscriber.add(kind, name) {
+                Ok(is_new) => added.extend(is_new.then_some(name)),
+                Err(refused) => {
+                    added.iter().for_each(|name| subscriber.remove(kind, name));
+                    return Err(refused);
+                }
+            }
+            confirm(call, subscriber, kind, Some(name));
+        }
+        Ok(Plan::Replied)
+    })
+}
+
+/// `UNSUBSCRIBE [channel …]`, `PUNSUBSCRIBE [pattern …]`, `SUNSUBSCRIBE [channel …]`
+pub fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    with_subscriber(call, |call, subscriber, kind| {
+        let mut names = call.words_from(1);
+        if names.is_empty() {
+            names.extend(subscriber.names(kind).iter().cloned());
+        }
+        if names.is_empty() {
+            confirm(call, subscriber, kind, None);
+        }
+        for name in &names {
+            subscriber.remove(kind, name);
+            // After the confirmation a client takes a message for the reply to its next command.
+            subscriber.write_messages(&mut call.reply);
+            confirm(call, subscriber, kind, Some(name));
+        }
+        Ok(Plan::Replied)
+    })
+}
+
+/// The session has a subscriber only while it has subscriptions.
+fn with_subscriber<T>(call: &mut Call<'_>, change: impl FnOnce(&mut Call<'_>, &mut Subscriber, Kind) -> T) -> T {
+    let kind = match call.spec.name {
+        "psubscribe" | "punsubscribe" => Kind::Pattern,
+        "ssubscribe" | "sunsubscribe" => Kind::Shard,
+        _ => Kind::Channel,
+    };
+    let known = call.session.subscriber.take();
+    let mut subscriber = known.unwrap_or_else(|| Subscriber::new(call.session.id, Arc::clone(&call.session.channels)));
+    let result = change(call, &mut subscriber, kind);
+    call.session.subscriber = (!subscriber.is_over()).then_some(subscriber);
+    result
+}
+
+fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: Kind, name: Option<&[u8]>) {
+    let count = match kind {
+        Kind::Channel | Kind::Pattern => subscriber.names(Kind::Channel).len() + subscriber.names(Kind::Pattern).len(),
+        Kind::Shard => subscriber.names(Kind::Shard).len(),
+    };
+    call.reply.push(3);
+    call.reply.bulk(call.spec.name.as_bytes());
+    call.reply.bulk_or_nil(name);
+    call.reply.integer(count as i64);
+}
+
+fn check_name(name: &[u8]) -> Result<(), Refused> {
+    if name.len() <= NAME_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Refused::of(format!(
+        "TOOLARGE the channel or pattern has {} bytes; {NAME_BYTES_MAX} are allowed",
+        name.len()
+    )))
+}
+
+/// `PUBLISH channel message`, `SPUBLISH channel message`
+pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    check_name(call.args.at(1))?;
+    let prefix = if call.spec.name == "spublish" {
+        SHARD_CHANNEL_PREFIX
+    } else {
+        b""
+    };
+    let channel = Bytes::from([prefix, call.args.at(1)].concat());
+    if !call.host.publish(&channel, call.args.at(2)) {
+        return Err(Refused::of(
+            "BUSY messages come faster than the node passes them on; send it again in a moment",
+        ));
+    }
+    let count = call.session.channels.deliver(&channel, call.args.at(2));
+    call.reply.integer(count as i64);
+    Ok(Plan::Replied)
+}
+
+/// `PUBSUB CHANNELS|SHARDCHANNELS [pattern]`, `PUBSUB NUMSUB|SHARDNUMSUB [channel …]`, `PUBSUB NUMPAT`
+pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let subcommand = call.args.at(1).to_ascii_lowercase();
+    let kind = if subcommand.starts_with(b"shard") {
+        Kind::Shard
+    } else {
+        Kind::Channel
+    };
+    let channels = &call.session.channels;
+    match (subcommand.as_slice(), call.args.len()) {
+        (b"channels" | b"shardchannels", 2 | 3) => {
+            let names = matching(channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"))?;
+            call.reply.array(names.len());
+            for name in &names {
+                call.reply.bulk(name);
+            }
+        }
+        (b"numsub" | b"shardnumsub", words) => {
+            call.reply.array((words - 2) * 2);
+            for name in call.args.words().skip(2) {
+                call.reply.bulk(name);
+                call.reply.integer(channels.subscribers(kind, name) as i64);
+            }
+        }
+        (b"numpat", 2) => call.reply.integer(channels.count(Kind::Pattern) as i64),
+        (b"help", 2) => {
+            call.reply.array(3);
+            call.reply.simple("PUBSUB (CHANNELS|SHARDCHANNELS) [<pattern>]");
+            call.reply.simple("PUBSUB (NUMSUB|SHARDNUMSUB) [<channel> ...]");
+            call.reply.simple("PUBSUB NUMPAT");
+        }
+        (b"channels" | b"shardchannels" | b"numpat" | b"help", _) => return Err(call.subcommand_arity()),
+        _ => return Err(call.unknown_subcommand()),
+    }
+    Ok(Plan::Replied)
+}
+
+fn matching(mut names: Vec<Bytes>, pattern: &[u8]) -> Result<Vec<Bytes>, Refused> {
+    check_name(pattern)?;
+    let steps = names.len() * pattern.len() + names.iter().map(Bytes::len).sum::<usize>() * weight(pattern);
+    if steps > MATCH_STEPS_MAX {
+        return Err(Refused::of(format!(
+            "TOOLARGE matching all channels may take more than {MATCH_STEPS_MAX} steps; use a shorter pattern"
+        )));
+    }
+    names.retain(|name| glob::matches(pattern, name));
+    Ok(names)
+}

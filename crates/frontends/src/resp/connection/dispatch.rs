@@ -1,0 +1,104 @@
+//! Where a command goes: into a transaction, into a job, back to wait for its turn, or to its handler.
+
+use super::Connection;
+use super::backlog::Step;
+use crate::resp::absent;
+use crate::resp::args::Args;
+use crate::resp::call::Call;
+use crate::resp::commands::transactions;
+use crate::resp::host::Host;
+use crate::resp::refused::Refused;
+use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, SUBSCRIBED};
+use crate::resp::writer::Writer;
+
+impl Connection {
+    /// Takes a command that came in so many bytes.
+    pub(super) fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
+        let spec = match self.look_up(args) {
+            Ok(spec) => spec,
+            Err(refused) => return self.refuse_before_start(&refused),
+        };
+        if self.session.transaction.is_some() && !spec.has(AT_ONCE) {
+            return match transactions::queue(spec, args, &mut self.session, host.catalog()) {
+                Ok(()) => self.answer(|writer| writer.simple("QUEUED")),
+                Err(refused) => self.refuse_before_start(&refused),
+            };
+        }
+        if spec.has(DATA)
+            && let Some(bucket) = self.session.consistent_bucket(host.catalog())
+        {
+            return self.gather(bucket, spec, args, bytes);
+        }
+        self.seal();
+        if spec.has(IN_TURN) && !self.slots.is_empty() {
+            self.backlog.push_front(Step::Command(args.to_owned()));
+            return self.backlog.push_front(Step::Wait);
+        }
+        self.handle(spec, args, bytes, host);
+    }
+
+    fn look_up(&self, args: Args<'_>) -> Result<&'static CommandSpec, Refused> {
+        let Some(spec) = table::find(args.at(0)) else {
+            return Err(absent::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
+        };
+        if !spec.takes(args.len()) {
+            return Err(Refused::arity(spec.name));
+        }
+        if self.session.only_listens() && !spec.has(SUBSCRIBED) {
+            return Err(Refused::of(format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+                spec.name
+            )));
+        }
+        Ok(spec)
+    }
+
+    fn handle(&mut self, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
+        let Some(handler) = spec.handler else {
+            let refused = self.session.needs_agreement(spec.name, host.catalog());
+            return self.refuse(&refused);
+        };
+        let is_front = self.slots.is_empty();
+        let out = if is_front { &mut self.output } else { &mut self.scratch };
+        let length = out.len();
+        let protocol = self.session.protocol;
+        let mut call = Call {
+            spec,
+            args,
+            session: &mut self.session,
+            host: &mut *host,
+            slots: &self.slots,
+            reply: Writer { out, protocol },
+        };
+        match handler(&mut call) {
+            Ok(plan) => {
+                self.find_room(is_front, length, false);
+                self.place(plan, bytes, host);
+            }
+            Err(refused) => {
+                let out = if is_front { &mut self.output } else { &mut self.scratch };
+                out.truncate(length);
+                self.refuse(&refused);
+            }
+        }
+    }
+
+    /// An error before a command has begun. In a transaction, EXEC will be refused.
+    fn refuse_before_start(&mut self, refused: &Refused) {
+        if let Some(transaction) = &mut self.session.transaction {
+            transaction.give_up();
+        }
+        self.refuse(refused);
+    }
+}
+
+fn unknown_command(args: Args<'_>) -> Refused {
+    let mut text = format!("ERR unknown command '{}', with args beginning with: ", args.shown(0));
+    for index in 1..args.len() {
+        if text.len() >= 128 {
+            break;
+        }
+        text.push_str(&format!("'{}' ", args.shown(index)));
+    }
+    Refused::of(text)
+}

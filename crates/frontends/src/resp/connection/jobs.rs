@@ -1,0 +1,193 @@
+//! Commands for consistent buckets. A connection has one job under way at most, and commands that come meanwhile gather into
+//! the next. Each job is a barrier among the connection's slots, so its replies go straight to the output.
+
+use bytes::Bytes;
+use torc_core::command::Command;
+use torc_core::id::BucketId;
+use torc_core::outcome::Outcome;
+use torc_redis::{JOB_BYTES_MAX, JobBuilder, Reply};
+
+use super::Connection;
+use super::backlog::Step;
+use crate::resp::answer::{Answer, Purpose, Run, keyspace_line};
+use crate::resp::args::{Args, OwnedArgs};
+use crate::resp::host::{Host, Ticket};
+use crate::resp::refused::{Refused, of_failure};
+use crate::resp::slots::{Order, ReplyLength, State};
+use crate::resp::table::{BLOCKING, CommandSpec};
+use crate::resp::writer::{Protocol, Writer};
+
+/// A job gathers no more than this. Other clients of the bucket wait while it runs.
+const GATHERED_BYTES_MAX: usize = 256 << 10;
+const GATHERED_COMMANDS_MAX: usize = 1_024;
+/// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
+const UNREAD_BYTES_MAX: usize = 256 << 10;
+
+/// The next job. It stands behind all slots.
+#[derive(Debug)]
+pub(super) struct Gathered {
+    bucket: BucketId,
+    builder: JobBuilder,
+}
+
+impl Connection {
+    /// True while a blocking command waits for its outcome.
+    #[must_use]
+    pub fn is_blocked(&self) -> bool {
+        matches!(self.front_job(), Some((State::Running, run)) if run.wait_ms > 0)
+    }
+
+    /// True if a job has waited for the client to read, and may start now.
+    pub(super) fn has_job_to_start(&self) -> bool {
+        matches!(self.front_job(), Some((State::Waiting(_), _))) && self.output.len() <= UNREAD_BYTES_MAX
+    }
+
+    fn front_job(&self) -> Option<(&State, &Run)> {
+        let slot = self.slots.front()?;
+        let Answer::Job(run) = &slot.answer else { return None };
+        Some((&slot.state, run))
+    }
+
+    /// Submits the job at the front, if it may start.
+    pub(super) fn start_job(&mut self, host: &mut dyn Host) {
+        if let Some((_, run)) = self.front_job().filter(|_| self.has_job_to_start()) {
+            host.submit(Ticket(self.slots.ticket_of(0)), Command::Call(run.call()));
+            self.slots.slot(0).state = State::Running;
+        }
+    }
+
+    /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
+    pub(super) fn gather(&mut self, bucket: BucketId, spec: &CommandSpec, args: Args<'_>, bytes: usize) {
+        if bytes > JOB_BYTES_MAX {
+            return self.refuse(&Refused::job_too_large("command"));
+        }
+        if spec.has(BLOCKING)
+            && let Some(run) = Run::blocking(bucket, args)
+        {
+            self.seal();
+            return self.push_job(run);
+        }
+        let is_full = self.gathered_bytes() + bytes > GATHERED_BYTES_MAX;
+        let fits = |next: &Gathered| next.bucket == bucket && next.builder.commands() < GATHERED_COMMANDS_MAX;
+        if is_full || !self.gathered.as_ref().is_none_or(fits) {
+            self.seal();
+        }
+        let next = self.gathered.get_or_insert_with(|| Gathered {
+            bucket,
+            builder: JobBuilder::pipeline(),
+        });
+        next.builder.push(args.words());
+    }
+
+    pub(super) fn gathered_bytes(&self) -> usize {
+        self.gathered.as_ref().map_or(0, |next| next.builder.bytes())
+    }
+
+    /// Gives the gathered commands their slot. This must happen before anything else is answered or takes a slot.
+    pub(super) fn seal(&mut self) {
+        if let Some(next) = self.gathered.take() {
+            let purpose = Purpose::Pipeline(next.builder.commands());
+            self.push_job(Run::new(next.bucket, next.builder.finish(), purpose));
+        }
+    }
+
+    pub(super) fn push_job(&mut self, run: Run) {
+        if matches!(run.purpose, Purpose::Mixed(_)) {
+            // The connection's own commands in the transaction come before those that follow EXEC.
+            self.backlog.push_front(Step::Wait);
+        }
+        self.push(
+            Order::BARRIER,
+            State::Waiting(None),
+            Answer::Job(run),
+            0,
+            ReplyLength::Short,
+        );
+    }
+
+    /// Takes the outcome of the job at the front.
+    pub(super) fn settle_job(&mut self, run: Run, outcome: Outcome, host: &mut dyn Host) {
+        let protocol = self.slots.slot(0).protocol;
+        self.slots.hold(0, run.held_bytes(), 0);
+        let replies = self.replies_of(outcome, &run);
+        if let Some(rest) = self.on_replies(run, &replies, protocol) {
+            self.slots.hold(0, 0, rest.held_bytes());
+            let slot = self.slots.slot(0);
+            (slot.state, slot.answer) = (State::Waiting(None), Answer::Job(rest));
+            return self.start_job(host);
+        }
+        self.slots.complete(0);
+        self.slots.pop();
+        self.release(true, host);
+    }
+
+    /// At least one reply, and no more than are due. A failure answers every command of the job.
+    fn replies_of(&mut self, outcome: Outcome, run: &Run) -> Vec<Reply> {
+        let due = run.replies_due();
+        if let Outcome::Failed(failure) = &outcome {
+            return vec![Reply::error(of_failure(failure)); due];
+        }
+        if let Outcome::Replies(replies, answered) = outcome
+            && let Some(replies) = replies.decode().filter(|replies| (1..=due).contains(&replies.len()))
+        {
+            if run.job.may_write() {
+                self.session.last_written_at = answered.answered;
+            }
+            return replies;
+        }
+        vec![Reply::error("UNKNOWN the bucket's leader gave an answer that does not fit the command"); due]
+    }
+
+    /// Writes what the client gets. Answers the job that must follow in the same slot.
+    fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol) -> Option<Run> {
+        let has_changed = run.job.may_write();
+        let out = &mut self.output;
+        match (run.purpose, &replies[0]) {
+            (Purpose::Pipeline(due), _) => {
+                for reply in replies {
+                    self.write_reply(reply, protocol, has_changed);
+                }
+                let left = due - replies.len();
+                return (left > 0).then(|| Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left)));
+            }
+            (Purpose::Watch(keys), Reply::Integer(revision)) => {
+                self.session
+                    .watches
+                    .add(run.bucket, keys.args(), revision.cast_unsigned());
+                Writer { out, protocol }.ok();
+            }
+            (Purpose::Watch(_), error) => {
+                self.session.watches.fail();
+                Writer { out, protocol }.reply(error);
+            }
+            (Purpose::Keyspace(text), Reply::Integer(count)) => {
+                let line = keyspace_line(&self.session, count.cast_unsigned());
+                Writer { out, protocol }.verbatim(&(text + &line));
+            }
+            (Purpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
+            (_, reply) => self.write_reply(reply, protocol, has_changed),
+        }
+        None
+    }
+
+    fn write_reply(&mut self, reply: &Reply, protocol: Protocol, has_changed: bool) {
+        let out = &mut self.output;
+        let start = out.len();
+        Writer { out, protocol }.reply(reply);
+        self.find_room(true, start, has_changed);
+    }
+
+    /// A transaction is committed. The connection's own commands in it run now, between the replies of the others.
+    fn splice(&mut self, own: Vec<Option<OwnedArgs>>, replies: &[Reply], protocol: Protocol) {
+        let out = &mut self.output;
+        Writer { out, protocol }.array(own.len());
+        let mut replies = replies.iter();
+        let out = &mut bytes::BytesMut::new();
+        let mut next_reply = || -> Bytes {
+            Writer { out, protocol }.reply(replies.next().unwrap_or(&Reply::Nil));
+            out.split().freeze()
+        };
+        let step = |command: Option<OwnedArgs>| command.map_or_else(|| Step::Reply(next_reply()), Step::Command);
+        self.backlog.begin_transaction(own.into_iter().map(step).collect());
+    }
+}

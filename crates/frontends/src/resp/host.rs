@@ -1,0 +1,80 @@
+//! What a connection needs of its node.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::bucket::Catalog;
+use torc_core::command::{Command, Options};
+use torc_core::id::BucketId;
+use torc_core::outcome::Outcome;
+use torc_core::seal::Seals;
+use torc_core::time::Wall;
+
+use crate::resp::scope::Scope;
+
+/// Names a submitted command of one connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Ticket(pub u64);
+
+/// What a connection needs of the node.
+pub trait Host {
+    /// Hands a command to the core. Its outcome comes later by [`super::Connection::on_outcome`], never from inside this call.
+    fn submit(&mut self, ticket: Ticket, command: Command);
+    /// The outcome of a command that can be answered inside this call; `None`: submit it.
+    fn answer_now(&mut self, command: &Command) -> Option<Outcome>;
+    /// Shows a string of a bucket, or that there is none, if that can be known inside this call; false: submit a get.
+    fn show_now(
+        &mut self,
+        bucket: BucketId,
+        key: &[u8],
+        options: &Options,
+        show: &mut dyn FnMut(Option<&Bytes>),
+    ) -> bool;
+    /// The buckets.
+    fn catalog(&self) -> &Arc<Catalog>;
+    /// What the cluster seals contexts with.
+    fn seals(&self) -> &Seals;
+    /// The calendar.
+    fn now(&self) -> Wall;
+    /// About the node; asked for only where a client wants to know.
+    fn facts(&self) -> ServerFacts;
+    /// 64 random bits.
+    fn random(&mut self) -> u64;
+    /// A command that ran in several parts is done. The core knows only how long each of them took.
+    fn has_run(&mut self, _scope: &Scope) {}
+    /// Passes a message to the other nodes. False if there is no room for it.
+    fn publish(&mut self, _channel: &Bytes, _message: &[u8]) -> bool {
+        true
+    }
+    /// The connection of this number has another name, which CLIENT LIST shows to others.
+    fn on_name(&mut self, _id: u64, _name: &str) {}
+}
+
+/// What a node says about itself in INFO and CLIENT LIST.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ServerFacts {
+    /// Torc's version.
+    pub version: String,
+    /// The node's name.
+    pub node: String,
+    /// Its process.
+    pub process_id: u32,
+    /// The port that Redis clients use.
+    pub port: u16,
+    /// Since the process began to serve.
+    pub uptime_seconds: u64,
+    /// Memory in use, in bytes.
+    pub used_memory_bytes: u64,
+    /// The memory budget, in bytes.
+    pub memory_bytes_max: u64,
+    /// Commands since the start.
+    pub requests: u64,
+    /// Connections accepted since the start.
+    pub connections: u64,
+    /// Open connections of Redis clients: number, address and name.
+    pub clients: Vec<(u64, String, String)>,
+    /// How many of them wait in a blocking command.
+    pub blocked_clients: u64,
+    /// Bytes on disk.
+    pub disk_bytes: u64,
+}

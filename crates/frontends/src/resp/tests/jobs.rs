@@ -1,0 +1,181 @@
+//! Consistent buckets: how commands become jobs, and replies find their commands.
+
+use torc_core::command::{Call, Command};
+use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use torc_redis::{Replies, Reply};
+
+use super::node::{Client, command};
+
+fn client() -> Client {
+    let mut client = Client::new();
+    client.story("SELECT 1 => +OK");
+    client
+}
+
+fn calls(client: &Client) -> Vec<&Call> {
+    let commands = client.world.submitted.iter();
+    commands
+        .filter_map(|(_, command)| {
+            if let Command::Call(call) = command {
+                Some(call)
+            } else {
+                None
+            }
+        })
+        .collect()
+}
+
+fn sizes(client: &Client) -> Vec<usize> {
+    calls(client).iter().map(|call| call.job.count()).collect()
+}
+
+/// The answers to commands that are sent at once, with `|` for each line end.
+fn pipeline(client: &mut Client, commands: &str) -> String {
+    let encoded = |line: &str| command(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    client.give(&commands.split("; ").flat_map(encoded).collect::<Vec<u8>>());
+    client.settle();
+    client.taken().replace("\r\n", "|")
+}
+
+/// The job under way gets this outcome instead of its own.
+fn answer(client: &mut Client, outcome: Outcome) {
+    let (ticket, _) = client.world.run_one().expect("a job is under way");
+    client.connection.on_outcome(ticket, outcome, &mut client.world);
+}
+
+fn late(certainty: Certainty) -> Outcome {
+    let cause = Cause::Deadline {
+        needed: 2,
+        answered: 1,
+        n: 3,
+    };
+    Outcome::Failed(Failure { cause, certainty })
+}
+
+#[test]
+fn commands_gather_while_one_job_is_under_way() {
+    let mut client = client();
+    for _ in 0..4 {
+        client.give(b"INCR n\r\nINCR n\r\n");
+    }
+    assert_eq!(sizes(&client), [2]);
+    assert_eq!(
+        pipeline(&mut client, "PING; GET n; GET; SELECT 0; GET n"),
+        ":1|:2|:3|:4|:5|:6|:7|:8|+PONG|$1|8|-ERR wrong number of arguments for 'get' command|+OK|$-1|"
+    );
+    assert_eq!(sizes(&client), [2, 6, 1]);
+}
+
+#[test]
+fn the_rest_of_a_job_waits_until_the_client_has_read() {
+    let mut client = client();
+    client.story("SETRANGE k 599999 x => :600000");
+    client.give(&b"GET k\r\nINCR n\r\n".repeat(8));
+    let mut counts = String::new();
+    while client.connection.in_flight() > 0 {
+        client.settle();
+        assert!(client.connection.held_bytes() < 2 << 20);
+        counts.extend(client.taken().lines().filter(|line| line.starts_with(':')));
+        assert_eq!(client.connection.can_go_on(), client.connection.in_flight() > 0);
+        client.give(b"");
+    }
+    assert_eq!(counts, ":1:2:3:4:5:6:7:8");
+}
+
+#[test]
+fn a_job_that_fails_answers_each_of_its_commands() {
+    let misfit = |count| Outcome::Replies(Replies::of(&vec![Reply::Nil; count]), Answered::default());
+    let mut client = client();
+    for (outcome, prefix) in [
+        (late(Certainty::NotApplied), "-NOREPLICAS"),
+        (late(Certainty::Unknown), "-UNKNOWN"),
+        (misfit(0), "-UNKNOWN"),
+        (misfit(3), "-UNKNOWN"),
+    ] {
+        client.give(b"INCR a\r\nINCR b\r\nPING\r\n");
+        answer(&mut client, outcome);
+        let taken = client.taken();
+        let prefixes: Vec<_> = taken.lines().filter_map(|line| line.split(' ').next()).collect();
+        assert_eq!(prefixes, [prefix, prefix, "+PONG"]);
+    }
+}
+
+#[test]
+fn a_pipelined_watch_counts_for_exactly_its_own_exec() {
+    let mut client = client();
+    for (before, exec) in [
+        ("WATCH k", "*1|+OK|"),
+        ("WATCH k; SET k 1", "*-1|"),
+        ("SET k 2", "*1|+OK|"),
+        ("WATCH k; SET k 3; WATCH k", "*-1|"),
+        ("WATCH k; UNWATCH; SET k 4", "*1|+OK|"),
+        ("WATCH k; MULTI; DISCARD; SET k 5", "*1|+OK|"),
+        ("WATCH k; SELECT 0", "another bucket.|"),
+    ] {
+        let answers = pipeline(&mut client, &format!("{before}; MULTI; SET other 1; EXEC"));
+        assert!(answers.ends_with(exec), "{before}: {answers}");
+    }
+}
+
+#[test]
+fn exec_does_not_pass_after_a_watch_that_failed() {
+    let mut client = client();
+    client.give(b"WATCH k\r\nMULTI\r\nSET k 1\r\nEXEC\r\n");
+    answer(&mut client, late(Certainty::NotApplied));
+    let answers = pipeline(&mut client, "GET k");
+    assert!(answers.ends_with("+QUEUED|*-1|$-1|"), "{answers}");
+}
+
+#[test]
+fn the_connections_own_commands_in_a_transaction_run_if_it_commits() {
+    let mut client = client();
+    let answers = pipeline(
+        &mut client,
+        "MULTI; INCR n; CLIENT SETNAME a; INCR n; EXEC; CLIENT GETNAME",
+    );
+    assert!(answers.ends_with("*3|:1|+OK|:2|$1|a|"), "{answers}");
+    assert_eq!(sizes(&client), [2]);
+    let answers = pipeline(
+        &mut client,
+        "WATCH n; INCR n; MULTI; CLIENT SETNAME b; EXEC; CLIENT GETNAME",
+    );
+    assert!(answers.ends_with("*-1|$1|a|"), "{answers}");
+    for commands in [
+        "MULTI; SELECT 0; EXEC",
+        "MULTI; SUBSCRIBE c; EXEC",
+        "SELECT 0; MULTI; TORC.USE strong; EXEC",
+    ] {
+        assert!(pipeline(&mut client, commands).contains("-EXECABORT"), "{commands}");
+    }
+}
+
+#[test]
+fn a_blocking_command_is_a_job_of_its_own() {
+    let mut client = client();
+    assert_eq!(
+        pipeline(&mut client, "RPUSH l a; BLPOP l 0; BLPOP l 0.1; LLEN l"),
+        ":1|*2|$1|l|$1|a|*-1|:0|"
+    );
+    let waits: Vec<u64> = calls(&client).iter().map(|call| call.wait_ms).collect();
+    assert_eq!(waits, [0, u64::MAX, 100, 0]);
+}
+
+#[test]
+fn a_reply_has_the_version_in_which_it_was_asked() {
+    let mut client = client();
+    let answers = pipeline(
+        &mut client,
+        "ZADD z 1.5 m; ZRANGE z 0 0 WITHSCORES; HELLO 3; ZRANGE z 0 0 WITHSCORES",
+    );
+    assert!(
+        answers.starts_with(":1|*2|$1|m|$3|1.5|%7|") && answers.ends_with("*1|*2|$1|m|,1.5|"),
+        "{answers}"
+    );
+    assert!(client.ask("INFO keyspace").contains("db1:keys=1,"));
+}
+
+#[test]
+fn flushall_empties_only_the_connections_bucket() {
+    let commands = "SET k a; SELECT 0; FLUSHALL; SET k b; SELECT 1; GET k; FLUSHALL; GET k; SELECT 0; GET k";
+    assert_eq!(pipeline(&mut client(), commands).replace("+OK|", ""), "$1|a|$-1|$1|b|");
+}

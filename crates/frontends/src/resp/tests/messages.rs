@@ -1,0 +1,90 @@
+//! Publish and subscribe among the connections of one node.
+
+use std::sync::Arc;
+use std::task::Waker;
+
+use super::node::Client;
+use crate::resp::{Channels, Connection};
+
+fn two_clients(bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
+    let channels = Arc::new(Channels::new(bytes_max));
+    let clients = [1, 2].map(|id| {
+        let mut client = Client::new();
+        client.connection = Connection::among(Arc::clone(&channels), id, String::new());
+        client
+    });
+    (channels, clients)
+}
+
+fn heard(client: &mut Client) -> String {
+    assert!(client.connection.take_messages(Waker::noop()));
+    client.taken().replace("\r\n", "|")
+}
+
+#[test]
+fn each_kind_of_subscription_hears_its_own_messages() {
+    let (_, [mut listener, mut speaker]) = two_clients(usize::MAX);
+    listener.story(
+        "SUBSCRIBE c => *3|$9|subscribe|$1|c|:1
+         PSUBSCRIBE * => *3|$10|psubscribe|$1|*|:2
+         SSUBSCRIBE c => *3|$10|ssubscribe|$1|c|:1
+         PING => *2|$4|pong|$0|",
+    );
+    assert!(listener.ask("GET k").starts_with("-ERR Can't execute 'get'"));
+    speaker.story("PUBLISH c a => :2\nSPUBLISH c b => :1\nPUBSUB NUMSUB c => *2|$1|c|:1");
+    assert_eq!(
+        heard(&mut listener),
+        "*3|$7|message|$1|c|$1|a|*4|$8|pmessage|$1|*|$1|c|$1|a|*3|$8|smessage|$1|c|$1|b|"
+    );
+    listener.story("RESET => +RESET\nGET k => $-1");
+    speaker.story("PUBLISH c a => :0\nPUBSUB CHANNELS => *0");
+}
+
+#[test]
+fn a_message_goes_out_after_the_writes_before_it() {
+    for database in [0, 1] {
+        let (_, [mut listener, mut speaker]) = two_clients(usize::MAX);
+        listener.ask("SUBSCRIBE c");
+        speaker.give(format!("SELECT {database}\r\nSET k v\r\nPUBLISH c m\r\n").as_bytes());
+        assert_eq!(heard(&mut listener), "");
+        speaker.settle();
+        listener.story("UNSUBSCRIBE => *3|$7|message|$1|c|$1|m|*3|$11|unsubscribe|$1|c|:0");
+    }
+}
+
+#[test]
+fn no_message_lands_inside_the_reply_to_exec() {
+    let (channels, [mut listener, _]) = two_clients(usize::MAX);
+    listener.ask("HELLO 3\r\nSUBSCRIBE c\r\nMULTI\r\nSET k v");
+    listener.give(b"EXEC\r\n");
+    channels.deliver(b"c", b"m");
+    assert_eq!(heard(&mut listener), "*1|");
+    listener.settle();
+    assert_eq!(heard(&mut listener), "+OK|>3|$7|message|$1|c|$1|m|");
+}
+
+#[test]
+fn subscriptions_are_bounded_and_end_with_their_connection() {
+    let (_, [mut first, mut second]) = two_clients(1_000);
+    first.ask("SUBSCRIBE a");
+    assert!(second.ask("SUBSCRIBE b c").starts_with("-BUSY "));
+    second.story("PUBSUB CHANNELS => *1|$1|a");
+    drop(first);
+    assert!(second.ask("SUBSCRIBE b c").ends_with(":2\r\n"));
+
+    let (_, [mut costly, _]) = two_clients(usize::MAX);
+    let refused = (0..20).find(|number| costly.ask(&format!("PSUBSCRIBE *{number:01000}")).starts_with("-BUSY "));
+    assert_eq!(refused, Some(16));
+}
+
+#[test]
+fn a_subscriber_that_does_not_read_is_closed() {
+    let (channels, [mut listener, _]) = two_clients(usize::MAX);
+    listener.ask("SUBSCRIBE c");
+    let message = vec![0; 1 << 20];
+    let closed_at = (0..40).find(|_| {
+        channels.deliver(b"c", &message);
+        !listener.connection.take_messages(Waker::noop())
+    });
+    assert_eq!(closed_at, Some(32));
+}

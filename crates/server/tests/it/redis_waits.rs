@@ -1,0 +1,92 @@
+//! Redis clients that wait for other clients: blocking commands and subscriptions, across shards and nodes.
+
+use std::time::Duration;
+
+use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
+
+fn strong(node: &Node) -> Resp {
+    let mut client = node.resp();
+    assert_eq!(client.call("SELECT 1"), Reply::ok());
+    client
+}
+
+fn await_info(node: &Node, line: &str) {
+    eventually(
+        line,
+        Duration::from_secs(20),
+        || matches!(node.resp().call("INFO"), Reply::Bulk(info) if String::from_utf8_lossy(&info).contains(line)),
+    );
+}
+
+fn blocked(node: &Node, commands: &str) -> Resp {
+    let mut client = strong(node);
+    client.send_raw(format!("{commands}\r\n").as_bytes()).expect("sent");
+    await_info(node, "blocked_clients:1");
+    client
+}
+
+fn words(line: &str) -> Reply {
+    Reply::Array(line.split(' ').map(Reply::bulk).collect())
+}
+
+#[test]
+fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
+    let mut cluster = Cluster::of_three();
+    let mut producer = strong(&cluster[2]);
+    assert_eq!(producer.call("LLEN jobs"), Reply::Integer(0));
+    for node in [&cluster[0], &cluster[1]] {
+        // Behind a PUBLISH that waits for its turn, the node reads no more.
+        for (commands, unread) in [("BLPOP jobs 0", ""), ("BLPOP jobs 0\r\nPUBLISH c m", "PING\r\n")] {
+            blocked(node, commands).send_raw(unread.as_bytes()).expect("sent");
+            await_info(node, "blocked_clients:0");
+        }
+        let mut worker = blocked(node, "BLPOP jobs 0");
+        assert_eq!(producer.call("RPUSH jobs a"), Reply::Integer(1));
+        assert_eq!(worker.reply().expect("a reply"), words("jobs a"));
+    }
+
+    let mut listeners = [0, 1, 2, 2].map(|node| cluster[node].resp());
+    for listener in &mut listeners {
+        listener.call("SUBSCRIBE news");
+    }
+    for (node, commands, text) in [
+        (0, "PUBLISH news one", "one"),
+        (2, "PUBLISH news two", "two"),
+        (1, "MULTI;INCR n;PUBLISH news three;EXEC", "three"),
+    ] {
+        let mut speaker = strong(&cluster[node]);
+        commands.split(';').for_each(|command| drop(speaker.call(command)));
+        for listener in &mut listeners {
+            assert_eq!(
+                listener.reply().expect("a message"),
+                words(&format!("message news {text}"))
+            );
+        }
+    }
+
+    let mut worker = blocked(&cluster[1], "BLPOP jobs 0");
+    cluster[1].stop();
+    assert_eq!(worker.reply().expect("a node that stops ends the wait"), Reply::Nil);
+}
+
+#[test]
+fn waiting_is_not_idling_but_a_subscriber_must_read() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        tables: "[limits]\nidle_seconds_max = 1",
+        ..Settings::default()
+    });
+    let node = &cluster[0];
+    let mut listener = node.resp();
+    listener.call("SUBSCRIBE news");
+    let mut worker = blocked(node, "BLPOP jobs 0");
+    assert!(node.resp().reply().is_err(), "an idle client that came later is closed");
+    let mut producer = strong(node);
+    assert_eq!(producer.call("RPUSH jobs a"), Reply::Integer(1));
+    assert_eq!(worker.reply().expect("a reply"), words("jobs a"));
+
+    let message = vec![b'x'; 1 << 20];
+    let mut publish = || producer.try_call(&[b"PUBLISH", b"news", &message]).expect("a reply");
+    assert_eq!(publish(), Reply::Integer(1));
+    assert!((0..100).any(|_| publish() == Reply::Integer(0)));
+}
