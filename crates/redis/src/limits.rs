@@ -45,3 +45,5 @@ pub const ORDERED_MEMBERS_MAX: u64 = 512;
 pub const ONE_PAGE_MEMBERS_MAX: u64 = 128;
 /// A page of HSCAN and its kin ends here whatever COUNT says, so that every collection can be read.
 pub const MEMBERS_PAGE_BYTES: usize = 4 << 20;
+/// The product of the lengths that LCS compares: two strings of 8 KiB. The bucket's other jobs wait meanwhile.
+pub const LCS_CELLS_MAX: usize = 1 << 26;

@@ -23,12 +23,15 @@ const LOOK_AHEAD_MS: u64 = 10_000;
 pub struct Progress {
     /// The index of expiries has nothing below this time and key.
     expiries_from: (u64, Bytes),
+    /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
+    expiries_added: u32,
     answers_due_ms: u64,
     answers_from: Bytes,
 }
 
 impl Progress {
     pub fn on_expiry(&mut self, at_ms: u64) {
+        self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
         if at_ms <= self.expiries_from.0 {
             self.expiries_from = (at_ms, Bytes::new());
         }
@@ -79,10 +82,11 @@ impl Note {
 /// Does one piece; true if more is due.
 pub async fn tidy(tx: &Tx) -> bool {
     let now_ms = tx.moment().time_ms;
+    let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().tidying.expiries_added);
     // An abort takes the deletions back, so the progress counts only at the end.
     let mut progress = tx.state().tidying.clone();
     if progress.expiries_from.0 < now_ms {
-        progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms).await;
+        progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
     }
     follow_notes(tx).await;
     if progress.answers_due_ms <= now_ms {
@@ -100,7 +104,7 @@ pub async fn tidy(tx: &Tx) -> bool {
 }
 
 /// Answers where to go on.
-async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64) -> (u64, Bytes) {
+async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64, records_max: u32) -> (u64, Bytes) {
     let generation = tx.state().root.generation();
     // Renewed ttls leave deleted names in the future, so the scan does not look far ahead.
     let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
@@ -112,7 +116,7 @@ async fn expire_keys(tx: &Tx, from: &(u64, Bytes), now_ms: u64) -> (u64, Bytes) 
         .scan(Range {
             start,
             end,
-            records_max: EXPIRIES_PER_PIECE,
+            records_max,
         })
         .await;
     for (name, _) in page.records {

@@ -1,8 +1,11 @@
 //! The commands, a file for each family. A handler gets all words, the name first, and as many as its arity promises.
 
+mod bitfields;
+mod bits;
 pub mod collections;
 mod expiry;
 mod keys;
+mod lcs;
 mod locks;
 mod scans;
 mod server;
@@ -23,8 +26,11 @@ pub static FILES: &[&[Spec]] = &[
     collections::sort::SPECS,
     collections::sorted_sets::SPECS,
     collections::streams::SPECS,
+    bitfields::SPECS,
+    bits::SPECS,
     expiry::SPECS,
     keys::SPECS,
+    lcs::SPECS,
     locks::SPECS,
     scans::SPECS,
     server::SPECS,

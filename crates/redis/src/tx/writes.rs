@@ -99,3 +99,23 @@ impl Writes {
 fn precedes(old: Option<&Write>, mark: u64) -> bool {
     old.map_or(0, |old| old.mark) < mark
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_that_writes_one_name_again_and_again_keeps_one_old_value() {
+        let mut writes = Writes::default();
+        writes.put("name".into(), Some("first".into()));
+        let (bytes, script) = (writes.bytes(), writes.mark());
+        for _ in 0..10 {
+            let command = writes.mark();
+            writes.put("name".into(), None);
+            writes.keep(command);
+        }
+        assert_eq!((writes.replaced.len(), writes.bytes()), (1, bytes - "first".len()));
+        writes.undo(script);
+        assert_eq!(writes.finish(), [("name".into(), Some("first".into()))]);
+    }
+}

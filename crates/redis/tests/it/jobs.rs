@@ -1,0 +1,160 @@
+//! Repeats, aborts, limits, and what a job costs.
+
+use torc_redis::{CallId, Ending, Memory, Replies, Reply, commands, find};
+
+use crate::lines::{ask, pipeline, shown, tell, transaction};
+
+fn call(number: u64) -> CallId {
+    CallId {
+        caller: 7,
+        slot: 1,
+        number,
+    }
+}
+
+#[test]
+fn a_repeated_call_gets_its_first_answer_from_every_leader() {
+    let (mut memory, job) = (Memory::new(None), pipeline("incr a; publish news hello"));
+    let first = memory.submit(call(5), &job);
+    assert_eq!(first.published, [("news".into(), "hello".into())]);
+    for _ in 0..2 {
+        let again = memory.submit(call(5), &job);
+        assert_eq!(again.ending, first.ending);
+        assert!(again.writes.is_empty() && again.published.is_empty());
+        assert_eq!(memory.submit(call(4), &job).ending, Ending::Stale);
+        memory.change_leader(None);
+    }
+    memory.abort_after = Some(1);
+    assert_eq!(memory.submit(call(5), &job).ending, Ending::Stale);
+    memory.submit(call(6), &job);
+    tell(&mut memory, "get a -> 2");
+}
+
+#[test]
+fn a_refusal_is_repeated_too() {
+    let (mut memory, job) = (Memory::new(None), pipeline("set a 2 nx"));
+    ask(&mut memory, "set a 1");
+    memory.submit(call(1), &job);
+    ask(&mut memory, "del a");
+    assert_eq!(
+        memory.submit(call(1), &job).ending,
+        Ending::Answered(Replies::of(&[Reply::Nil]))
+    );
+}
+
+#[test]
+fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
+    let commands = "incr a; publish c m; mset a 9 b 9 c 9; incr d";
+    for (job, replies, messages, left) in [
+        (pipeline(commands), "2 0 ERR aborted", 1, "[2 nil nil] 1"),
+        (transaction(commands), "ERR aborted", 0, "[1 nil nil] 1"),
+    ] {
+        let mut memory = Memory::new(None);
+        memory.submit(call(1), &pipeline("set a 1"));
+        memory.abort_after = Some(3);
+        assert_eq!(memory.submit(call(2), &job).published.len(), messages);
+        let Ending::Answered(stored) = memory.submit(call(2), &job).ending else {
+            panic!("no answer")
+        };
+        assert_eq!(shown(&stored.decode().unwrap()), replies);
+        assert_eq!(ask(&mut memory, "mget a b d; dbsize"), left);
+    }
+}
+
+#[test]
+fn a_long_pipeline_ends_early_and_the_rest_can_follow() {
+    let (mut memory, job) = (Memory::new(None), pipeline("incr n; setrange a 1048575 x; incr n"));
+    assert_eq!(shown(&memory.replies(&job)), "1 1048576");
+    assert_eq!(shown(&memory.replies(&job.after(2))), "2");
+    assert!(memory.replies(&pipeline(&["ping"; 11_000].join("; "))).len() < 11_000);
+}
+
+#[test]
+fn a_job_beyond_a_limit_writes_nothing() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "setrange a 1048575 x");
+    let copies = |count| {
+        (0..count)
+            .map(|number| format!("copy a {number}; "))
+            .collect::<String>()
+    };
+    for (job, error) in [
+        (transaction(&(copies(21) + "ping")), "may write 20971520 bytes"),
+        (transaction(&(copies(18) + "mget a a a a a a")), "reply is too large"),
+        (pipeline(&format!("mget{}", " a".repeat(70))), "bytes of memory"),
+        (pipeline("lcs a a"), "too long for LCS"),
+    ] {
+        assert!(shown(&memory.replies(&job)).contains(error), "{error}");
+        tell(&mut memory, "keys *; dbsize -> [a] 1");
+    }
+}
+
+#[test]
+fn a_full_disk_refuses_only_what_adds_data() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "set a 1");
+    memory.moment.is_full = true;
+    assert!(ask(&mut memory, "set b 1").starts_with("DISKFULL"));
+    assert!(shown(&memory.replies(&transaction("del a; set b 1"))).starts_with("DISKFULL"));
+    tell(&mut memory, "get a; expire a 5; del a -> 1 1 1");
+}
+
+#[test]
+fn long_commands_pause() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, &format!("setrange a 600 x; set {} 1", "k".repeat(1_000)));
+    for command in [
+        "lcs a a".to_owned(),
+        format!("keys *{}x", "k".repeat(500)),
+        format!("del{}", " b".repeat(2_000)),
+    ] {
+        memory.pauses = 0;
+        ask(&mut memory, &command);
+        assert!(memory.pauses > 0, "{command}");
+    }
+}
+
+#[test]
+fn simple_commands_read_one_record() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "set a 1");
+    for (command, reads, writes) in [("get a", 1, 0), ("set b 1", 1, 3), ("incr a", 1, 3), ("flushdb", 0, 3)] {
+        memory.reads = 0;
+        let done = memory.call(&pipeline(command));
+        assert_eq!((memory.reads, done.writes.len()), (reads, writes), "{command}");
+    }
+}
+
+#[test]
+fn every_command_has_a_name_of_its_own() {
+    for spec in commands() {
+        assert!(
+            std::ptr::eq(find(spec.name.to_uppercase().as_bytes()).unwrap(), spec),
+            "{}",
+            spec.name
+        );
+    }
+}
+
+/// Disks and other nodes hold these bytes. A change needs a new version in the root.
+#[test]
+fn jobs_and_records_keep_their_bytes() {
+    let (mut memory, job) = (Memory::new(None), pipeline("set k v px 5"));
+    assert_eq!(job.as_bytes()[..], *b"\x01\x05\x03set\x01k\x01v\x02px\x015");
+    assert_eq!(job.first_key().unwrap(), "k");
+    memory.submit(call(9), &job);
+    let records: Vec<_> = memory
+        .records
+        .iter()
+        .map(|(name, record)| format!("{name:x} {record:x}"))
+        .collect();
+    assert_eq!(
+        records,
+        [
+            "000041564d05820b000000000000000700000001 09e807002b024f4b",
+            "0000520000000000 01e58bac80d1c385c95601010000000000",
+            "00014884c77aa6096b 2001ed0785d095ffbc3176",
+            "000158000000000000000000000003ed6b "
+        ]
+    );
+}

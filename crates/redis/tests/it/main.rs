@@ -1,0 +1,9 @@
+//! The commands, driven over records in memory.
+
+mod claims;
+mod jobs;
+mod key_model;
+mod keys;
+mod lines;
+mod strings;
+mod tidying;

@@ -1,0 +1,68 @@
+//! Tidying deletes all that is dead, in bounded pieces, and nothing else.
+
+use torc_redis::Memory;
+use torc_redis::limits::ANSWER_KEPT_MS;
+
+use crate::lines::{ask, records_in, tell};
+
+fn filled(options: &str) -> Memory {
+    let mut memory = Memory::new(None);
+    for number in 0..1_500 {
+        ask(&mut memory, &format!("set {number} {options}"));
+    }
+    memory
+}
+
+#[test]
+fn keys_that_nobody_reads_expire_piece_by_piece() {
+    let mut memory = filled("v px 5");
+    memory.pass(5);
+    assert_eq!(memory.tidy_once().writes, []);
+    memory.pass(1);
+    assert!((2..300).contains(&memory.tidy_once().writes.len()));
+    memory.abort_after = Some(9);
+    memory.tidy_once();
+    memory.tidy();
+    assert_eq!((records_in(&memory, b'H'), records_in(&memory, b'X')), (0, 0));
+}
+
+#[test]
+fn expiry_keeps_up_with_writers() {
+    let mut memory = filled("v px 5");
+    memory.pass(6);
+    memory.tidy_once();
+    tell(&mut memory, "dbsize -> 500");
+}
+
+#[test]
+fn the_next_leader_finishes_a_flush_and_spares_newer_keys() {
+    let mut memory = filled("v");
+    tell(&mut memory, "flushdb; set 7 new; keys * -> OK OK [7]");
+    memory.tidy_once();
+    assert_eq!(records_in(&memory, b'H'), 501);
+    memory.change_leader(None);
+    memory.tidy();
+    assert_eq!((records_in(&memory, b'H'), records_in(&memory, b'N')), (1, 0));
+    tell(&mut memory, "get 7 -> new");
+}
+
+#[test]
+fn tidying_reads_nothing_while_nothing_is_due() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "set a 1 ex 5");
+    memory.tidy();
+    memory.reads = 0;
+    memory.pass(5_000);
+    assert_eq!((memory.tidy_once().writes.len(), memory.reads), (0, 0));
+}
+
+#[test]
+fn answers_are_kept_for_an_hour() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, "set a 1");
+    for (ms, answers) in [(ANSWER_KEPT_MS, 1), (ANSWER_KEPT_MS / 4, 0)] {
+        memory.pass(ms);
+        memory.tidy();
+        assert_eq!(records_in(&memory, b'A'), answers);
+    }
+}
