@@ -32,11 +32,13 @@ pub enum Operation {
     Inspect,
     /// A whole record from elsewhere.
     Import,
+    /// Commands for a consistent bucket.
+    Call,
 }
 
 impl Operation {
     /// All of them.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Get,
         Self::Put,
         Self::Delete,
@@ -48,6 +50,7 @@ impl Operation {
         Self::Batch,
         Self::Inspect,
         Self::Import,
+        Self::Call,
     ];
 
     /// The operation of a command.
@@ -61,7 +64,8 @@ impl Operation {
             Command::List(_) => Self::List,
             Command::Keys(_) => Self::Keys,
             Command::Clear(_) => Self::Clear,
-            Command::Batch(_) | Command::Call(_) => Self::Batch,
+            Command::Batch(_) => Self::Batch,
+            Command::Call(_) => Self::Call,
             Command::Inspect(_) => Self::Inspect,
             Command::Import(_) => Self::Import,
         }
@@ -81,6 +85,7 @@ impl Operation {
             Self::Batch => "batch",
             Self::Inspect => "inspect",
             Self::Import => "import",
+            Self::Call => "call",
         }
     }
 }

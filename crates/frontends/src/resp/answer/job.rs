@@ -29,6 +29,8 @@ pub enum Purpose {
     Mixed(Vec<Option<OwnedArgs>>),
     /// WATCH, with its words: the session keeps the revision.
     Watch(OwnedArgs),
+    /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
+    Pin(OwnedArgs),
     /// INFO keyspace: this text, then the number of keys.
     Keyspace(String),
 }
@@ -47,7 +49,10 @@ impl Run {
     /// The job of a command that may block; `None` if these words don't make it wait.
     pub fn blocking(bucket: BucketId, args: Args<'_>) -> Option<Self> {
         let words = args.to_vec();
-        Self::waiting(bucket, &words)
+        match torc_redis::pin_job(&words) {
+            Some(job) => Some(Self::new(bucket, job, Purpose::Pin(args.to_owned()))),
+            None => Self::waiting(bucket, &words),
+        }
     }
 
     /// The job that waits with exactly these words.
@@ -85,7 +90,7 @@ impl Run {
         let beside = match &self.purpose {
             Purpose::Pipeline(_) => 0,
             Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
-            Purpose::Watch(words) => words.weight(),
+            Purpose::Watch(words) | Purpose::Pin(words) => words.weight(),
             Purpose::Keyspace(text) => text.len(),
         };
         self.job.as_bytes().len() + beside

@@ -22,6 +22,7 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
+const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
 /// The next job. It stands behind all slots.
 #[derive(Debug)]
@@ -135,7 +136,7 @@ impl Connection {
             }
             return replies;
         }
-        vec![Reply::error("UNKNOWN the bucket's leader gave an answer that does not fit the command"); due]
+        vec![Reply::error(MISFIT); due]
     }
 
     /// Writes what the client gets. Answers the job that must follow in the same slot.
@@ -159,6 +160,13 @@ impl Connection {
             (Purpose::Watch(_), error) => {
                 self.session.watches.fail();
                 Writer { out, protocol }.reply(error);
+            }
+            (Purpose::Pin(words), newest @ Reply::Array(_)) => {
+                let next = Run::waiting(run.bucket, &torc_redis::pinned(&words.args().to_vec(), newest));
+                if next.is_none() {
+                    Writer { out, protocol }.error(MISFIT);
+                }
+                return next;
             }
             (Purpose::Keyspace(text), Reply::Integer(count)) => {
                 let line = keyspace_line(&self.session, count.cast_unsigned());

@@ -161,6 +161,17 @@ fn a_blocking_command_is_a_job_of_its_own() {
 }
 
 #[test]
+fn xread_waits_for_what_follows_the_newest_entry_at_its_start() {
+    let mut client = client();
+    assert_eq!(
+        pipeline(&mut client, "XADD s 5-1 f v; XREAD BLOCK 20 STREAMS s $"),
+        "$3|5-1|*-1|"
+    );
+    let words = calls(&client)[2].job.commands().next().expect("a command");
+    assert_eq!(words[5], "5-1");
+}
+
+#[test]
 fn a_reply_has_the_version_in_which_it_was_asked() {
     let mut client = client();
     let answers = pipeline(
