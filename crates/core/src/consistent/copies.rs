@@ -136,7 +136,11 @@ impl Copies {
             pull.end = pull.end.min(lack.start.clone());
         }
         let (first, end) = records::bounds(journal.bucket);
-        let is_sound = first <= pull.start && pull.start < pull.end && pull.end <= end;
+        let is_sound = first <= pull.start
+            && pull.start < pull.end
+            && pull.end <= end
+            && is_short(&pull.start)
+            && is_short(&pull.end);
         let is_reading = self.giving.get(&from).is_some_and(|giving| giving.1.is_some());
         if is_sound && pull.era == journal.era && !is_reading {
             self.giving.insert(from, (pull, None));
@@ -161,7 +165,7 @@ impl Copies {
         let (State::Asked { nonce, .. }, Some(lack)) = (&self.state, &journal.lack) else {
             return;
         };
-        match page.filter(|page| lack.next < page.end && page.end <= lack.end) {
+        match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
             _ if *nonce != answered => {}
             Some(page) => self.state = State::Comparing { page, token: None },
             None => self.retry(journal, site),
@@ -177,7 +181,13 @@ impl Copies {
         site: &mut Site,
     ) -> Option<StoreReply> {
         if let Some((to, (pull, _))) = self.giving.extract_if(.., |_, giving| giving.1 == Some(token)).next() {
-            let page = records::sound_page_in(reply, site).map(|page| Pulled {
+            // What is damaged in the only copy is lost. The rest must still get more copies.
+            let is_given = |page: &Page| page.damaged.is_empty() || !journal.has_others();
+            let page = records::checked_page_in(reply, site).filter(is_given);
+            page.iter()
+                .flat_map(|page| &page.damaged)
+                .for_each(|key| site.note_only_copy_replaced(key));
+            let page = page.map(|page| Pulled {
                 records: records::of_page(&page),
                 end: page.next.unwrap_or(pull.end),
                 at_most: journal.touched(),
@@ -202,6 +212,11 @@ impl Copies {
         }
         None
     }
+}
+
+/// The store takes no longer bound of a range.
+fn is_short(bound: &[u8]) -> bool {
+    bound.len() <= RecordKey::BYTES_MAX
 }
 
 /// Makes the member's own records equal to a page, as far as both were read.

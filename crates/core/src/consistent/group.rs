@@ -237,7 +237,7 @@ impl Group {
     }
 
     fn look(&mut self, site: &mut Site) {
-        let (now, has_leader) = (site.now.time, self.leader(site).is_some());
+        let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
         let homes = part_of(self.bucket, site).into_iter().flat_map(|part| &part.homes);
         let answered = homes.filter(|home| site.is_reachable(**home)).count() as u8;
         let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
@@ -250,7 +250,7 @@ impl Group {
             site,
         );
         let is_leaving = self.member.is_some() && !self.is_to_hold(site);
-        if is_late || is_leaving || (self.calls.len() > 0 && !has_leader) {
+        if is_late || is_leaving || needs_leader {
             self.ask_around(site);
         }
         if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_seated()) {

@@ -18,7 +18,7 @@ use crate::map::FastMap;
 use crate::packed::{self, Packed, structs};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
 use crate::site::Site;
-use crate::storage::{GroupLog, LogChange, StoreOp};
+use crate::storage::{GroupLog, LogChange, Room, StoreOp};
 use crate::time::Time;
 
 const VERSION: u8 = 1;
@@ -198,6 +198,12 @@ impl Journal {
         self.raft.leader() == Some(self.head.seat)
     }
 
+    /// True if another node has the records too.
+    pub fn has_others(&self) -> bool {
+        let voters = self.raft.voters();
+        voters.iter().any(|seat| seat.node != self.seat().node)
+    }
+
     pub fn applied(&self) -> u64 {
         self.applied
     }
@@ -228,10 +234,17 @@ impl Journal {
     /// Another member says something.
     pub fn on_raft(&mut self, header: Header, message: raft::Message, site: &mut Site) {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        self.raft.on_room(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
-        // The time is that of the leader that wrote the last entry, even if it goes back: that leader gave the last ttls.
-        if self.raft.leader() == Some(from) && self.raft.term() == term && self.raft.last().term == term {
-            self.clock = (header.time_ms.min(TIME_MS_MAX), site.now.time);
+        if self.raft.leader() == Some(from) && self.raft.term() == term {
+            // The time may always go back. It goes forward only with a leader that knows all ttls in this log.
+            let is_level = self.raft.last().term == term;
+            let latest = if is_level {
+                TIME_MS_MAX
+            } else {
+                self.time_ms(site.now.time)
+            };
+            self.clock = (header.time_ms.min(latest), site.now.time);
             self.shared = header.shared;
             self.raft.on_held(header.held);
         }
@@ -245,7 +258,7 @@ impl Journal {
                 // This node had that seat before it lost its disk.
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
-                    let (to, word) = (message.to.node, Word::Raft(self.header(site.now.time), message));
+                    let (to, word) = (message.to.node, Word::Raft(self.header(site), message));
                     say(&[to], self.bucket, word, site);
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}
@@ -257,13 +270,15 @@ impl Journal {
         }
     }
 
-    fn header(&self, now: Time) -> Header {
+    fn header(&self, site: &Site) -> Header {
+        let is_crowded = self.lack.is_some() && self.raft.bytes() > 2 * GROUP_LOG_BYTES_MAX;
         Header {
             era: self.era,
-            time_ms: self.time_ms(now),
+            time_ms: self.time_ms(site.now.time),
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.lack.is_none(),
+            is_full: site.health.room == Room::Gone || is_crowded,
         }
     }
 

@@ -12,7 +12,6 @@ use crate::consistent::service::Service;
 use crate::consistent::talk::{Header, Status, Word};
 use crate::consistent::{Settings, part_of, say};
 use crate::id::{NodeId, Token};
-use crate::limits::GROUP_LOG_BYTES_MAX;
 use crate::moves::{Role, role_of};
 use crate::raft::{self, Effect, Goal, Seat};
 use crate::site::Site;
@@ -150,7 +149,7 @@ impl Member {
     }
 
     /// Another member says something.
-    pub fn on_raft(&mut self, from: NodeId, header: Header, mut message: raft::Message, site: &mut Site) {
+    pub fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
         let journal = &mut self.journal;
         let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
         if !is_for_this || !journal.is_seated() {
@@ -161,13 +160,8 @@ impl Member {
         } else {
             self.fit.remove(&from);
         }
-        if let raft::Talk::Append(append) = &mut message.talk {
+        if let raft::Talk::Append(append) = &message.talk {
             self.is_behind &= append.is_start;
-            // The leader sends them again.
-            let is_crowded = journal.lack.is_some() && journal.raft.bytes() > 2 * GROUP_LOG_BYTES_MAX;
-            if site.health.room == Room::Gone || is_crowded {
-                append.entries.clear();
-            }
         }
         journal.on_raft(header, message, site);
     }
@@ -200,6 +194,14 @@ impl Member {
 
     /// A member that is behind gives up its records only for those of a leader that has them all.
     pub fn on_status(&mut self, status: &Status, site: &mut Site) {
+        if let Some(leader) = status
+            .seat
+            .filter(|_| status.is_leading && status.era == self.journal.era)
+        {
+            // Else a removed member that once stood for election would never believe its dismissal.
+            self.journal
+                .act(site, |raft, _, out| raft.on_other_leader(leader, status.term, out));
+        }
         if let Some(start) = status.start.clone()
             && self.follows(status)
             && status.term == self.journal.raft.term()
@@ -208,12 +210,6 @@ impl Member {
             self.journal.restart_at(start, status.time_ms, site);
             self.copies = Copies::new(&mut self.journal);
         }
-    }
-
-    /// True if another node has the records too.
-    pub fn has_others(&self) -> bool {
-        let voters = self.journal.raft.voters();
-        voters.iter().any(|seat| seat.node != self.journal.seat().node)
     }
 
     /// The records between two names of the store are damaged. The token names the write that notes it.

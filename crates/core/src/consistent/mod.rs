@@ -260,7 +260,7 @@ impl Groups {
             let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
             let (start, end) = records::bounds(*bucket);
             let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
-            (range.0 < range.1).then(|| (*bucket, range, member.has_others()))
+            (range.0 < range.1).then(|| (*bucket, range, member.journal.has_others()))
         };
         self.groups.iter().filter_map(touched).collect()
     }

@@ -66,6 +66,16 @@ pub fn of_page(page: &Page) -> Vec<(Name, Bytes)> {
     records.map(|(key, record)| (name_of(key), value_of(record))).collect()
 }
 
+/// A page by names. Its damaged records are empty.
+pub fn named(page: &Page) -> torc_redis::Page {
+    let mut records = of_page(page);
+    records.extend(page.damaged.iter().map(|key| (name_of(key), Bytes::new())));
+    records.sort();
+    let next = page.next.as_deref().and_then(RecordKey::from_bytes);
+    let next = next.as_ref().map(name_of);
+    torc_redis::Page { records, next }
+}
+
 /// Asks the store for a record.
 pub fn get(key: RecordKey, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Get { key, class: CLASS })
@@ -92,11 +102,11 @@ pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
     Some(page)
 }
 
-/// The same if no record of the page is damaged. Damaged records are noted, and so mended.
-pub fn sound_page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
+/// The same. Damaged records are noted, and so mended.
+pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
     let page = page_in(reply, site)?;
     page.damaged.iter().for_each(|key| site.note_damage(key));
-    page.damaged.is_empty().then_some(page)
+    Some(page)
 }
 
 /// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Page, Range, Step};
+use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Range, Step};
 
 use crate::consistent::journal::Journal;
 use crate::consistent::latest::Latest;
@@ -212,11 +212,12 @@ impl Service {
                 site.note_damage(key);
                 None
             }
-            (State::Scanning(_, range), reply) => records::sound_page_in(reply, site).map(|page| {
-                let next = page.next.as_deref().and_then(RecordKey::from_bytes);
-                let (records, next) = (records::of_page(&page), next.as_ref().map(records::name_of));
-                Given::Page(self.latest.over(Page { records, next }, range))
-            }),
+            (State::Scanning(_, range), reply) => {
+                // Tidying sees damaged records as empty, so that it can delete them.
+                let page = records::checked_page_in(reply, site)
+                    .filter(|page| page.damaged.is_empty() || running.task.is_none());
+                page.map(|page| Given::Page(self.latest.over(records::named(&page), range)))
+            }
             (State::Getting(..) | State::Ready(_), _) => None,
         };
         if given.is_none() {

@@ -55,6 +55,8 @@ pub struct Header {
     pub shared: u64,
     /// The sender would make a good leader: its disk is fast and has room, and it is not about to stop.
     pub is_fit: bool,
+    /// The sender has no room for entries.
+    pub is_full: bool,
 }
 
 /// What a node knows of a group.
@@ -149,7 +151,7 @@ structs! {
     CallId { caller slot number }
     Replies { 0 }
     Position { term index }
-    Header { era time_ms held shared is_fit }
+    Header { era time_ms held shared is_fit is_full }
     Status { seat era term is_leading voters last start time_ms dismissed_at }
     Ask { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }

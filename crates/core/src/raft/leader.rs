@@ -20,6 +20,8 @@ pub struct Reign {
     beat: u64,
     /// The last beat that a majority has answered.
     confirmed: u64,
+    /// What was committed at the last two timed beats, the earlier first.
+    pub levels: [u64; 2],
     pub peers: Vec<Peer>,
     /// Who is to lead next.
     pub heir: Option<Heir>,
@@ -46,6 +48,8 @@ pub struct Peer {
     answered_bytes: u64,
     /// It refused: until its log is known to fit before `next`, it is sent no entries.
     pub is_probed: bool,
+    /// It has no room for entries.
+    is_full: bool,
     /// It is to hear something now, even if there are no entries for it.
     is_owed: bool,
     /// The last one that it has answered.
@@ -77,7 +81,7 @@ impl Peer {
     /// What it is sent now, unless enough is under way.
     fn next_entries(&self, log: &Log) -> Vec<Entry> {
         let under_way = log.bytes_upto(self.next - 1).saturating_sub(self.answered_bytes);
-        if self.is_probed || under_way >= RAFT_IN_FLIGHT_BYTES_MAX {
+        if self.is_probed || self.is_full || under_way >= RAFT_IN_FLIGHT_BYTES_MAX {
             return Vec::new();
         }
         log.batch(self.next - 1, RAFT_APPEND_BYTES_MAX)
@@ -93,6 +97,7 @@ impl Raft {
             began_at: now,
             beat: 0,
             confirmed: 0,
+            levels: [first; 2],
             peers: Vec::new(),
             heir: None,
         });
@@ -126,6 +131,7 @@ impl Raft {
                 next: last + 1,
                 answered_bytes: self.log.bytes_upto(last),
                 is_probed: false,
+                is_full: false,
                 is_owed: true,
                 beat: 0,
                 copying: None,
@@ -184,6 +190,7 @@ impl Raft {
             self.give_up();
             return;
         }
+        reign.levels = [reign.levels[1], self.commit];
         reign.heir.take_if(|heir| heir.until <= now);
         self.deadline = next_beat(now);
         self.beat(out);
@@ -243,6 +250,15 @@ impl Raft {
                 copies.chain(self.copying).fold(self.commit, u64::min)
             }
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => 0,
+        }
+    }
+
+    /// A member says whether it has room. It gets no entries while it has none.
+    pub fn on_room(&mut self, seat: Seat, is_full: bool) {
+        if let Role::Leading(reign) = &mut self.role
+            && let Some(peer) = reign.peer_mut(seat)
+        {
+            peer.is_full = is_full;
         }
     }
 

@@ -53,10 +53,10 @@ impl Raft {
         }
     }
 
-    /// Whether a member has all that is committed, in its log and in its records.
+    /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last entry.
     fn is_whole(&self, reign: &Reign, seat: Seat) -> bool {
         let matched = reign.peer(seat).map_or(self.log.durable(), |peer| peer.matched);
-        matched >= self.commit && self.has_records(reign, seat)
+        matched >= self.commit.min(reign.levels[0]) && self.has_records(reign, seat)
     }
 
     /// Lets another lead, as soon as it has the whole log. If it has not taken over after a while, this member goes on.
@@ -73,16 +73,28 @@ impl Raft {
 
     /// Hands over if this member does not vote, or is not to any more, or lacks records.
     pub(super) fn abdicate(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &self.role else { return };
-        let is_wanted = |seat: &Seat| self.goal.voters.is_empty() || self.goal.voters.contains(seat);
-        let may_stay = is_wanted(&self.seat) && self.log.voters().contains(&self.seat) && self.copying.is_none();
-        if may_stay || reign.heir.is_some() {
+        let may_stay = self.is_wanted(self.seat) && self.log.voters().contains(&self.seat) && self.copying.is_none();
+        if may_stay {
             return;
         }
-        let can_lead = |seat: &&Seat| is_wanted(seat) && self.is_whole(reign, **seat);
-        if let Some(heir) = self.log.voters().iter().find(can_lead).copied() {
+        if let Some(heir) = self.best_heir(now, |_| true) {
             self.hand_over(now, heir, out);
         }
+    }
+
+    fn is_wanted(&self, seat: Seat) -> bool {
+        self.goal.voters.is_empty() || self.goal.voters.contains(&seat)
+    }
+
+    /// At a leader that is not handing over: a fit voter that could take over. It must answer: nothing is written meanwhile.
+    pub fn best_heir(&self, now: Time, is_fit: impl Fn(Seat) -> bool) -> Option<Seat> {
+        let Role::Leading(reign) = &self.role else { return None };
+        let can_lead = |seat: &Seat| {
+            let is_heard = *seat != self.seat && reign.hears(&[*seat], PATIENCE_MS / 2, now);
+            is_heard && self.is_wanted(*seat) && self.is_whole(reign, *seat) && is_fit(*seat)
+        };
+        let heir = self.log.voters().iter().copied().find(can_lead);
+        heir.filter(|_| reign.heir.is_none())
     }
 
     /// Tells the heir to take over, if it has the whole log.

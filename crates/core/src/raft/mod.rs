@@ -246,6 +246,11 @@ impl Raft {
 
     /// The connection to a node broke.
     pub fn on_broken(&mut self, now: Time, node: NodeId) {
+        if let Role::Leading(reign) = &mut self.role {
+            // It may return with less than it had acknowledged, if its disk has lied.
+            let there = reign.peers.iter_mut().filter(|peer| peer.seat.node == node);
+            there.for_each(|peer| peer.matched = 0);
+        }
         if self
             .leader()
             .is_some_and(|leader| leader.node == node && leader != self.seat)
@@ -253,6 +258,13 @@ impl Raft {
             self.loyal_until = now;
             let wait_ms = BROKEN_MS + self.random.below(3 * BROKEN_MS);
             self.deadline = self.deadline.min(now.plus_ms(wait_ms));
+        }
+    }
+
+    /// Another member leads in this term, and does not speak to this one. It is told if that term is over.
+    pub fn on_other_leader(&self, leader: Seat, term: u64, out: &mut Vec<Effect>) {
+        if term < self.ballot.term {
+            self.send(leader, Talk::Newer, out);
         }
     }
 

@@ -1,8 +1,7 @@
 //! What a member's node may want to know of the log and of the other members.
 
 use crate::raft::message::{Position, Seat};
-use crate::raft::{BEAT_MS, Raft, Role, agreed};
-use crate::time::Time;
+use crate::raft::{Raft, Role, agreed};
 
 impl Raft {
     /// The highest term that this member knows.
@@ -66,21 +65,5 @@ impl Raft {
             if copying.is_none() { upto } else { 0 }
         };
         agreed(self.log.voters(), whole_upto).min(self.commit)
-    }
-
-    /// At a leader that is not handing over: the fit voter with the longest log among those that answer.
-    pub fn best_heir(&self, now: Time, is_fit: impl Fn(Seat) -> bool) -> Option<Seat> {
-        let Role::Leading(reign) = &self.role else { return None };
-        let voters = self
-            .log
-            .voters()
-            .iter()
-            .filter(|seat| self.goal.voters.contains(seat) && is_fit(**seat));
-        let peers = voters.filter_map(|seat| reign.peer(*seat));
-        let heard = peers.filter(|peer| peer.heard_at.is_some_and(|at| now < at.plus_ms(2 * BEAT_MS)));
-        let best = heard
-            .filter(|peer| peer.matched >= self.commit)
-            .max_by_key(|peer| peer.matched)?;
-        reign.heir.is_none().then_some(best.seat)
     }
 }

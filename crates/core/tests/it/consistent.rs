@@ -188,7 +188,7 @@ fn waiters_keep_their_order_over_a_change_of_leader_and_one_that_has_gone_takes_
         cluster.begin(node, call("BLPOP q 0"))
     });
     cluster.cut(leader);
-    cluster.run_for_ms(3_000);
+    cluster.run_for_ms(4_000);
     cluster.step(a, Input::Abandon(gone));
     cluster.deliver();
     assert_eq!(cluster.call(b, "RPUSH q x y z"), Ok(Reply::Integer(3)));
@@ -207,4 +207,53 @@ fn a_bucket_that_is_dropped_ends_its_waits_and_leaves_no_record() {
     cluster.decide(|_| cluster::Command::Drop(STRONG));
     assert!(cluster.reply_to(waiter).is_err());
     cluster.run_until(|cluster| cluster.disks.values().all(|disk| disk.records.is_empty()));
+}
+
+/// A member got its vote only at a moment at which it had the last committed entry.
+#[test]
+fn a_newcomer_that_is_always_a_little_behind_gets_its_vote() {
+    let (mut cluster, [first]) = Cluster::counting();
+    cluster.join();
+    cluster.is_slow = true;
+    cluster.plan();
+    for _ in 0..400 {
+        cluster.begin(first, call("INCR a"));
+        cluster.run_for_ms(20);
+    }
+    assert_eq!(cluster.view(first).voters.len(), 2);
+}
+
+/// The leader chose the first voter with the whole log again and again, and served nobody meanwhile.
+#[test]
+fn a_leader_that_is_to_leave_does_not_hand_over_to_a_silent_member() {
+    let (mut cluster, [leader, silent, other]) = Cluster::counting();
+    cluster.join();
+    cluster.down.push(silent);
+    cluster.decide(|expected| cluster::Command::Wish {
+        expected,
+        capacities: vec![(leader, 0)],
+        removed: Vec::new(),
+        awaited: 0,
+    });
+    cluster.plan();
+    cluster.run_until(|cluster| !cluster.copy(leader).is_leading);
+    assert_eq!(cluster.call(other, "INCR a"), Ok(Reply::Integer(2)));
+}
+
+#[test]
+fn a_damaged_record_in_the_only_copy_does_not_keep_the_others_from_being_copied() {
+    let (mut cluster, [first]) = Cluster::counting();
+    let disk = cluster.disks.get_mut(&first).expect("a disk");
+    disk.damaged = disk
+        .records
+        .keys()
+        .filter(|key| key.as_bytes().ends_with(b"a"))
+        .cloned()
+        .collect();
+    assert!(matches!(cluster.call(first, "INCR a"), Ok(Reply::Error(_))));
+    assert_eq!(cluster.call(first, "INCR b"), Ok(Reply::Integer(1)));
+    let second = cluster.join();
+    cluster.rebalance();
+    assert_eq!(cluster.call(second, "INCR b"), Ok(Reply::Integer(2)));
+    assert_eq!(cluster.nodes[&first].stats().lost_records, 1);
 }
