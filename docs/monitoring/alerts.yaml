@@ -146,6 +146,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reaches no majority of the voters: members and buckets can't change"
           action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
+      - alert: TorcBucketStopped
+        expr: max by (bucket) (torc_raft_has_leader) == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The consistent bucket {{ $labels.bucket }} has no leader, and answers nothing"
+          action: "Run torc cluster status: the bucket's line names the missing nodes, and says what to do."
+      - alert: TorcBucketDegraded
+        expr: max by (bucket) (torc_raft_voters_missing) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The consistent bucket {{ $labels.bucket }} lacks a voter"
+          action: "Start or replace the node that torc cluster status names, before another one fails."
       - alert: TorcChangeBlocked
         expr: torc_cluster_blocked == 1
         for: 15m

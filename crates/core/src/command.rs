@@ -333,6 +333,25 @@ impl Command {
         }
     }
 
+    /// The same, or the first key of a call.
+    #[must_use]
+    pub fn first_key(&self) -> Option<Bytes> {
+        match self {
+            Self::Call(call) => call.job.first_key(),
+            other => other.key().cloned(),
+        }
+    }
+
+    /// True if it may write a key, and its outcome can be long or part of a long one.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        match self {
+            Self::Call(call) => call.job.may_write(),
+            Self::Batch(batch) => batch.commands.iter().any(Self::may_write),
+            other => other.write().is_some(),
+        }
+    }
+
     /// The bucket that the command works on; `None` for a batch.
     #[must_use]
     pub fn bucket(&self) -> Option<BucketId> {

@@ -116,7 +116,7 @@ impl Head {
 }
 
 impl Kind {
-    const ALL: [Self; 6] = [
+    pub const ALL: [Self; 6] = [
         Self::String,
         Self::Hash,
         Self::List,

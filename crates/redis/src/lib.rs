@@ -5,6 +5,7 @@
 //! Commands are `async fn`s that serve as coroutines, without a runtime. `docs/consistent-records.md` shows the records.
 
 mod answers;
+mod backup;
 mod codec;
 mod collection;
 mod commands;
@@ -30,8 +31,10 @@ mod watch;
 mod word;
 
 pub use answers::CallId;
+pub use backup::Piece;
 pub use commands::SHARD_CHANNEL_PREFIX;
 pub use commands::collections::streams::{pin_job, pinned};
+pub use commands::names_revision;
 pub use database::Database;
 pub use interpreter::Interpreter;
 pub use job::{Job, JobBuilder};

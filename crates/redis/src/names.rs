@@ -60,6 +60,11 @@ pub fn answer(caller: u64, slot: u32) -> Name {
     joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &slot.to_be_bytes()])
 }
 
+/// The answer to a write with a request id. It lies among the answers to calls, and is tidied with them.
+pub fn request(hash: u64, key: &[u8]) -> Name {
+    joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
+}
+
 /// A name that FLUSHDB leaves alone.
 pub fn lasting(space: u8, rest: &[u8]) -> Name {
     joined(&front(0, b'L', space.into()), &[rest])

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, Mode};
 use crate::cluster::{Cluster, Conditions};
+use crate::consistent::GroupView;
 use crate::gossip::member::Usage;
 use crate::id::NodeId;
 use crate::quorum::{Home, Need, QuorumSize};
@@ -31,7 +32,7 @@ pub struct Survey {
 /// Why requests would fail without a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Needed<'a> {
-    /// A bucket whose own r or w could not be met.
+    /// A bucket whose own r or w, or whose majority, could not be met.
     pub bucket: &'a Bucket,
     /// Other homes that are away, full or not ready. If there are none, the bucket's quorums always need the node.
     pub unfit: Vec<NodeId>,
@@ -103,6 +104,29 @@ impl Survey {
                     let unfit = others.filter(|home| !self.is_fit(*home)).collect();
                     return Err(Needed { bucket, unfit });
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether every group of a consistent bucket keeps a majority of its voters without this node.
+    ///
+    /// # Errors
+    /// The first bucket for which that is not so.
+    pub fn groups_may_lose<'a>(&self, node: NodeId, groups: &[GroupView], ring: &'a Ring) -> Result<(), Needed<'a>> {
+        for group in groups
+            .iter()
+            .filter(|group| group.is_founded && group.electorate().contains(&node))
+        {
+            let others = group.electorate().iter().filter(|voter| **voter != node);
+            let (fit, unfit): (BTreeSet<NodeId>, _) = others.partition(|voter| self.is_fit(**voter));
+            if fit.len() * 2 <= group.electorate().len()
+                && let Some(bucket) = ring.catalog().bucket(group.bucket)
+            {
+                return Err(Needed {
+                    bucket,
+                    unfit: Vec::from_iter(unfit),
+                });
             }
         }
         Ok(())

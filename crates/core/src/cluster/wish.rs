@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::bucket::Mode;
 use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Plan, Refusal, Survey};
 use crate::id::NodeId;
 use crate::limits::CLUSTER_MEMBERS_MAX;
@@ -214,7 +215,8 @@ impl Cluster {
     pub fn losses(&self, removed: &[NodeId]) -> Vec<Loss> {
         let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);
         let lost = |part: &Part| part.readers().iter().filter(is_lost).count();
-        let losses = self.buckets().filter_map(|(bucket, placement)| {
+        let available = self.buckets().filter(|(bucket, _)| bucket.mode == Mode::Available);
+        let losses = available.filter_map(|(bucket, placement)| {
             let parts = &self.placements.get(placement)?.parts;
             Some(Loss {
                 bucket: bucket.name.clone(),

@@ -54,6 +54,24 @@ pub struct CopyView {
     pub log_bytes: u64,
 }
 
+impl GroupView {
+    /// The voters, or the homes while this node knows no voters.
+    #[must_use]
+    pub fn electorate(&self) -> &[NodeId] {
+        if self.voters.is_empty() {
+            &self.homes
+        } else {
+            &self.voters
+        }
+    }
+
+    /// True if this node has all records and a vote.
+    #[must_use]
+    pub fn is_sound_here(&self) -> bool {
+        self.copy.is_some_and(|copy| copy.is_whole && copy.is_voter)
+    }
+}
+
 impl Groups {
     /// All consistent buckets.
     #[must_use]

@@ -33,6 +33,8 @@ pub struct Batch {
     /// First items on their keys that wait for room.
     later: VecDeque<usize>,
     outcomes: Vec<Option<Outcome>>,
+    /// For each item: it may have written, so its outcome is never dropped to make room.
+    may_write: Vec<bool>,
     left: usize,
     /// What reads have found, and the room that it takes.
     found_bytes: usize,
@@ -86,7 +88,11 @@ impl Batch {
         if let Event::Child(index, outcome) = event
             && self.outcomes.get(index).is_some_and(Option::is_none)
         {
-            self.outcomes[index] = Some(self.keep(outcome, site));
+            self.outcomes[index] = Some(if self.may_write[index] && matches!(outcome, Outcome::Replies(..)) {
+                outcome
+            } else {
+                self.keep(outcome, site)
+            });
             self.left -= 1;
             if let Some(next) = self.next_on_key[index].or_else(|| self.later.pop_front()) {
                 self.begin(next, site);
@@ -109,12 +115,13 @@ impl Batch {
         let mut next_on_key = vec![None; count];
         let mut first = VecDeque::with_capacity(count);
         for (index, item) in commands.iter().enumerate() {
-            let key = item.key().zip(item.bucket()).map(|(key, bucket)| (bucket, key.clone()));
+            let key = item.bucket().zip(item.first_key());
             match key.and_then(|key| last_on_key.insert(key, index)) {
                 Some(before) => next_on_key[before] = Some(index),
                 None => first.push_back(index),
             }
         }
+        let may_write = commands.iter().map(Command::may_write).collect();
         let waiting = commands.into_iter().map(Some).collect();
         let mut batch = Self {
             meta,
@@ -122,6 +129,7 @@ impl Batch {
             next_on_key,
             later: first,
             outcomes: vec![None; count],
+            may_write,
             left: count,
             found_bytes: 0,
             share: None,
@@ -146,7 +154,7 @@ impl Batch {
         };
         let origin = Origin::Child(self.meta.id, index);
         match &self.no_more_reads {
-            Some(cause) if command.write().is_none() => {
+            Some(cause) if !command.may_write() => {
                 site.finish(origin, Outcome::Failed(Failure::refused(cause.clone())));
             }
             Some(_) | None => site.begin(origin, command, self.meta.deadline),
@@ -187,7 +195,8 @@ impl Batch {
         let found = self
             .outcomes
             .iter_mut()
-            .flatten()
+            .zip(&self.may_write)
+            .filter_map(|(outcome, may_write)| outcome.as_mut().filter(|_| !may_write))
             .filter(|outcome| outcome.found_bytes() > 0);
         found.for_each(|outcome| *outcome = refused());
         refused()

@@ -86,6 +86,9 @@ impl Node {
             }
             return Err(told);
         }
+        if let Some(name) = self.group_being_copied() {
+            return Err(format!("bucket '{name}' is being copied from its leader"));
+        }
         // If another data centre is lost, a load balancer must still find the nodes of this one.
         let places = &self.site.places;
         let near = || {
@@ -274,6 +277,19 @@ impl Node {
             + self.hints.in_flight()
             + self.replica.in_flight()
             + self.site.locks.len()
+    }
+
+    /// A group without a leader does not count: it must not take this node away from the clients of other buckets.
+    fn group_being_copied(&self) -> Option<&str> {
+        let cluster = self.ring().cluster();
+        let lacking = self.groups().into_iter().find(|group| {
+            let part = cluster
+                .place_of_group(group.bucket)
+                .and_then(|place| cluster.part(place));
+            let stays = part.is_some_and(|part| part.homes.contains(&self.id())) && group.homes.contains(&self.id());
+            stays && group.leader.is_some() && !group.is_sound_here()
+        })?;
+        Some(&self.site.catalog.bucket(lacking.bucket)?.name)
     }
 
     /// The groups of all consistent buckets.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::HeaderValue;
 use serde::Deserialize;
+use torc_core::bucket::{Bucket, Mode};
 use torc_core::causality::Value;
 use torc_core::command::{Batch, Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, TTL_SECONDS_MAX};
@@ -16,11 +17,12 @@ use torc_core::outcome::{Answered, Found, Outcome};
 use torc_core::quorum::QuorumSize;
 use torc_core::seal::Seal;
 
+use crate::http::consistent::{self, Access, Awaited, Conditions};
 use crate::http::json;
 use crate::http::names::NodeNames;
 use crate::http::object::Object;
 use crate::http::percent;
-use crate::http::plan::{content_type_of, context_of, delete_context, ttl_at};
+use crate::http::plan::{content_type_of, context_of, delete_context, needs_agreement, ttl_at};
 use crate::http::problem::{Code, Problem, result_too_large};
 use crate::http::rendering::{Kind, Rendering, nothing_there};
 use crate::http::reply::HttpReply;
@@ -31,6 +33,8 @@ use crate::http::route::{Planned, Request};
 pub(crate) enum Slot {
     /// It was asked; its outcome comes, with a context under this seal.
     Asked(Seal),
+    /// It was asked of a consistent bucket.
+    Called(Awaited),
     /// It was refused.
     Refused(Problem),
 }
@@ -62,6 +66,8 @@ struct Item<'a> {
     context: Option<Cow<'a, str>>,
     ttl: Option<u64>,
     blind: Option<bool>,
+    if_match: Option<String>,
+    if_none_match: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -108,9 +114,9 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     let mut commands = Vec::with_capacity(body.operations.len());
     for Object(item) in &body.operations {
         slots.push(match command(item, options, request) {
-            Ok((command, seal)) => {
+            Ok((command, slot)) => {
                 commands.push(command);
-                Slot::Asked(seal)
+                slot
             }
             Err(problem) => Slot::Refused(problem),
         });
@@ -124,6 +130,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
 /// One result for each slot. Values past `bytes_max` of answer are not told; their results say so.
 pub(crate) fn reply(slots: Vec<Slot>, outcomes: Vec<Outcome>, bytes_max: usize, nodes: &impl NodeNames) -> HttpReply {
     let mut outcomes = outcomes.into_iter();
+    let mut next = || outcomes.next().expect("every operation that was asked has an outcome");
     let mut weakest: Option<Answered> = None;
     let mut body = String::with_capacity(64 + slots.len() * 128);
     body.push_str("{\"results\":[");
@@ -133,10 +140,8 @@ pub(crate) fn reply(slots: Vec<Slot>, outcomes: Vec<Outcome>, bytes_max: usize, 
         }
         let answered = match slot {
             Slot::Refused(problem) => push_problem(&problem, &mut body),
-            Slot::Asked(seal) => {
-                let outcome = outcomes.next().expect("every operation that was asked has an outcome");
-                push_outcome(outcome, &seal, bytes_max, nodes, &mut body)
-            }
+            Slot::Asked(seal) => push_outcome(next(), &seal, bytes_max, nodes, &mut body),
+            Slot::Called(awaited) => consistent::push_result(&awaited, next(), bytes_max, &mut body),
         };
         if let Some(answered) = answered
             && weakest.is_none_or(|known| answered.answered < known.answered)
@@ -207,7 +212,7 @@ fn push_found(found: &Found, seal: &Seal, bytes_max: usize, nodes: &impl NodeNam
     push_answered(found.answered, out);
 }
 
-fn push_problem(problem: &Problem, out: &mut String) -> Option<Answered> {
+pub(crate) fn push_problem(problem: &Problem, out: &mut String) -> Option<Answered> {
     push_status(problem.code.status(), out);
     out.push(',');
     problem.push_fields(out);
@@ -215,13 +220,13 @@ fn push_problem(problem: &Problem, out: &mut String) -> Option<Answered> {
     problem.quorum.map(|quorum| quorum.1)
 }
 
-fn push_status(status: StatusCode, out: &mut String) {
+pub(crate) fn push_status(status: StatusCode, out: &mut String) {
     out.push_str("{\"status\":");
     json::push_number(u64::from(status.as_u16()), out);
 }
 
 /// The answers that count; closes the result.
-fn push_answered(answered: Answered, out: &mut String) {
+pub(crate) fn push_answered(answered: Answered, out: &mut String) {
     out.push_str(",\"answered\":");
     json::push_number(u64::from(answered.answered), out);
     out.push_str(",\"n\":");
@@ -229,7 +234,7 @@ fn push_answered(answered: Answered, out: &mut String) {
     out.push_str(if answered.sloppy { ",\"sloppy\":true}" } else { "}" });
 }
 
-fn command(item: &Item<'_>, options: Options, request: &Request<'_>) -> Result<(Command, Seal), Problem> {
+fn command(item: &Item<'_>, options: Options, request: &Request<'_>) -> Result<(Command, Slot), Problem> {
     refuse_fields(item)?;
     let bucket = request
         .catalog
@@ -240,14 +245,28 @@ fn command(item: &Item<'_>, options: Options, request: &Request<'_>) -> Result<(
         key: bytes("key", &item.key)?,
         sort: bytes("sort", item.sort.as_deref().unwrap_or_default())?,
     };
+    if bucket.mode == Mode::Consistent {
+        return call(item, bucket, target, options);
+    }
+    if item.if_match.is_some() || item.if_none_match.is_some() {
+        return Err(needs_agreement("a condition", bucket));
+    }
     let seal = request.seal(bucket, &target);
     let context = item.context.as_ref();
     let context = context
         .map(|text| context_of(text.as_bytes(), &seal, request))
         .transpose()?;
     let (action, context) = match item.op {
-        Op::Get => return Ok((Command::Get(Get { target, options }), seal)),
-        Op::Put => (value(item, request)?, context.unwrap_or(PutContext::Blind)),
+        Op::Get => return Ok((Command::Get(Get { target, options }), Slot::Asked(seal))),
+        Op::Put => {
+            let ttl = item
+                .ttl
+                .map_or(Ttl::BucketDefault, |seconds| ttl_at(request.now, seconds));
+            (
+                PutAction::Value(value(item)?, ttl),
+                context.unwrap_or(PutContext::Blind),
+            )
+        }
         Op::Delete => {
             let context = delete_context(bucket, context, item.blind == Some(true))?;
             (PutAction::Delete, context)
@@ -260,10 +279,22 @@ fn command(item: &Item<'_>, options: Options, request: &Request<'_>) -> Result<(
         request: None,
         options,
     };
-    Ok((Command::Put(put), seal))
+    Ok((Command::Put(put), Slot::Asked(seal)))
 }
 
-fn value(item: &Item<'_>, request: &Request<'_>) -> Result<PutAction, Problem> {
+fn call(item: &Item<'_>, bucket: &Bucket, target: Target, options: Options) -> Result<(Command, Slot), Problem> {
+    let mut access = Access::new(bucket, target.key, &target.sort, item.context.is_some())?;
+    access.conditions = Conditions::of_fields(item.if_match.as_deref(), item.if_none_match.as_deref())?;
+    let (job, awaited) = match item.op {
+        Op::Get => access.get(true),
+        Op::Put => access.put(&value(item)?, item.ttl)?,
+        Op::Delete => access.delete(),
+    };
+    Ok((consistent::call(bucket, job, options)?, Slot::Called(awaited)))
+}
+
+/// The value of a put whose fields are all legal.
+fn value(item: &Item<'_>) -> Result<Value, Problem> {
     let text = item
         .value
         .as_deref()
@@ -275,19 +306,14 @@ fn value(item: &Item<'_>, request: &Request<'_>) -> Result<PutAction, Problem> {
     if HeaderValue::from_str(content_type).is_err() {
         return Err(Problem::bad_request("'content_type' is not a legal header value"));
     }
-    let ttl = match item.ttl {
-        None => Ttl::BucketDefault,
-        Some(seconds @ 1..=TTL_SECONDS_MAX) => ttl_at(request.now, seconds),
-        Some(seconds) => {
-            let text = format!("'ttl' is {seconds}; it can be whole seconds, 1 to {TTL_SECONDS_MAX}");
-            return Err(Problem::bad_request(text));
-        }
-    };
-    let value = Value {
+    if let Some(seconds) = item.ttl.filter(|seconds| !(1..=TTL_SECONDS_MAX).contains(seconds)) {
+        let text = format!("'ttl' is {seconds}; it can be whole seconds, 1 to {TTL_SECONDS_MAX}");
+        return Err(Problem::bad_request(text));
+    }
+    Ok(Value {
         data: Bytes::from(data),
         content_type: content_type_of(content_type.as_bytes()),
-    };
-    Ok(PutAction::Value(value, ttl))
+    })
 }
 
 /// A field that its operation would ignore is a mistake that somebody should hear of.

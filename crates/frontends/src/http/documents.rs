@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use torc_core::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
+use torc_core::consistent::place_of;
 use torc_core::ring::{Ring, placement_hash};
 
 use crate::http::cluster::PlacementView;
@@ -104,10 +105,11 @@ pub struct RingView {
 }
 
 impl RingView {
-    /// Where a key of a bucket lives.
+    /// Where a key of a bucket lives. All keys of a consistent bucket live with its group, and nobody stands in.
     #[must_use]
     pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
-        let partition = ring.partitions().of_hash(placement_hash(&bucket.name, key));
+        let of_key = ring.partitions().of_hash(placement_hash(&bucket.name, key));
+        let partition = place_of(ring, bucket.id).map_or(of_key, |place| place.0);
         let preference = ring.preference_list((partition, bucket.id));
         Self {
             partition: partition.0,
@@ -120,6 +122,7 @@ impl RingView {
             fallbacks: preference
                 .fallbacks
                 .iter()
+                .filter(|_| bucket.mode == Mode::Available)
                 .map(|&node| names::node(node, ring))
                 .collect(),
         }

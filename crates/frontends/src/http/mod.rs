@@ -5,6 +5,7 @@
 mod admin;
 mod batch;
 mod cluster;
+mod consistent;
 mod dates;
 mod documents;
 mod faults;
@@ -30,7 +31,8 @@ mod tests;
 
 pub use admin::PaceView;
 pub use cluster::{
-    BucketChange, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueView, may_stop,
+    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueView,
+    RescueWish, may_stop,
 };
 pub use dates::rfc3339;
 pub use documents::{BucketView, BucketsView, RingView};

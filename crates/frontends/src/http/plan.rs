@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
-use torc_core::bucket::{Bucket, Conflict, Mode};
+use torc_core::bucket::{Bucket, Conflict};
 use torc_core::causality::{Value, codec, token};
 use torc_core::command::{
     Command, Get, Import, Inspect, Keys, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Target, Ttl,
@@ -76,13 +76,11 @@ pub(crate) fn delete_context(
             "blind=true says that there is no context, and one is given; leave one of them out",
         )),
         Some(context) => Ok(context),
-        None if bucket.conflict == Conflict::Siblings && bucket.mode == Mode::Available && !is_blind => {
-            Err(Problem::new(
-                Code::BadContext,
-                "a delete in a bucket that keeps siblings removes what its context has seen, and none is given; GET the \
+        None if bucket.conflict == Conflict::Siblings && !is_blind => Err(Problem::new(
+            Code::BadContext,
+            "a delete in a bucket that keeps siblings removes what its context has seen, and none is given; GET the \
                  key and send its Torc-Context, or say blind=true to add a tombstone beside what is there",
-            ))
-        }
+        )),
         None => Ok(PutContext::Blind),
     }
 }
@@ -121,11 +119,7 @@ pub(crate) fn keys(
     let start = if query.start.is_empty() {
         KeysStart::Beginning
     } else {
-        let name = seal.broken(&query.start).ok_or_else(|| {
-            Problem::bad_request(
-                "the query parameter 'start' is no `next` that a page of this bucket gave; start without it",
-            )
-        })?;
+        let name = seal.broken(&query.start).ok_or_else(bad_cursor)?;
         KeysStart::At(query.start.slice_ref(name))
     };
     let command = Command::Keys(Keys {
@@ -138,6 +132,10 @@ pub(crate) fn keys(
         command,
         rendering: Rendering::new(Kind::Keys(seal), None, request.is_head),
     })
+}
+
+pub(crate) fn bad_cursor() -> Problem {
+    Problem::bad_request("the query parameter 'start' is no `next` that a page of this bucket gave; start without it")
 }
 
 /// `GET /v1/inspect/{bucket}/{key}`.
@@ -227,7 +225,7 @@ fn write(
     })
 }
 
-fn target(bucket: &Bucket, key: &str, sort: Bytes) -> Result<Target, Problem> {
+pub(crate) fn target(bucket: &Bucket, key: &str, sort: Bytes) -> Result<Target, Problem> {
     let key = percent::decode(key).map_err(|error| Problem::bad_request(format!("the key: {error}")))?;
     Ok(Target {
         bucket: bucket.id,
@@ -249,7 +247,7 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a Head
 }
 
 /// Exactly `application/json`: a browser's or a library's list of everything it knows is no wish.
-fn wants_json(headers: &HeaderMap) -> bool {
+pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
     let is_json = |value: &HeaderValue| value.as_bytes().trim_ascii().eq_ignore_ascii_case(b"application/json");
     values.next().is_some_and(is_json) && values.next().is_none()
@@ -284,7 +282,7 @@ pub(crate) fn request_id(headers: &HeaderMap) -> Result<(Option<ClientRequestId>
     }
 }
 
-fn content_type(headers: &HeaderMap) -> Result<Bytes, Problem> {
+pub(crate) fn content_type(headers: &HeaderMap) -> Result<Bytes, Problem> {
     let value = only(headers, &CONTENT_TYPE)?;
     Ok(value.map_or_else(Bytes::new, |value| content_type_of(value.as_bytes())))
 }
@@ -294,16 +292,16 @@ fn refuse_conditions(bucket: &Bucket, headers: &HeaderMap) -> Result<(), Problem
     let name = [IF_MATCH, IF_NONE_MATCH]
         .into_iter()
         .find(|name| headers.contains_key(name));
-    match (name, bucket.mode) {
-        (Some(name), Mode::Available) => Err(Problem::new(
-            Code::WrongMode,
-            format!(
-                "the header {name} needs agreement, and bucket '{}' is available (consistent ones are not in this version); use \
-                 Torc-Context",
-                bucket.name
-            ),
-        )),
-        // The core says that consistent buckets are not in this version.
-        (Some(_), Mode::Consistent) | (None, _) => Ok(()),
-    }
+    name.map_or(Ok(()), |name| {
+        Err(needs_agreement(&format!("the header {name}"), bucket))
+    })
+}
+
+/// 409 for what an available bucket can't do.
+pub(crate) fn needs_agreement(what: &str, bucket: &Bucket) -> Problem {
+    let text = format!(
+        "{what} needs agreement, and bucket '{}' is available; use a consistent bucket such as 'strong'",
+        bucket.name
+    );
+    Problem::new(Code::WrongMode, text)
 }

@@ -38,7 +38,9 @@ pub enum Code {
     RingChanged,
     /// The cluster is in no state for this change.
     ChangeRefused,
-    /// What was to be new exists.
+    /// Another owner holds the lock.
+    LockHeld,
+    /// A condition does not hold, or a token does not hold its lock.
     PreconditionFailed,
     /// The value is longer than its bucket allows.
     ValueTooLarge,
@@ -64,7 +66,7 @@ pub enum Code {
 
 impl Code {
     /// All codes.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::BadRequest,
         Self::BadContext,
         Self::ForeignOrigin,
@@ -76,6 +78,7 @@ impl Code {
         Self::RequestIdReused,
         Self::RingChanged,
         Self::ChangeRefused,
+        Self::LockHeld,
         Self::PreconditionFailed,
         Self::ValueTooLarge,
         Self::KeyTooLarge,
@@ -104,6 +107,7 @@ impl Code {
             Self::RequestIdReused => "request_id_reused",
             Self::RingChanged => "ring_changed",
             Self::ChangeRefused => "change_refused",
+            Self::LockHeld => "lock_held",
             Self::PreconditionFailed => "precondition_failed",
             Self::ValueTooLarge => "value_too_large",
             Self::KeyTooLarge => "key_too_large",
@@ -130,6 +134,7 @@ impl Code {
             | Self::TooManySiblings
             | Self::RequestIdReused
             | Self::RingChanged
+            | Self::LockHeld
             | Self::ChangeRefused => StatusCode::CONFLICT,
             Self::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
             Self::ValueTooLarge | Self::KeyTooLarge | Self::BodyTooLarge | Self::ResultTooLarge => {

@@ -48,6 +48,12 @@ pub enum Parameter {
     Bucket,
     /// `context`: a token to be looked into.
     Context,
+    /// `ttl_ms` of a lock.
+    TtlMs,
+    /// `owner` of a lock.
+    Owner,
+    /// `token` of a lock.
+    Token,
 }
 
 impl Parameter {
@@ -69,6 +75,9 @@ impl Parameter {
             Self::Limit => "limit",
             Self::Bucket => "bucket",
             Self::Context => "context",
+            Self::TtlMs => "ttl_ms",
+            Self::Owner => "owner",
+            Self::Token => "token",
         }
     }
 
@@ -76,7 +85,7 @@ impl Parameter {
     #[must_use]
     pub fn is_required(self) -> bool {
         match self {
-            Self::Key | Self::Bucket | Self::Context => true,
+            Self::Key | Self::Bucket | Self::Context | Self::TtlMs | Self::Owner | Self::Token => true,
             Self::Sort
             | Self::R
             | Self::W
@@ -107,6 +116,9 @@ impl Parameter {
             Self::Limit => format!("1 to {PAGE_ITEMS_MAX}"),
             Self::Bucket => "a bucket's name".into(),
             Self::Context => "a context token".into(),
+            Self::TtlMs => format!("milliseconds, 1 to {}", TTL_SECONDS_MAX * 1_000),
+            Self::Owner => "percent-encoded bytes, at least one".into(),
+            Self::Token => "the number that came with the lock".into(),
         }
     }
 }
@@ -153,6 +165,12 @@ pub struct Query {
     pub bucket: String,
     /// `context`.
     pub context: Option<ClientContext>,
+    /// `ttl_ms`.
+    pub ttl_ms: u64,
+    /// `owner`.
+    pub owner: Bytes,
+    /// `token`.
+    pub token: u64,
 }
 
 impl Query {
@@ -245,12 +263,11 @@ impl Query {
             Parameter::StartCursor => {
                 self.start = URL_SAFE_NO_PAD.decode(value).map_err(|_| bad())?.into();
             }
-            Parameter::Key => {
-                self.key = bytes()?;
-                if self.key.is_empty() {
-                    return Err(bad());
-                }
-            }
+            Parameter::Key | Parameter::Owner if value.is_empty() => return Err(bad()),
+            Parameter::Key => self.key = bytes()?,
+            Parameter::Owner => self.owner = bytes()?,
+            Parameter::TtlMs => self.ttl_ms = number(value, TTL_SECONDS_MAX * 1_000).ok_or_else(bad)?,
+            Parameter::Token => self.token = number(value, i64::MAX as u64).ok_or_else(bad)?,
             Parameter::Bucket => self.bucket = String::from_utf8_lossy(&bytes()?).into_owned(),
             Parameter::R => self.r = Some(QuorumSize::parse(value).ok_or_else(bad)?),
             Parameter::W => self.w = Some(QuorumSize::parse(value).ok_or_else(bad)?),

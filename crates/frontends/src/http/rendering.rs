@@ -16,6 +16,7 @@ use torc_core::outcome::{
 use torc_core::seal::Seal;
 
 use crate::http::batch::{self, Slot};
+use crate::http::consistent::Awaited;
 use crate::http::json::{self, OCTET_STREAM};
 use crate::http::names::NodeNames;
 use crate::http::problem::{Code, Problem};
@@ -42,6 +43,8 @@ pub(crate) enum Kind {
     /// With that of the bucket.
     Keys(Seal),
     Batch(Vec<Slot>),
+    /// Anything in a consistent bucket.
+    Call(Awaited),
     Export,
     Inspect {
         bucket: Arc<Bucket>,
@@ -68,6 +71,7 @@ impl Rendering {
     pub fn reply(self, outcome: Outcome, nodes: &impl NodeNames) -> HttpReply {
         let mut reply = match (self.kind, outcome) {
             (Kind::Batch(slots), Outcome::Batch(outcomes)) => batch::reply(slots, outcomes, GATHER_BYTES_MAX, nodes),
+            (Kind::Call(awaited), outcome) => awaited.reply(outcome),
             (kind, Outcome::Failed(failure)) => failed(&kind, failure).reply(),
             (Kind::Value { wants_json, seal }, Outcome::Found(found)) => value(*found, wants_json, &seal, nodes),
             (Kind::Written(seal), Outcome::Written(written)) => acknowledged(&written, &seal),
@@ -98,7 +102,7 @@ impl Rendering {
 /// What became of a read is never unknown: it changed nothing.
 fn failed(kind: &Kind, failure: Failure) -> Problem {
     let certainty = match kind {
-        Kind::Written(_) | Kind::Batch(_) => failure.certainty,
+        Kind::Written(_) | Kind::Batch(_) | Kind::Call(_) => failure.certainty,
         Kind::Value { .. } | Kind::SortKeys(_) | Kind::Keys(_) | Kind::Export | Kind::Inspect { .. } => {
             Certainty::NotApplied
         }
@@ -189,7 +193,7 @@ fn acknowledged(written: &Written, seal: &Seal) -> HttpReply {
 }
 
 /// As the client gave it. Bytes that no header may hold (they came by another protocol) are not repeated.
-fn content_type(stored: &Bytes) -> HeaderValue {
+pub(crate) fn content_type(stored: &Bytes) -> HeaderValue {
     if stored.is_empty() {
         return HeaderValue::from_static(OCTET_STREAM);
     }

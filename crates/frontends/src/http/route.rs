@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::{HeaderMap, Method};
 use torc_core::background::{PaceChange, Work};
-use torc_core::bucket::{Bucket, Catalog};
+use torc_core::bucket::{Bucket, Catalog, Mode};
 use torc_core::causality::ClientContext;
 use torc_core::command::{Command, KeysWant, Target};
 use torc_core::limits::{BATCH_BYTES_MAX, IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
@@ -22,7 +22,7 @@ use crate::http::query::Query;
 use crate::http::rendering::Rendering;
 use crate::http::reply::{HttpReply, names};
 use crate::http::table::{Endpoint, Operation, Resource, find};
-use crate::http::{batch, openapi, percent, plan};
+use crate::http::{batch, consistent, openapi, percent, plan};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
 const UNUSED_BODY_BYTES_MAX: usize = 64 << 10;
@@ -129,7 +129,11 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
             bucket_of(bucket, catalog).map_or(UNUSED_BODY_BYTES_MAX, |bucket| bucket.value_bytes_max as usize)
         }
         Some((Endpoint::Batch, _)) => BATCH_BYTES_MAX,
-        Some((Endpoint::ImportRecord, _)) => IMPORT_BYTES_MAX,
+        Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
+            // The job holds the key and the command's name too.
+            Ok(Mode::Consistent) => torc_redis::JOB_BYTES_MAX - UNUSED_BODY_BYTES_MAX,
+            Ok(Mode::Available) | Err(_) => IMPORT_BYTES_MAX,
+        },
         Some(_) | None => UNUSED_BODY_BYTES_MAX,
     }
 }
@@ -203,6 +207,13 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
         .operation(method)
         .ok_or_else(|| no_such_method(method, resource))?;
     let query = Query::read(query, operation.parameters)?;
+    if !bucket.is_empty()
+        && let Ok(bucket) = request.bucket(bucket)
+        && bucket.mode == Mode::Consistent
+        && let Some(planned) = consistent::plan(operation.endpoint, &bucket, key, &query, &request)?
+    {
+        return Ok(Route::Command(planned));
+    }
     dispatch(operation, bucket, key, query, request)
 }
 
@@ -224,6 +235,9 @@ fn dispatch(
         Endpoint::Inspect => Route::Command(plan::inspect(bucket, key, query, &request)?),
         Endpoint::ExportRecord => Route::Command(plan::export(bucket, key, query, &request)?),
         Endpoint::ImportRecord => Route::Command(plan::import(bucket, key, query, &request)?),
+        Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => {
+            return Err(plan::needs_agreement("a lock", &*request.bucket(bucket)?));
+        }
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
             Some(context) => Route::Node(NodeRequest::InspectContext(context)),

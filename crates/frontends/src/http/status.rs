@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::http::cluster::{GroupView, MovesView};
+use crate::http::cluster::{BucketGroupView, GroupView, MovesView};
 
 /// The whole document.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
@@ -21,6 +21,8 @@ pub struct StatusView {
     pub reaping: ReapingView,
     /// The cluster group.
     pub group: GroupView,
+    /// The groups of consistent buckets.
+    pub groups: Vec<BucketGroupView>,
     /// Partitions that move to or from this node.
     pub moves: MovesView,
     /// Copies that are being rebuilt.

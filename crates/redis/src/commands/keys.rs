@@ -109,7 +109,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 /// Puts a whole value at a key, and wakes the clients that wait there.
-async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
+pub async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
     if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
         tx.signal(head.kind, key);
     }

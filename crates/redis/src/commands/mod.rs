@@ -4,16 +4,18 @@ mod bitfields;
 mod bits;
 pub mod collections;
 mod expiry;
-mod keys;
+pub mod keys;
 mod lcs;
 mod locks;
 mod scans;
 mod server;
-mod strings;
+pub mod strings;
+pub mod values;
 
 use crate::table::Spec;
 
 pub use server::SHARD_CHANNEL_PREFIX;
+pub use values::names_revision;
 
 pub static FILES: &[&[Spec]] = &[
     collections::algebra::SPECS,
@@ -26,6 +28,7 @@ pub static FILES: &[&[Spec]] = &[
     collections::sort::SPECS,
     collections::sorted_sets::SPECS,
     collections::streams::SPECS,
+    crate::backup::SPECS,
     bitfields::SPECS,
     bits::SPECS,
     expiry::SPECS,
@@ -35,4 +38,5 @@ pub static FILES: &[&[Spec]] = &[
     scans::SPECS,
     server::SPECS,
     strings::SPECS,
+    values::SPECS,
 ];

@@ -123,6 +123,11 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         BucketCommand::Show { name } => {
             let bucket = session.json_of(&path(name))?;
             show(&bucket, session);
+            if !session.json
+                && let Some(group) = session.group_of(name)?
+            {
+                print_line(&format!("{:16} {}", "group", shown(&group["message"])));
+            }
             Ok(())
         }
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
@@ -152,7 +157,8 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
     }
 }
 
-fn path(name: &str) -> String {
+/// The path of a bucket's settings.
+pub fn path(name: &str) -> String {
     format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
 }
 

@@ -71,6 +71,14 @@ impl<J: Send + 'static, R: Send + 'static> Crew<J, R> {
         self.results.recv().expect("this holds a sender itself").map(Some)
     }
 
+    /// Waits for all that is under way.
+    pub fn take_all(&mut self, mut each: impl FnMut(R) -> Result<(), Failure>) -> Result<(), Failure> {
+        while let Some(result) = self.take()? {
+            each(result)?;
+        }
+        Ok(())
+    }
+
     /// From now on a signal that asks this program to end is a failure, so that it can clean up.
     pub fn fail_on_signals(&self) -> std::io::Result<()> {
         use tokio::signal::unix::{SignalKind, signal};

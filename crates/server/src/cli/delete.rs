@@ -5,12 +5,12 @@ use clap::{ArgGroup, Args};
 use http::Method;
 
 use super::failure::{Failure, Intent};
-use super::put::{Before, report};
+use super::put::{Before, etag, report};
 use super::{Session, Sureness, percent, record_path};
 
 /// `torc delete`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("seen").args(["context", "blind"]))]
+#[command(group = ArgGroup::new("seen").args(["context", "blind", "if_match"]))]
 pub struct DeleteArgs {
     /// The bucket
     pub bucket: String,
@@ -30,7 +30,10 @@ pub struct DeleteArgs {
     /// Leave a tombstone beside whatever is there
     #[arg(long)]
     pub blind: bool,
-    /// Makes a retry safe, as for put: needs --context or --blind
+    /// Only if the key has this revision, as `torc get --json` shows it (consistent buckets)
+    #[arg(long, value_name = "REVISION", value_parser = etag)]
+    pub if_match: Option<String>,
+    /// Makes a retry safe, as for put: needs --context, --blind or --if-match
     #[arg(long, value_name = "ID", requires = "seen")]
     pub request_id: Option<String>,
     #[command(flatten)]
@@ -41,10 +44,10 @@ pub struct DeleteArgs {
 pub fn run(args: &DeleteArgs, session: &mut Session) -> Result<(), Failure> {
     let path = record_path(&args.bucket, &args.key);
     let sort = ("sort", args.sort_key.clone());
-    let context = match (&args.context, args.blind) {
+    let context = match (&args.context, args.blind || args.if_match.is_some()) {
         (Some(context), _) => Some(context.clone()),
         (None, true) => None,
-        (None, false) => args.before.context(session, &path, &sort)?,
+        (None, false) => args.before.context(session, &args.bucket, &path, &sort)?,
     };
     let [strict, timeout] = args.sureness.pairs();
     // A key that was never written has no context to give.
@@ -57,6 +60,7 @@ pub fn run(args: &DeleteArgs, session: &mut Session) -> Result<(), Failure> {
     if let Some(id) = &args.request_id {
         headers.push(("torc-request-id", id.as_str()));
     }
+    headers.extend(args.if_match.as_deref().map(|etag| ("if-match", etag)));
     let answer = session.call(Intent::Write, Method::DELETE, &target, &headers, Bytes::new(), &[204])?;
     report(session, &answer);
     Ok(())

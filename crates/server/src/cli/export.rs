@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use torc_core::causality::{Payload, Record, codec};
+use torc_redis::Piece;
 
 use super::crew::Crew;
 use super::failure::{Failure, Intent};
@@ -51,10 +53,16 @@ struct Item {
 }
 
 /// A line of an export. `values` are for people and other programs; an import reads `record` alone.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Line<'a> {
     key: &'a str,
     sort: &'a str,
+    /// The Redis type, in a consistent bucket.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    kind: Option<&'static str>,
+    /// Counts the lines of a key that has several. An import sends these in order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    piece: Option<u64>,
     values: Vec<String>,
     record: &'a str,
 }
@@ -63,6 +71,7 @@ struct Line<'a> {
 struct Part {
     bucket: usize,
     items: Vec<Item>,
+    is_consistent: bool,
 }
 
 /// Lines for a bucket's file.
@@ -86,36 +95,38 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         outputs[lines.bucket].write(&lines.text).map_err(unwritable)
     };
     for (bucket, name) in buckets.iter().enumerate() {
-        let name = percent::encode(name.as_bytes());
-        let (mut start, mut last_key) = (None, String::new());
-        loop {
-            // Of more than half of the homes, as they hold it: less could be an old state.
-            let query = percent::query(&[
-                ("start", start),
-                ("limit", Some(PAGE_ITEMS.to_string())),
-                ("r", Some("quorum".to_owned())),
-                ("strict", Some("true".to_owned())),
-            ]);
-            let mut page = session.patiently(|session| page(session, &format!("/v1/records/{name}{query}")))?;
-            // The head of a hash stands on each page that has fields of it.
-            page.items.retain(|item| {
-                let is_repeated = item.sort.is_empty() && item.key == last_key;
-                last_key.clone_from(&item.key);
-                !is_repeated
-            });
-            let items = page.items;
-            if let Some(lines) = crew.ask(Part { bucket, items })? {
-                write(lines)?;
-            }
-            start = page.next;
-            if start.is_none() {
-                break;
+        match session.group_of(name)? {
+            Some(group) if group["state"] == "unused" && !answers(name, session) => eprintln!(
+                "torc: bucket '{name}' does not answer, and was never used as far as this node knows: its export is empty"
+            ),
+            // The pieces of a key must keep their order.
+            Some(_) => each_page(name, session, |items| {
+                crew.ask(Part {
+                    bucket,
+                    items,
+                    is_consistent: true,
+                })?
+                .map_or(Ok(()), &mut write)?;
+                crew.take_all(&mut write)
+            })?,
+            None => {
+                let mut last_key = String::new();
+                each_page(name, session, |mut items| {
+                    // The head of a hash stands on each page that has fields of it.
+                    items.retain(|item| {
+                        std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
+                    });
+                    crew.ask(Part {
+                        bucket,
+                        items,
+                        is_consistent: false,
+                    })?
+                    .map_or(Ok(()), &mut write)
+                })?;
             }
         }
     }
-    while let Some(lines) = crew.take()? {
-        write(lines)?;
-    }
+    crew.take_all(write)?;
     for output in outputs {
         output.finish().map_err(unwritable)?;
     }
@@ -132,6 +143,34 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     Ok(())
 }
 
+fn each_page(
+    bucket: &str,
+    session: &mut Session,
+    mut take: impl FnMut(Vec<Item>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
+    loop {
+        // Of more than half of the homes, as they hold it: less could be an old state.
+        let query = percent::query(&[
+            ("start", start),
+            ("limit", Some(PAGE_ITEMS.to_string())),
+            ("r", Some("quorum".to_owned())),
+            ("strict", Some("true".to_owned())),
+        ]);
+        let page = session.patiently(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
+        take(page.items)?;
+        start = page.next;
+        if start.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+/// The node may not have heard of a bucket's first use yet, so an unused bucket is asked too.
+fn answers(bucket: &str, session: &mut Session) -> bool {
+    session.json_of(&format!("/v1/keys/{bucket}?limit=1")).is_ok()
+}
+
 fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
     let answer = session.call(Intent::Read, Method::GET, target, &[], Bytes::new(), &[200])?;
     serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
@@ -140,7 +179,7 @@ fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
 /// The buckets to read, and where each goes.
 fn outputs(args: &ExportArgs, session: &mut Session) -> Result<(Vec<String>, Vec<Output>), Failure> {
     if let Some(dir) = &args.all {
-        let buckets = session.available_buckets()?;
+        let buckets = session.buckets()?;
         std::fs::create_dir_all(dir).map_err(unwritable)?;
         let outputs = buckets.iter().map(|bucket| Output::create(&file_of(dir, bucket)));
         let outputs = outputs.collect::<io::Result<_>>().map_err(unwritable)?;
@@ -160,22 +199,9 @@ pub fn file_of(dir: &std::path::Path, bucket: &str) -> PathBuf {
 
 fn lines(part: &Part) -> Result<Lines, Failure> {
     let mut text = Vec::new();
-    for Item { key, sort, record } in &part.items {
-        let unreadable = |error: String| bad_answer(&format!("the record of {key}: {error}"));
-        let stored = STANDARD.decode(record).map_err(|error| unreadable(error.to_string()))?;
-        let values = match codec::decode(&stored.into()).map_err(|error| unreadable(error.to_string()))? {
-            Record::Siblings(record) => {
-                let versions = record.siblings.iter().map(|sibling| &sibling.1);
-                versions.filter_map(|version| value(&version.payload)).collect()
-            }
-            Record::Lww(record) => value(&record.payload).into_iter().collect(),
-        };
-        let line = Line {
-            key,
-            sort,
-            values,
-            record,
-        };
+    for item in &part.items {
+        let line = line(item, part.is_consistent)
+            .map_err(|error| bad_answer(&format!("the record of {}: {error}", item.key)))?;
         serde_json::to_writer(&mut text, &line).expect("texts are legal JSON");
         text.push(b'\n');
     }
@@ -184,6 +210,38 @@ fn lines(part: &Part) -> Result<Lines, Failure> {
         text,
         records: part.items.len() as u64,
     })
+}
+
+fn line(Item { key, sort, record }: &Item, is_consistent: bool) -> anyhow::Result<Line<'_>> {
+    let stored = Bytes::from(STANDARD.decode(record)?);
+    let mut line = Line {
+        key,
+        sort,
+        record,
+        ..Line::default()
+    };
+    line.values = if is_consistent {
+        let piece = Piece::decode(&stored).context("it is damaged, or of a later version")?;
+        line.kind = Some(piece.type_name());
+        line.piece = (piece.number > 0 || !piece.is_last).then_some(piece.number);
+        if piece.is_last && piece.has_changed {
+            eprintln!(
+                "torc: the {} {key} was written while its pieces were read: the export may hold a state that it never had",
+                piece.type_name()
+            );
+        }
+        Vec::from_iter(piece.value().map(|value| STANDARD.encode(value)))
+    } else {
+        match codec::decode(&stored)? {
+            Record::Siblings(record) => record
+                .siblings
+                .iter()
+                .filter_map(|sibling| value(&sibling.1.payload))
+                .collect(),
+            Record::Lww(record) => Vec::from_iter(value(&record.payload)),
+        }
+    };
+    Ok(line)
 }
 
 fn value(payload: &Payload) -> Option<String> {

@@ -66,7 +66,14 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         let bucket = percent::encode(bucket.as_bytes());
         let mut number = 0;
         while let Some(lines) = next_lines(&mut reader, (&bucket, &w), &mut number)? {
-            if let Some(merged) = crew.ask(lines)? {
+            // The pieces of a large key must arrive in order, so this thread sends them all.
+            let has_pieces = String::from_utf8_lossy(&lines.text).contains("\"piece\":");
+            let merged = if has_pieces {
+                Some(merge(session, lines)?)
+            } else {
+                crew.ask(lines)?
+            };
+            if let Some(merged) = merged {
                 progress.add(merged.records, merged.bytes);
             }
         }
@@ -93,7 +100,7 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
         Ok((bucket.to_owned(), Box::new(BufReader::new(file)), bytes))
     };
     if let Some(dir) = &args.all {
-        let buckets = session.available_buckets()?;
+        let buckets = session.buckets()?;
         let files = buckets.iter().map(|bucket| (bucket, file_of(dir, bucket)));
         let there: Vec<_> = files.filter(|(_, path)| path.exists()).collect();
         if there.is_empty() {

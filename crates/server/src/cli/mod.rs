@@ -14,6 +14,7 @@ mod get;
 mod import;
 mod inspect;
 mod list;
+mod lock;
 mod output;
 mod percent;
 mod progress;
@@ -82,8 +83,9 @@ pub enum Command {
     Export(export::ExportArgs),
     /// Merge exported records into a bucket
     Import(import::ImportArgs),
-    /// Locks (not in this version)
-    Lock(Later),
+    /// Take, renew and release locks
+    #[command(subcommand)]
+    Lock(lock::LockCommand),
     /// Watch a key (not in this version)
     Watch(Later),
     /// Verify the data of a cluster (not in this version)
@@ -147,14 +149,18 @@ impl Session {
         }
     }
 
-    /// The names of the buckets that hold data in this version.
-    pub fn available_buckets(&mut self) -> Result<Vec<String>, Failure> {
+    /// The names of all buckets.
+    pub fn buckets(&mut self) -> Result<Vec<String>, Failure> {
         let answer = self.json_of("/v1/buckets")?;
         let buckets = answer["buckets"].as_array().into_iter().flatten();
-        let available = buckets.filter(|bucket| bucket["mode"] == "available");
-        Ok(available
-            .filter_map(|bucket| bucket["name"].as_str().map(str::to_owned))
-            .collect())
+        Ok(buckets.map(|bucket| bucket::shown(&bucket["name"])).collect())
+    }
+
+    /// The group of a bucket as the node sees it; `None` unless the bucket is consistent.
+    pub fn group_of(&mut self, bucket: &str) -> Result<Option<Value>, Failure> {
+        let cluster = self.json_of("/v1/cluster")?;
+        let mut groups = cluster["groups"].as_array().into_iter().flatten();
+        Ok(groups.find(|group| group["bucket"] == bucket).cloned())
     }
 
     /// A GET whose answer is JSON.
@@ -219,7 +225,7 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::Inspect(args) => inspect::run(&args, &mut session),
         Command::Export(args) => export::run(&args, &mut session),
         Command::Import(args) => import::run(&args, &mut session),
-        Command::Lock(_) => Err(Failure::later("torc lock")),
+        Command::Lock(command) => lock::run(&command, &mut session),
         Command::Watch(_) => Err(Failure::later("torc watch")),
         Command::Verify(_) => Err(Failure::later("torc verify")),
     };

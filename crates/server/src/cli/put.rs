@@ -8,11 +8,11 @@ use http::Method;
 use serde_json::json;
 
 use super::failure::{Failure, Intent};
-use super::{Answer, Session, Sureness, percent, print_line, record_path};
+use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path};
 
 /// `torc put`.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("seen").args(["context", "blind"]))]
+#[command(group = ArgGroup::new("seen").args(["context", "blind", "if_match", "if_absent"]))]
 pub struct PutArgs {
     /// The bucket
     pub bucket: String,
@@ -41,8 +41,14 @@ pub struct PutArgs {
     /// Replace nothing: in a bucket with siblings the value stands beside what is there
     #[arg(long)]
     pub blind: bool,
+    /// Only if the key has this revision, as `torc get --json` shows it (consistent buckets)
+    #[arg(long, value_name = "REVISION", value_parser = etag)]
+    pub if_match: Option<String>,
+    /// Only if the key does not exist (consistent buckets)
+    #[arg(long)]
+    pub if_absent: bool,
     /// Makes a retry safe: the same write with this id is answered within ten minutes, not applied again. A retry is the
-    /// same only if it replaces the same: needs --context or --blind
+    /// same only if it replaces the same: needs --context, --blind or a condition
     #[arg(long, value_name = "ID", requires = "seen")]
     pub request_id: Option<String>,
     #[command(flatten)]
@@ -62,10 +68,10 @@ pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     };
     let path = record_path(&args.bucket, &args.key);
     let sort = ("sort", args.sort_key.clone());
-    let context = match (&args.context, args.blind) {
+    let context = match (&args.context, args.blind || args.if_absent || args.if_match.is_some()) {
         (Some(context), _) => Some(context.clone()),
         (None, true) => None,
-        (None, false) => args.before.context(session, &path, &sort)?,
+        (None, false) => args.before.context(session, &args.bucket, &path, &sort)?,
     };
     let [strict, timeout] = args.sureness.pairs();
     let pairs = [
@@ -85,10 +91,19 @@ pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
     if let Some(id) = &args.request_id {
         headers.push(("torc-request-id", id.as_str()));
     }
+    headers.extend(args.if_match.as_deref().map(|etag| ("if-match", etag)));
+    headers.extend(args.if_absent.then_some(("if-none-match", "*")));
     let target = path + &percent::query(&pairs);
     let answer = session.call(Intent::Write, Method::PUT, &target, &headers, body, &[204])?;
     report(session, &answer);
     Ok(())
+}
+
+/// Reads a revision, with or without the quotes of its header.
+pub fn etag(text: &str) -> Result<String, std::num::ParseIntError> {
+    text.trim_matches('"')
+        .parse()
+        .map(|revision: u64| format!("\"{revision}\""))
 }
 
 /// The read of what a key holds before it is overwritten or deleted.
@@ -103,13 +118,17 @@ pub struct Before {
 }
 
 impl Before {
-    /// What the key's context is now; `None` if it was never written.
+    /// What the key's context is now; `None` if it was never written, or if its bucket has no contexts.
     pub fn context(
         &self,
         session: &mut Session,
+        bucket: &str,
         path: &str,
         sort: &(&'static str, Option<String>),
     ) -> Result<Option<String>, Failure> {
+        if session.json_of(&bucket::path(bucket))?["mode"] == "consistent" {
+            return Ok(None);
+        }
         let pairs = [
             sort.clone(),
             ("r", self.r.clone()),
@@ -129,10 +148,13 @@ impl Before {
     }
 }
 
-/// In JSON: the context and who answered.
+/// In JSON: the context or revision, and who answered.
 pub fn report(session: &Session, answer: &Answer) {
     if session.json {
-        let line = json!({"context": header(answer, "torc-context"), "answered": header(answer, "torc-answered")});
+        let mut line = json!({"context": header(answer, "torc-context"), "answered": header(answer, "torc-answered")});
+        if let Some(etag) = header(answer, "etag") {
+            line["revision"] = etag.trim_matches('"').into();
+        }
         print_line(&line.to_string());
     }
 }

@@ -12,10 +12,10 @@ use torc_core::reaping::Block;
 use torc_core::storage::Room;
 use torc_core::time::Wall;
 use torc_frontends::http::{
-    ActorView, AntiEntropyView, BlockView, BucketView, BucketsView, CacheView, ClockView, ClusterView, GroupView,
-    HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem, QueuesView,
-    ReapingView, RingView, ScrubView, StatusView, StoreView, TransferView, WaitView, inspect_context, may_stop,
-    percent_encode_into, rfc3339,
+    ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
+    GroupView, HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem,
+    QueuesView, ReapingView, RingView, ScrubView, StatusView, StoreView, TransferView, WaitView, inspect_context,
+    may_stop, percent_encode_into, rfc3339,
 };
 
 use torc_store::Budget;
@@ -26,8 +26,11 @@ use super::exposition::TEXT_TYPE;
 use super::notices::name;
 use super::{Shell, faults, metrics, steering};
 
-/// The answer to a request that is not about records. Only orders have to wait.
+/// The answer to a request that is not about records. Only orders and looks at groups have to wait.
 pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method) -> HttpReply {
+    if matches!(request, NodeRequest::Cluster | NodeRequest::Status) {
+        Box::pin(steering::look_at_groups(shell)).await;
+    }
     let reply = match request {
         NodeRequest::Buckets => {
             HttpReply::document(&BucketsView::of(shell.common.ring().catalog(), &shell.common.ring()))
@@ -217,6 +220,7 @@ fn status(shell: &Shell) -> StatusView {
         scaling: super::scaling::view(shell),
         hot_keys: hot_keys(shell, &engine),
         group: GroupView::of(node),
+        groups: BucketGroupView::all(node),
         moves: MovesView::of(node),
         transfers: transfers.collect(),
         queues: QueuesView {
@@ -284,6 +288,11 @@ fn warnings(shell: &Shell) -> Vec<String> {
             Liveness::Dead => warnings.push(format!("node '{}' is dead", name(&shell.common.ring(), peer))),
         }
     }
+    warnings.extend(
+        BucketGroupView::all(engine.node())
+            .iter()
+            .filter_map(BucketGroupView::warning),
+    );
     let health = engine.health();
     if health.room != Room::Enough {
         let store = engine.store().stats();

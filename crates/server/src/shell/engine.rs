@@ -225,6 +225,12 @@ impl Engine {
         }
     }
 
+    /// Asks the nodes of all consistent buckets what they know. Their answers come later.
+    pub fn look_at_groups(&mut self) {
+        self.begin_turn();
+        self.step(Input::LookAtGroups);
+    }
+
     /// Asks the cluster group for a decision. The proposal may get lost.
     pub fn propose(&mut self, command: cluster::Command) {
         self.begin_turn();

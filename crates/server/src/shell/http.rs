@@ -16,7 +16,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use torc_core::command::Command;
 use torc_core::outcome::{Cause, Certainty, Failure};
 use torc_frontends::http::{self as frontend, Code, HttpReply, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
@@ -143,7 +142,7 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
         Route::Answer(reply) => reply,
         Route::Node(request) => shard.document(request, &head.method).await,
         Route::Command(Planned { command, rendering }) => {
-            let may_change = may_change(&command);
+            let may_change = command.may_write();
             // A connection has one request at a time: its number says nothing.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
             let reply = rendering.reply(client.outcome().await, &*shard.ring());
@@ -153,14 +152,6 @@ async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, b
             shard.common.clients.room.refuse();
             without_room(may_change)
         }
-    }
-}
-
-/// True for commands whose answer can be long although they change something; the others that do have a short one.
-fn may_change(command: &Command) -> bool {
-    match command {
-        Command::Batch(batch) => batch.commands.iter().any(may_change),
-        other => other.write().is_some(),
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
+use torc_core::node::Node;
 
 use super::Shell;
 use super::common::Stage;
@@ -80,6 +81,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     if engine().links.is_any_connected() {
         // A command that comes meanwhile is refused, so that another home runs it.
         wait_while(others_know, || !engine().node().is_known_to_leave()).await;
+        wait_while(others_know, || has_a_group_to_hand_over(engine().node())).await;
         tokio::time::sleep(LEAVE_TIME).await;
     }
     // Those whose client has gone are finished too.
@@ -93,6 +95,17 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     // What the others wait for is on its way by now.
     engine().links.finish();
     wait_while(connections_end, || engine().links.is_any_connected()).await;
+}
+
+/// True if the node leads a consistent bucket whose other voters can go on without it.
+fn has_a_group_to_hand_over(node: &Node) -> bool {
+    node.groups().iter().any(|group| {
+        let heirs = group
+            .voters
+            .iter()
+            .filter(|voter| **voter != node.id() && node.is_reachable(**voter));
+        group.leader == Some(node.id()) && heirs.count() * 2 > group.voters.len()
+    })
 }
 
 async fn wait_while(until: Instant, mut is_busy: impl FnMut() -> bool) {

@@ -274,7 +274,7 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
         "wrong_mode"
     );
     assert_eq!(
-        curl(one, &[], "/v1/kv/strong/k").expect(501).json()["error"],
+        curl(one, &[], "/console").expect(501).json()["error"],
         "not_in_this_version"
     );
     let unknown = curl(one, &[], "/v1/kv/default/k?colour=red").expect(400).json();

@@ -223,7 +223,7 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
     let dir = dir.to_str().expect("text");
     let told = done(&torc(&cluster, &["export", "--all", dir, "--json"]));
     assert_eq!(told, "{\"records\":6301}\n");
-    assert_eq!(files(Path::new(dir)), ["default.jsonl", "redis.jsonl"]);
+    assert_eq!(files(Path::new(dir)), ["default.jsonl", "redis.jsonl", "strong.jsonl"]);
     drop(cluster);
 
     let cluster = Cluster::start(&Settings {

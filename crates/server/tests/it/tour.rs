@@ -51,6 +51,8 @@ fn with_ports(line: &str, base_port: u16) -> String {
 
 /// The words of an output; in place of one that differs from run to run, what it is.
 fn words(line: &str) -> Vec<&str> {
+    // Only on a terminal does redis-cli name the type.
+    let line = line.trim_start_matches("(integer) ");
     let is_rate = line.ends_with("a second");
     let all: Vec<&str> = line.split_whitespace().collect();
     let kind = |(at, word): (usize, _)| {
@@ -63,6 +65,7 @@ fn words(line: &str) -> Vec<&str> {
             _ if at > 0 && all[at - 1] == "epoch" => "(epoch)",
             _ if at == 1 && is_number && line.starts_with(" n") => "(pid)",
             "leader" => "voter",
+            _ if line.starts_with("Bucket ") && word.starts_with('n') => "(node)",
             _ if is_hex => "(id or size)",
             _ if is_number && (is_rate || word.len() > 5) => "(id or size)",
             _ if is_dot => "(dot)",

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use torc_core::bucket::Bucket;
 use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
+use torc_core::consistent::Rescue;
 use torc_core::id::NodeId;
 use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 
@@ -52,15 +54,18 @@ pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
     Ok((wish, body.epoch))
 }
 
-#[derive(Debug, Default, Deserialize)]
+/// What a client agrees to in a rescue.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct RescueBody {
-    remove: Vec<String>,
+pub struct RescueWish {
+    /// The members that go.
+    pub remove: Vec<String>,
+    /// The consistent buckets that may lose writes.
+    pub buckets: Vec<String>,
 }
 
-/// The members that the client agrees to lose.
-pub(crate) fn parse_rescue(body: &[u8]) -> Result<Vec<String>, Problem> {
-    object::read(body, "a rescue").map(|body: RescueBody| body.remove)
+pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueWish, Problem> {
+    object::read(body, "a rescue")
 }
 
 /// What a change moves, together with the moves that are under way.
@@ -113,6 +118,11 @@ impl PlanView {
 
 fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
     let mut warnings = losses(cluster, &preview.removed);
+    warnings.extend(
+        cluster
+            .buckets()
+            .filter_map(|(bucket, _)| lost_majority(bucket, cluster, &preview.removed)),
+    );
     let (after, awaited, waiting) = (&preview.after, preview.awaited, preview.waiting);
     for (bucket, _) in after.buckets() {
         let (name, wanted, copies) = (&bucket.name, bucket.n, after.copies_possible(bucket.id));
@@ -168,11 +178,31 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     lines
 }
 
-/// What a rescue of the cluster group removes.
+/// The warning for a consistent bucket that can't go on without these members.
+fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Option<String> {
+    cluster.charter(bucket.id)?;
+    let (name, homes) = (&bucket.name, &cluster.part(cluster.place_of_group(bucket.id)?)?.homes);
+    homes.iter().find(|home| removed.contains(home))?;
+    let stays = |home: &&NodeId| !removed.contains(home) && !cluster.was_removed(**home);
+    match homes.iter().filter(stays).count() {
+        0 => Some(format!(
+            "DATA LOSS: bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."
+        )),
+        left if left * 2 <= homes.len() => Some(format!(
+            "DATA LOSS is possible: bucket '{name}' loses its majority for good. It answers nothing until `torc cluster rescue`."
+        )),
+        _ => None,
+    }
+}
+
+/// Which members a rescue removes, and which consistent buckets it founds anew.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct RescueView {
     remove: Vec<String>,
-    warnings: Vec<String>,
+    /// The buckets, by name.
+    pub buckets: Vec<String>,
+    /// What can be lost, and what is left to do.
+    pub warnings: Vec<String>,
 }
 
 impl RescueView {
@@ -181,8 +211,23 @@ impl RescueView {
     pub fn of(cluster: &Cluster, lost: &[NodeId]) -> Self {
         Self {
             remove: names_of(cluster, lost),
+            buckets: Vec::new(),
             warnings: losses(cluster, lost),
         }
+    }
+
+    /// Adds a bucket. How it goes on is known only once the lost members are removed.
+    pub fn add(&mut self, bucket: &str, rescue: Option<&Rescue>, cluster: &Cluster) {
+        let from = match rescue.map(|rescue| (name_of(cluster, rescue.survivor), rescue.last, rescue.is_whole)) {
+            None => "the best copy that is left, if there is one".into(),
+            Some((_, 0, _)) => "NO DATA, because no copy is left".into(),
+            Some((name, _, false)) => format!("the INCOMPLETE copy of {name}, which may lack any key or part of one"),
+            Some((name, last, true)) => format!("the copy of {name}, which ends at entry {last}"),
+        };
+        self.buckets.push(bucket.into());
+        self.warnings.push(format!(
+            "Bucket '{bucket}' goes on with {from}. Acknowledged writes may be missing: counters may go back, and locks that are held may be given again. New tokens are greater than all old ones."
+        ));
     }
 
     /// Whether it removes exactly the members that the client has agreed to lose.

@@ -2,6 +2,7 @@
 
 mod buckets;
 mod changes;
+mod groups;
 mod refusals;
 mod view;
 
@@ -11,8 +12,9 @@ use torc_core::id::{BucketId, NodeId};
 
 pub(crate) use buckets::parse_databases;
 pub use buckets::{BucketChange, PlacementView};
-pub use changes::{PlanView, RescueView};
+pub use changes::{PlanView, RescueView, RescueWish};
 pub(crate) use changes::{parse_rescue, parse_wish};
+pub use groups::BucketGroupView;
 pub use refusals::may_stop;
 pub use view::{ClusterView, GroupView, MovesView};
 
@@ -33,8 +35,8 @@ pub enum Order {
     Abort,
     /// Show what a rescue would remove: `RescueView`.
     PlanRescue,
-    /// Rescue the group, if that removes exactly these members: `RescueView`.
-    Rescue(Vec<String>),
+    /// Rescue the cluster group and these buckets, if that removes exactly these members: `RescueView`.
+    Rescue(RescueWish),
 }
 
 /// A member's name, also of one that was removed and is still listed.

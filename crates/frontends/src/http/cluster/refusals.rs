@@ -1,6 +1,7 @@
 //! Why the cluster does not change, in words that say what to do.
 
 use http::StatusCode;
+use torc_core::bucket::Mode;
 use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refusal, Survey};
 use torc_core::node::Node;
 
@@ -133,11 +134,17 @@ fn bring_back(name: &str) -> String {
 /// `GET /v1/cluster/may_stop`.
 #[must_use]
 pub fn may_stop(node: &Node) -> HttpReply {
-    let Err(Needed { bucket, unfit }) = node.survey().may_stop(node.id(), node.ring()) else {
+    let (survey, id, ring) = (node.survey(), node.id(), node.ring());
+    let verdict = survey
+        .may_stop(id, ring)
+        .and_then(|()| survey.groups_may_lose(id, &node.groups(), ring));
+    let Err(Needed { bucket, unfit }) = verdict else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
     };
     let cluster = node.ring().cluster();
-    let why = if unfit.is_empty() {
+    let why = if unfit.is_empty() && bucket.mode == Mode::Consistent {
+        "its majority needs this copy even while all other nodes run; give it three copies".into()
+    } else if unfit.is_empty() {
         "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
     } else {
         format!(

@@ -11,7 +11,7 @@ use torc_core::node::Node;
 use torc_core::ring::Ring;
 
 use crate::http::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
-use crate::http::cluster::{name_of, names_of};
+use crate::http::cluster::{BucketGroupView, name_of, names_of};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -24,6 +24,7 @@ pub struct ClusterView {
     nodes_awaited: u32,
     leader: Option<String>,
     databases: BTreeMap<u8, String>,
+    groups: Vec<BucketGroupView>,
     blocked: Vec<Blocked>,
     nodes: Vec<NodeRow>,
 }
@@ -103,6 +104,7 @@ impl ClusterView {
             nodes_awaited: cluster.nodes_awaited(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),
             databases: databases.map(|(number, name)| (*number, name.to_string())).collect(),
+            groups: BucketGroupView::all(node),
             blocked,
             nodes: rows.collect(),
         }

@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::http::openapi::schemas::{list, object, one_of, text, text_or_null, truth, whole, whole_or_null};
+use crate::http::openapi::schemas::{
+    list, nullable, object, one_of, reference, text, text_or_null, truth, whole, whole_or_null,
+};
 
 type Fields = Vec<(&'static str, Value)>;
 
@@ -19,8 +21,12 @@ pub(super) fn all() -> Fields {
         ("Databases", by_name(&text())),
         ("Change", change()),
         ("Plan", plan()),
-        ("Rescue", object(&[("remove", texts())], &[])),
-        ("RescuePlan", object(&[("remove", texts()), ("warnings", texts())], &[])),
+        ("BucketGroup", bucket_group()),
+        ("Rescue", object(&[("remove", texts())], &[("buckets", texts())])),
+        (
+            "RescuePlan",
+            object(&[("remove", texts()), ("buckets", texts()), ("warnings", texts())], &[]),
+        ),
         ("Moves", object(&moves(), &[])),
         (
             "Group",
@@ -66,6 +72,24 @@ fn bucket(quorum: Value) -> Fields {
     ]
 }
 
+fn bucket_group() -> Value {
+    let mut copy = wholes(&["term", "last", "committed", "stored", "log_bytes"]);
+    copy.extend([("whole", truth()), ("voter", truth())]);
+    let mut fields = wholes(&["calls", "waiters"]);
+    fields.extend(["voters", "homes", "missing"].map(|name| (name, list(&text()))));
+    fields.extend([
+        ("bucket", text()),
+        (
+            "state",
+            one_of(&["unused", "serving", "changing", "degraded", "stopped"]),
+        ),
+        ("message", text()),
+        ("leader", text_or_null()),
+        ("copy", nullable(object(&copy, &[]))),
+    ]);
+    object(&fields, &[])
+}
+
 fn moves() -> Fields {
     let mut fields = wholes(&["holds", "to_take", "to_give", "to_clear", "bytes_per_second"]);
     fields.push(("eta_seconds", whole_or_null()));
@@ -90,6 +114,7 @@ fn cluster() -> Value {
             one_of(&["settled", "planning", "moving", "blocked", "aborted"]),
         ),
         ("at_rest", truth()),
+        ("groups", list(&reference("BucketGroup"))),
         ("databases", by_name(&text())),
         ("leader", text_or_null()),
         (

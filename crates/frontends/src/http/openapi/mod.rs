@@ -140,11 +140,11 @@ fn of_answer(answer: &Answer) -> Value {
 
 fn error_headers(operation: &Operation, code: Code) -> Map<String, Value> {
     let mut headers = Map::new();
+    let is_about_data = operation.errors.contains(&Code::Deadline);
+    headers.extend(is_about_data.then(|| reply_header(ReplyHeader::Answered)));
     match code {
-        Code::NotEnoughReplicas | Code::Deadline => headers.extend([reply_header(ReplyHeader::Answered)]),
-        Code::NotFound if operation.errors.contains(&Code::Deadline) => {
-            headers.extend([reply_header(ReplyHeader::Answered), reply_header(ReplyHeader::Context)])
-        }
+        Code::NotFound if is_about_data => headers.extend([reply_header(ReplyHeader::Context)]),
+        Code::PreconditionFailed if is_about_data => headers.extend([reply_header(ReplyHeader::ETag)]),
         Code::Busy => {
             let about = "Seconds after which to try again.";
             headers.insert(
@@ -194,6 +194,9 @@ fn about(parameter: Parameter) -> String {
         Parameter::Limit => "Most items; 100 if absent. A page has at most 1 MiB.",
         Parameter::Bucket => "The bucket.",
         Parameter::Context => "The token.",
+        Parameter::TtlMs => "How long from now the lock holds.",
+        Parameter::Owner => "Who takes the lock. The same owner gets it again, with a new token.",
+        Parameter::Token => "The lock's token.",
     };
     format!("{meaning} Form: {}.", parameter.shape())
 }
@@ -212,10 +215,13 @@ fn request_header(header: RequestHeader) -> (&'static str, &'static str) {
         RequestHeader::Accept => ("Accept", "Exactly application/json for the JSON form."),
         RequestHeader::IfExists => ("If-Match", "`*`: change the bucket, and never create it."),
         RequestHeader::IfNew => ("If-None-Match", "`*`: create the bucket, and never change it."),
-        RequestHeader::IfMatch => ("If-Match", "Consistent buckets only: 409 wrong_mode on available ones."),
+        RequestHeader::IfMatch => (
+            "If-Match",
+            "Consistent buckets: only if the key has one of these ETags; `*`: only if it exists.",
+        ),
         RequestHeader::IfNoneMatch => (
             "If-None-Match",
-            "Consistent buckets only: 409 wrong_mode on available ones.",
+            "Consistent buckets: only if the key has none of these ETags; `*`: only if it does not exist.",
         ),
     }
 }
@@ -227,6 +233,7 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
             "Torc-Answered",
             "Distinct nodes whose answer counted, over n: for example 2/3.",
         ),
+        ReplyHeader::ETag => ("ETag", "Consistent buckets: the key's revision, in quotes."),
         ReplyHeader::Sloppy => ("Torc-Sloppy", "`true` where stand-ins counted."),
         ReplyHeader::Expires => ("Torc-Expires", "When the value expires, RFC 3339."),
         ReplyHeader::RequestId => ("Torc-Request-Id", "The request's own."),

@@ -19,7 +19,9 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
         | Parameter::StartSort
         | Parameter::StartCursor
         | Parameter::Bucket
+        | Parameter::Owner
         | Parameter::Context => text(),
+        Parameter::TtlMs | Parameter::Token => json!({ "type": "integer", "minimum": 1 }),
         Parameter::R | Parameter::W => json!({
             "type": "string",
             "pattern": "^([1-9]|one|quorum|all|local_one|local_quorum|each_quorum)$",
@@ -40,7 +42,8 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
 pub(crate) fn all() -> Map<String, Value> {
     let named = [
         ("Error", error()),
-        ("Siblings", object(&found_fields(), &[])),
+        ("Siblings", object(&found_fields(), &[("revision", text())])),
+        ("Lock", object(&[("token", whole())], &[])),
         ("Sibling", sibling()),
         ("SortKeysPage", page(&sort_key_item())),
         ("KeysPage", page(&object(&[("key", text()), ("sort", text())], &[]))),
@@ -165,8 +168,8 @@ fn sibling() -> Value {
         &[
             ("value", json!({ "type": "string", "contentEncoding": "base64" })),
             ("content_type", text()),
-            ("dot", text()),
-            ("written_at", moment()),
+            ("dot", text_or_null()),
+            ("written_at", moment_or_null()),
         ],
         &[("expires_at", moment())],
     )
@@ -196,6 +199,8 @@ fn batch_request() -> Value {
             ("context", text_or_null()),
             ("ttl", of_parameter(Parameter::Ttl)),
             ("blind", truth()),
+            ("if_match", text()),
+            ("if_none_match", text()),
         ],
     );
     let size = json!({ "type": ["integer", "string"] });
@@ -206,7 +211,7 @@ fn batch_result() -> Value {
     let mut optional = found_fields();
     optional.extend(error_required());
     optional.extend(error_optional());
-    optional.extend([("n", whole()), ("sloppy", truth())]);
+    optional.extend([("n", whole()), ("sloppy", truth()), ("revision", text())]);
     object(&[("status", whole())], &optional)
 }
 
@@ -306,7 +311,7 @@ fn ring() -> Value {
     )
 }
 
-fn nullable(schema: Value) -> Value {
+pub(super) fn nullable(schema: Value) -> Value {
     json!({ "oneOf": [schema, { "type": "null" }] })
 }
 
@@ -376,6 +381,7 @@ fn status() -> Value {
             ("scrub", scrub()),
             ("reaping", object(&reaping, &[])),
             ("group", reference("Group")),
+            ("groups", list(&reference("BucketGroup"))),
             ("moves", reference("Moves")),
             ("transfers", list(&transfer)),
             ("queues", object(&queues, &[])),

@@ -137,14 +137,14 @@ pub(super) const RESCUE: Resource = Resource {
     operations: &[
         show(
             Endpoint::PlanRescue,
-            "Which members a rescue would remove.",
+            "Which members a rescue would remove, and which consistent buckets it would found anew.",
             RESCUED,
             &[Code::BadRequest, Code::ChangeRefused],
         ),
         order(
             Method::POST,
             Endpoint::Rescue,
-            "Founds the cluster group anew, without the members that are out of reach.",
+            "Founds the cluster group anew, without the members that are out of reach, and the buckets that the body names.",
             Content::Json("Rescue"),
             RESCUED,
             CHANGE_ERRORS,

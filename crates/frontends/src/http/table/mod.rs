@@ -3,6 +3,7 @@
 
 mod cluster;
 mod errors;
+mod locks;
 mod resources;
 
 use http::Method;
@@ -28,6 +29,12 @@ pub enum Endpoint {
     ListKeys,
     /// Several operations.
     Batch,
+    /// Takes a lock.
+    AcquireLock,
+    /// Keeps it for longer.
+    RenewLock,
+    /// Gives it back.
+    ReleaseLock,
     /// What each home holds for a key.
     Inspect,
     /// The whole records of a bucket.
@@ -97,6 +104,9 @@ impl Endpoint {
             Self::ListSortKeys => "listSortKeys",
             Self::ListKeys => "listKeys",
             Self::Batch => "batch",
+            Self::AcquireLock => "acquireLock",
+            Self::RenewLock => "renewLock",
+            Self::ReleaseLock => "releaseLock",
             Self::Inspect => "inspect",
             Self::ExportRecords => "exportRecords",
             Self::ExportRecord => "exportRecord",
@@ -185,6 +195,8 @@ pub enum RequestHeader {
 pub enum ReplyHeader {
     /// To be given back with the next write.
     Context,
+    /// The key's revision, in a consistent bucket.
+    ETag,
     /// `answered/n`.
     Answered,
     /// Stand-ins counted.

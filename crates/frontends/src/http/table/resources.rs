@@ -6,13 +6,16 @@ use torc_core::background::Work;
 use crate::http::problem::Code;
 use crate::http::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
-use crate::http::table::{Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster};
+use crate::http::table::{
+    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, cluster, locks,
+};
 
 const WRITTEN: &[Answer] = &[Answer {
     status: 204,
-    about: "Acknowledged by w homes.",
+    about: "Acknowledged by w homes, or by a majority in a consistent bucket.",
     headers: &[
         ReplyHeader::Context,
+        ReplyHeader::ETag,
         ReplyHeader::Answered,
         ReplyHeader::Sloppy,
         ReplyHeader::RequestId,
@@ -21,6 +24,7 @@ const WRITTEN: &[Answer] = &[Answer {
 }];
 const FOUND_HEADERS: &[ReplyHeader] = &[
     ReplyHeader::Context,
+    ReplyHeader::ETag,
     ReplyHeader::Answered,
     ReplyHeader::Sloppy,
     ReplyHeader::Expires,
@@ -67,7 +71,12 @@ pub static RESOURCES: &[Resource] = &[
                 endpoint: Endpoint::GetValue,
                 summary: "Read one key.",
                 parameters: &[P::Sort, P::R, P::Strict, P::Consistency, P::TimeoutMs],
-                headers: &[RequestHeader::Accept, RequestHeader::RequestId],
+                headers: &[
+                    RequestHeader::Accept,
+                    RequestHeader::RequestId,
+                    RequestHeader::IfMatch,
+                    RequestHeader::IfNoneMatch,
+                ],
                 body: Content::Nothing,
                 answers: &[
                     ok(
@@ -80,6 +89,10 @@ pub static RESOURCES: &[Resource] = &[
                         about: "Several siblings.",
                         headers: FOUND_HEADERS,
                         content: Content::Json("Siblings"),
+                    },
+                    Answer {
+                        status: 304,
+                        ..ok("If-None-Match names the revision.", FOUND_HEADERS, Content::Nothing)
                     },
                 ],
                 errors: GET_ERRORS,
@@ -172,6 +185,7 @@ pub static RESOURCES: &[Resource] = &[
             errors: &[Code::BadRequest, Code::BodyTooLarge, Code::Busy, Code::Unavailable],
         }],
     },
+    locks::LOCK,
     Resource {
         prefix: "/v1/inspect/",
         tail: Tail::BucketAndKey,
@@ -188,7 +202,7 @@ pub static RESOURCES: &[Resource] = &[
                 Code::NoSuchBucket,
                 Code::KeyTooLarge,
                 Code::Busy,
-                Code::NotInThisVersion,
+                Code::WrongMode,
                 Code::Unavailable,
             ],
         }],

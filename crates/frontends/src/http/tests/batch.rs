@@ -67,9 +67,9 @@ fn what_is_wrong_with_one_operation_is_its_own_result() {
             "key_too_large",
         ),
         (
-            json!({ "op": "get", "bucket": "strong", "key": "k" }),
-            501,
-            "not_in_this_version",
+            json!({ "op": "get", "bucket": "default", "key": "k", "if_match": "1" }),
+            409,
+            "wrong_mode",
         ),
         (
             json!({ "op": "get", "bucket": "default", "key": "k", "value": "" }),

@@ -38,7 +38,7 @@ pub(crate) fn hold(method: &Method, target: &str, reply: &HttpReply) {
             "the header {name} is not documented: {what}"
         );
     }
-    if reply.status.is_success() || status == "300" {
+    if reply.status.is_success() || reply.status.is_redirection() {
         hold_body(method, reply, response, &what);
     } else {
         hold_error(method, reply, &what);

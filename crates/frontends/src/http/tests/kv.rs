@@ -231,20 +231,7 @@ fn conditions_are_refused_where_nothing_is_agreed() {
         for name in ["if-match", "if-none-match"] {
             let reply = server.ask(method, "/v1/kv/default/k?", &[(name, "*")], b"");
             assert_eq!(error(&reply), (409, "wrong_mode".into()), "{method} {name}");
-            let reply = server.ask(method, "/v1/kv/strong/k", &[(name, "*")], b"");
-            assert_eq!(error(&reply), (501, "not_in_this_version".into()), "{method} {name}");
         }
-    }
-    for (method, target) in [
-        ("GET", "/v1/kv/strong/k"),
-        ("PUT", "/v1/kv/strong/k"),
-        ("DELETE", "/v1/kv/strong/k"),
-        ("GET", "/v1/kv/strong?key=k"),
-        ("GET", "/v1/keys/strong"),
-        ("GET", "/v1/inspect/strong/k"),
-    ] {
-        let reply = server.ask(method, target, &[], b"");
-        assert_eq!(error(&reply), (501, "not_in_this_version".into()), "{method} {target}");
     }
 }
 

@@ -4,6 +4,7 @@
 mod batch;
 mod cluster;
 mod commands;
+mod consistent;
 mod documents;
 mod failures;
 mod hold;

@@ -11,7 +11,7 @@ use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};
 use crate::http::tests::server::{Server, error, header, json, message};
 use crate::http::{NodeRequest, Route, openapi_document};
 
-const EVERY_PARAMETER: [Parameter; 15] = [
+const EVERY_PARAMETER: [Parameter; 18] = [
     Parameter::Sort,
     Parameter::R,
     Parameter::W,
@@ -27,23 +27,27 @@ const EVERY_PARAMETER: [Parameter; 15] = [
     Parameter::Limit,
     Parameter::Bucket,
     Parameter::Context,
+    Parameter::TtlMs,
+    Parameter::Owner,
+    Parameter::Token,
 ];
 
 fn path(resource: &Resource) -> String {
     match resource.tail {
         Tail::Nothing => resource.prefix.to_owned(),
         Tail::Bucket => format!("{}default", resource.prefix),
+        Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
         Tail::BucketAndKey => format!("{}default/some/key", resource.prefix),
     }
 }
 
 fn good(parameter: Parameter) -> &'static str {
     match parameter {
-        Parameter::Sort | Parameter::Prefix | Parameter::StartSort | Parameter::Key => "%00a",
+        Parameter::Sort | Parameter::Prefix | Parameter::StartSort | Parameter::Owner | Parameter::Key => "%00a",
         Parameter::R | Parameter::W => "one",
         Parameter::Strict | Parameter::Blind => "true",
         Parameter::Consistency => "quorum",
-        Parameter::Ttl | Parameter::TimeoutMs | Parameter::Limit => "7",
+        Parameter::Ttl | Parameter::TimeoutMs | Parameter::TtlMs | Parameter::Token | Parameter::Limit => "7",
         Parameter::StartCursor => "",
         Parameter::Bucket => "default",
         Parameter::Context => "IAAAAAAAAAAAAAA",
@@ -53,7 +57,8 @@ fn good(parameter: Parameter) -> &'static str {
 fn bad(parameter: Parameter) -> &'static [&'static str] {
     match parameter {
         Parameter::Sort | Parameter::Prefix | Parameter::StartSort => &["%", "%g0"],
-        Parameter::Key => &["", "%"],
+        Parameter::TtlMs | Parameter::Token => &["", "0", "-1", "9223372036854775808"],
+        Parameter::Owner | Parameter::Key => &["", "%"],
         Parameter::R | Parameter::W => &["", "0", "10", "Quorum", "two", "-1", "+1"],
         Parameter::Strict | Parameter::Blind => &["", "yes", "TRUE", "2"],
         Parameter::Consistency => &["", "linearizable", "Strong"],
@@ -143,7 +148,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (42, 42),
+        (45, 45),
         "each endpoint stands in the table once"
     );
 }

@@ -132,17 +132,17 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     if !session.json {
         items(&plan["warnings"]).for_each(|warning| print_line(&shown(warning)));
     }
-    consent.ask("This can't be undone. Rescue the cluster group?", session.json)?;
+    consent.ask("This can't be undone. Rescue?", session.json)?;
     let done = session.send(
         Intent::Change,
         Method::POST,
         RESCUE,
         &[],
-        &json!({ "remove": plan["remove"] }),
+        &json!({ "remove": plan["remove"], "buckets": plan["buckets"] }),
     )?;
-    session.tell(
-        &done,
-        "The cluster group is rescued. Start new nodes with --join in place of the lost ones.",
-    );
+    let news = items(&done["warnings"]).filter(|warning| !items(&plan["warnings"]).any(|known| known == *warning));
+    let mut lines = Vec::from_iter(news.map(shown));
+    lines.push("The rescue is done. Start new nodes with --join in place of the lost ones.".into());
+    session.tell(&done, &lines.join("\n"));
     Ok(())
 }

@@ -87,7 +87,7 @@ pub enum ClusterCommand {
         #[arg(long, value_name = "SECONDS", default_value_t = 0)]
         timeout: u64,
     },
-    /// Found the cluster group anew when a majority of its voters is lost for good
+    /// Found the cluster group or consistent buckets anew when a majority of their voters is lost for good
     Rescue(Consent),
 }
 

@@ -27,11 +27,14 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         "cluster {name}, ring epoch {epoch}, {partitions} partitions: {state}"
     ));
     print_line(&table(&cluster));
+    for group in items(&cluster["groups"]).filter(|group| group["state"] != "unused") {
+        print_line(&group_line(group));
+    }
     for line in work(&cluster) {
         print_line(&line);
     }
     let buckets = session.json_of("/v1/buckets")?;
-    for bucket in items(&buckets["buckets"]).filter(|bucket| state == "settled" && bucket["mode"] == "available") {
+    for bucket in items(&buckets["buckets"]).filter(|_| state == "settled") {
         let (name, has, wants) = (
             shown(&bucket["name"]),
             number(&bucket["n"]),
@@ -56,6 +59,10 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+pub(super) fn group_line(group: &Value) -> String {
+    format!("Bucket {} is {}", shown(&group["bucket"]), shown(&group["message"]))
 }
 
 /// Only voters know who leads.

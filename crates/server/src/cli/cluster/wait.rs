@@ -7,7 +7,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
-use super::status::{ask, not_ready, work};
+use super::status::{ask, group_line, not_ready, work};
 use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
@@ -165,6 +165,15 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
         // The node that says that all is settled may not have heard of the newest change.
         if !args.hints && status["group"]["ring_epoch"] != cluster["ring_epoch"] {
             left.words.push(format!("{name} acts on another ring"));
+        }
+        let is_settled = |group: &&Value| args.hints || group["state"] == "serving" || group["state"] == "unused";
+        for line in items(&status["groups"])
+            .filter(|group| !is_settled(group))
+            .map(group_line)
+        {
+            if !left.words.contains(&line) {
+                left.words.push(line);
+            }
         }
         if !status["hints"].is_object() {
             left.words.push(format!("{name} does not say what it keeps for others"));

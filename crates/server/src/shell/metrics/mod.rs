@@ -1,6 +1,7 @@
 //! What `/metrics` says, gathered when it is scraped.
 
 mod cluster;
+mod groups;
 mod peers;
 mod store;
 
@@ -18,6 +19,7 @@ pub fn text(shell: &Shell) -> String {
     requests(&engine.measures, &mut exposition);
     core(shell, &mut exposition);
     cluster::cluster(engine.node(), &mut exposition);
+    groups::groups(engine.node(), &mut exposition);
     peers::overload(shell, &mut exposition);
     peers::peers(shell, &mut exposition);
     clients(shell, &mut exposition);

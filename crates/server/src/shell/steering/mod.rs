@@ -2,6 +2,7 @@
 
 mod decisions;
 mod orders;
+mod rescue;
 mod usage;
 
 use std::rc::Rc;
@@ -15,6 +16,21 @@ pub use orders::carry_out;
 
 /// How often the steward looks at the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How long a node waits for what others know of a group.
+const CENSUS_TIME: Duration = Duration::from_millis(100);
+
+/// Brings this node's view of the groups up to date. A node without a vote hears of a group only if it asks.
+pub async fn look_at_groups(shell: &Shell) {
+    let groups = shell.engine.borrow().node().groups();
+    if groups.iter().any(|group| group.is_founded && !group.is_sound_here()) {
+        take_census(shell).await;
+    }
+}
+
+async fn take_census(shell: &Shell) {
+    shell.engine.borrow_mut().look_at_groups();
+    tokio::time::sleep(CENSUS_TIME).await;
+}
 
 /// Starts the tasks that run as long as the node.
 pub fn start(shell: &Rc<Shell>) {

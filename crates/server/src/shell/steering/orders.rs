@@ -8,17 +8,15 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use torc_core::background::Work;
 use torc_core::cluster::{Answer, Cluster, Command, Survey, Wish};
-use torc_core::id::NodeId;
 use torc_core::node::Node;
-use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem, RescueView};
+use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
-use super::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until, until_known};
+use super::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
+use super::rescue;
 use crate::shell::Shell;
 
 /// How long a removal waits for gossip to say whether a silent node is dead.
 const DOUBT_TIME_MAX: Duration = Duration::from_secs(30);
-/// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
-const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
 
 /// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
 static PLANNER: Semaphore = Semaphore::const_new(1);
@@ -74,8 +72,10 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             let (_, plan) = change(shell, make).await?;
             Ok(HttpReply::document(&plan))
         }
-        Order::PlanRescue => rescue_plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
-        Order::Rescue(agreed) => rescue(shell, &agreed).await,
+        Order::PlanRescue => rescue::plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
+        Order::Rescue(agreed) => rescue::carry_out(shell, &agreed)
+            .await
+            .map(|done| HttpReply::document(&done)),
     }
 }
 
@@ -135,27 +135,4 @@ async fn change<T: Send + 'static>(
             result => return result.map(|answer| (answer, made)),
         }
     }
-}
-
-async fn rescue_plan(shell: &Shell) -> Result<(Vec<NodeId>, RescueView), Problem> {
-    let is_clear = |node: &Node| node.rescue_plan().is_ok() || node.survey().can_decide();
-    until(shell, LEADERLESS_TIME_MAX, is_clear).await;
-    let lost = shell.engine.borrow().node().rescue_plan();
-    let lost = lost.map_err(|why| Problem::change_refused(why.to_string()))?;
-    let plan = RescueView::of(shell.common.ring().cluster(), &lost);
-    Ok((lost, plan))
-}
-
-async fn rescue(shell: &Shell, agreed: &[String]) -> Result<HttpReply, Problem> {
-    let (lost, plan) = rescue_plan(shell).await?;
-    plan.confirm(agreed)?;
-    tracing::warn!(removed = ?agreed, "an operator rescues the cluster group");
-    let before = shell.common.ring().epoch().number;
-    shell.engine.borrow_mut().rescue(lost.clone());
-    let is_rescued = |cluster: &Cluster| cluster.epoch() > before && lost.iter().all(|id| cluster.was_removed(*id));
-    if !until(shell, DECISION_TIME_MAX, |node| is_rescued(node.ring().cluster())).await {
-        return Err(undecided("this node has not written the new group to its disk in time"));
-    }
-    until_known(shell).await;
-    Ok(HttpReply::document(&plan))
 }

@@ -1,6 +1,6 @@
 //! Streams as logs of events: adding, trimming and reading. Consumer groups are refused.
 
-mod id;
+pub mod id;
 mod read;
 mod write;
 

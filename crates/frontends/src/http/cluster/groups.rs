@@ -1,0 +1,118 @@
+//! The groups of consistent buckets as one node sees them: who leads, who is missing, and what to do.
+
+use serde::Serialize;
+use torc_core::cluster::Cluster;
+use torc_core::consistent::GroupView;
+use torc_core::id::NodeId;
+use torc_core::node::Node;
+
+use crate::http::cluster::{name_of, names_of};
+
+/// The group of one bucket. `docs/http.md` explains the fields.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct BucketGroupView {
+    bucket: String,
+    state: &'static str,
+    message: String,
+    leader: Option<String>,
+    voters: Vec<String>,
+    homes: Vec<String>,
+    missing: Vec<String>,
+    copy: Option<CopyRow>,
+    calls: usize,
+    waiters: usize,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct CopyRow {
+    whole: bool,
+    voter: bool,
+    term: u64,
+    last: u64,
+    committed: u64,
+    stored: u64,
+    log_bytes: u64,
+}
+
+impl BucketGroupView {
+    /// Of all consistent buckets.
+    #[must_use]
+    pub fn all(node: &Node) -> Vec<Self> {
+        node.groups()
+            .into_iter()
+            .filter_map(|group| Self::of(group, node))
+            .collect()
+    }
+
+    /// What somebody should look at.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        matches!(self.state, "degraded" | "stopped").then(|| format!("bucket '{}' is {}", self.bucket, self.message))
+    }
+
+    fn of(mut group: GroupView, node: &Node) -> Option<Self> {
+        let cluster = node.ring().cluster();
+        group.voters.sort_unstable();
+        group.homes.sort_unstable();
+        let mut missing = group.electorate().to_vec();
+        missing.retain(|voter| !node.is_reachable(*voter));
+        missing.dedup();
+        let (state, words) = state_of(&group, &missing, node.id(), cluster);
+        Some(Self {
+            bucket: node.ring().catalog().bucket(group.bucket)?.name.to_string(),
+            state,
+            message: format!("{state}: {words}"),
+            leader: group.leader.map(|leader| name_of(cluster, leader)),
+            voters: names_of(cluster, &group.voters),
+            homes: names_of(cluster, &group.homes),
+            missing: names_of(cluster, &missing),
+            copy: group.copy.map(|copy| CopyRow {
+                whole: copy.is_whole,
+                voter: copy.is_voter,
+                term: copy.term,
+                last: copy.last,
+                committed: copy.committed,
+                stored: copy.stored,
+                log_bytes: copy.log_bytes,
+            }),
+            calls: group.calls,
+            waiters: group.waiters,
+        })
+    }
+}
+
+fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (&'static str, String) {
+    let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
+    if !group.is_founded {
+        return (
+            "unused",
+            format!("its first request founds a group on {}", names(&group.homes)),
+        );
+    }
+    let away = names(&Vec::from_iter(
+        missing.iter().copied().filter(|node| !cluster.was_removed(*node)),
+    ));
+    let has_majority = missing.len() * 2 < group.electorate().len();
+    let Some(leader) = group.leader.filter(|_| has_majority) else {
+        let words = if away.is_empty() {
+            "it has no leader. If that lasts, most voters are removed or have lost their disks: torc cluster rescue"
+                .into()
+        } else {
+            format!("it has no leader without {away}. Start what is down. If it is lost for good: torc cluster rescue")
+        };
+        return ("stopped", words);
+    };
+    let who = format!("{} leads; voters {}", name_of(cluster, leader), names(&group.voters));
+    if !away.is_empty() {
+        (
+            "degraded",
+            format!("{who}; missing {away}. Start what is down, or replace it"),
+        )
+    } else if group.homes.contains(&own) && !group.is_sound_here() {
+        ("changing", format!("{who}; {} is copying it", name_of(cluster, own)))
+    } else if group.voters != group.homes {
+        ("changing", format!("{who}; they will be {}", names(&group.homes)))
+    } else {
+        ("serving", who)
+    }
+}

@@ -1,0 +1,187 @@
+//! Requests to consistent buckets. Each becomes one command for the bucket's leader.
+
+mod conditions;
+mod replies;
+
+use bytes::Bytes;
+use torc_core::bucket::Bucket;
+use torc_core::causality::Value;
+use torc_core::command::{Call, Command, Options};
+use torc_core::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
+use torc_core::outcome::{Cause, Failure};
+use torc_core::quorum::QuorumSize;
+use torc_redis::Job;
+
+use crate::http::plan::{bad_cursor, content_type, request_id, target, wants_json};
+use crate::http::problem::{Code, Problem, value_too_large};
+use crate::http::query::Query;
+use crate::http::rendering::{Kind, Rendering};
+use crate::http::reply::names;
+use crate::http::route::{Planned, Request};
+use crate::http::table::Endpoint;
+pub(crate) use conditions::Conditions;
+pub(crate) use replies::{Awaited, push_result};
+
+/// A key that was checked, and what a request says of it.
+pub(crate) struct Access<'a> {
+    bucket: &'a Bucket,
+    key: Bytes,
+    pub(crate) conditions: Conditions,
+    request_id: &'a [u8],
+}
+
+impl<'a> Access<'a> {
+    pub(crate) fn new(bucket: &'a Bucket, key: Bytes, sort: &[u8], has_context: bool) -> Result<Self, Problem> {
+        let (limit, actual) = (PARTITION_KEY_BYTES_MAX as u64, key.len() as u64);
+        if actual > limit {
+            Err(Failure::refused(Cause::KeyTooLarge { limit, actual }).into())
+        } else if key.is_empty() {
+            Err(Problem::bad_request("the key is empty; a key has 1 to 2,048 bytes"))
+        } else if !sort.is_empty() {
+            Err(no_sort_keys(bucket))
+        } else if has_context {
+            let text = "a consistent bucket has revisions, not contexts; send the ETag of your last read as If-Match";
+            Err(Problem::new(Code::BadContext, text))
+        } else {
+            Ok(Self {
+                bucket,
+                key,
+                conditions: Conditions::default(),
+                request_id: b"",
+            })
+        }
+    }
+
+    pub(crate) fn get(self, wants_json: bool) -> (Job, Awaited) {
+        (
+            Job::of(&[b"TORC.KVGET", &self.key]),
+            Awaited::Value {
+                wants_json,
+                conditions: self.conditions,
+            },
+        )
+    }
+
+    pub(crate) fn put(self, value: &Value, ttl_seconds: Option<u64>) -> Result<(Job, Awaited), Problem> {
+        let (limit, actual) = (self.bucket.value_bytes_max.into(), value.data.len() as u64);
+        if actual > limit {
+            return Err(value_too_large(limit, Some(actual)));
+        }
+        if value.content_type.len() > CONTENT_TYPE_BYTES_MAX {
+            return Err(Problem::bad_request(format!(
+                "a content type can have {CONTENT_TYPE_BYTES_MAX} bytes"
+            )));
+        }
+        let ttl_ms = digits(ttl_seconds.unwrap_or(0) * 1_000);
+        Ok(self.write(b"TORC.KVPUT", &[&value.content_type, &ttl_ms, &value.data]))
+    }
+
+    pub(crate) fn delete(self) -> (Job, Awaited) {
+        self.write(b"TORC.KVDEL", &[])
+    }
+
+    fn write(self, name: &[u8], rest: &[&[u8]]) -> (Job, Awaited) {
+        let Conditions {
+            if_match,
+            if_none_match,
+        } = &self.conditions;
+        let first = [name, &self.key, if_match, if_none_match, self.request_id];
+        (Job::of(&[&first[..], rest].concat()), Awaited::Write)
+    }
+}
+
+/// What a request asks of a consistent bucket; `None` if the bucket's mode makes no difference to it.
+pub(crate) fn plan(
+    endpoint: Endpoint,
+    bucket: &Bucket,
+    key: &str,
+    query: &Query,
+    request: &Request<'_>,
+) -> Result<Option<Planned>, Problem> {
+    let key = target(bucket, key, Bytes::new())?.key;
+    let (_, id) = request_id(request.headers)?;
+    // A client that sends a context with a write believes that it protects the write.
+    let has_context = matches!(endpoint, Endpoint::PutValue | Endpoint::DeleteValue)
+        && request.headers.contains_key(&names::TORC_CONTEXT);
+    let access = || {
+        Ok::<_, Problem>(Access {
+            conditions: Conditions::of(request.headers)?,
+            request_id: id.as_ref().map_or(&[], |id| id.as_bytes()),
+            ..Access::new(bucket, key.clone(), &query.sort, has_context)?
+        })
+    };
+    let (job, awaited) = match endpoint {
+        Endpoint::GetValue => access()?.get(wants_json(request.headers)),
+        Endpoint::PutValue => {
+            let (data, content_type) = (request.body.clone(), content_type(request.headers)?);
+            access()?.put(&Value { data, content_type }, query.ttl_seconds)?
+        }
+        Endpoint::DeleteValue => access()?.delete(),
+        Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => lock(endpoint, &access()?, query)?,
+        Endpoint::ListSortKeys => return Err(no_sort_keys(bucket)),
+        Endpoint::ListKeys => page(b"TORC.KVKEYS", bucket, query, request)?,
+        Endpoint::ExportRecords => page(b"TORC.EXPORT", bucket, query, request)?,
+        Endpoint::ImportRecord => (Job::of(&[b"TORC.IMPORT", &key, &request.body]), Awaited::Import),
+        _ => return Ok(None),
+    };
+    Ok(Some(Planned {
+        command: call(bucket, job, query.options()?)?,
+        rendering: Rendering::new(Kind::Call(awaited), id, request.is_head),
+    }))
+}
+
+/// The command for the core. Every read sees the last write, so any r is met.
+pub(crate) fn call(bucket: &Bucket, job: Job, options: Options) -> Result<Command, Problem> {
+    let is_met = |size| match size {
+        QuorumSize::Count(count) => count <= bucket.n / 2 + 1,
+        size => size == QuorumSize::One || size == QuorumSize::Quorum,
+    };
+    if job.may_write() && !options.write.is_none_or(is_met) {
+        let text = "a consistent bucket answers once a majority has the write, and can't wait for more; leave 'w' out";
+        return Err(Problem::new(Code::WrongMode, text));
+    }
+    Ok(Command::Call(Call {
+        bucket: bucket.id,
+        job,
+        wait_ms: 0,
+        options,
+    }))
+}
+
+fn lock(endpoint: Endpoint, access: &Access<'_>, query: &Query) -> Result<(Job, Awaited), Problem> {
+    if !access.request_id.is_empty() || access.conditions != Conditions::default() {
+        return Err(Problem::bad_request(
+            "a lock takes no Torc-Request-Id and no conditions: its owner and its token make it safe to ask again",
+        ));
+    }
+    let (name, ttl_ms, token) = (&access.key, digits(query.ttl_ms), digits(query.token));
+    Ok(match endpoint {
+        Endpoint::AcquireLock => (Job::of(&[b"TORC.LOCK", name, &ttl_ms, &query.owner]), Awaited::Token),
+        Endpoint::RenewLock => (Job::of(&[b"TORC.RENEW", name, &token, &ttl_ms]), Awaited::Holder),
+        _ => (Job::of(&[b"TORC.UNLOCK", name, &token]), Awaited::Holder),
+    })
+}
+
+fn page(command: &[u8], bucket: &Bucket, query: &Query, request: &Request<'_>) -> Result<(Job, Awaited), Problem> {
+    let (seal, limit) = (
+        request.seals.of_bucket(&bucket.name).over(command),
+        digits(query.limit().into()),
+    );
+    let mut words = vec![command, &limit];
+    if !query.start.is_empty() {
+        words.push(seal.broken(&query.start).ok_or_else(bad_cursor)?);
+    }
+    Ok((Job::of(&words), Awaited::Page(seal)))
+}
+
+fn no_sort_keys(bucket: &Bucket) -> Problem {
+    let text = format!(
+        "bucket '{}' is consistent, and has no sort keys; make the sort key a part of the key, or use a hash or a sorted set at the Redis port",
+        bucket.name
+    );
+    Problem::new(Code::WrongMode, text)
+}
+
+fn digits(number: u64) -> Vec<u8> {
+    number.to_string().into_bytes()
+}

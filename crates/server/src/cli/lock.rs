@@ -1,0 +1,122 @@
+//! `torc lock`: locks with fencing tokens, in a consistent bucket.
+
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant};
+
+use clap::{Args, Subcommand};
+use http::Method;
+use serde_json::{Value, json};
+
+use super::failure::{Failure, Intent};
+use super::{Session, TRY_AGAIN_AFTER, percent, print_line};
+
+/// `torc lock`.
+#[derive(Debug, Subcommand)]
+pub enum LockCommand {
+    /// Take a lock and print its token; each token is greater than all before it
+    Acquire {
+        #[command(flatten)]
+        lock: Lock,
+        #[command(flatten)]
+        lease: Lease,
+        /// Who takes it; the same owner gets it again, with a new token [default: a random name]
+        #[arg(long)]
+        owner: Option<String>,
+        /// Keep trying for so long
+        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+        wait: u64,
+    },
+    /// Keep a lock for longer
+    Renew {
+        #[command(flatten)]
+        lock: Lock,
+        /// What `acquire` printed
+        token: u64,
+        #[command(flatten)]
+        lease: Lease,
+    },
+    /// Give a lock back
+    Release {
+        #[command(flatten)]
+        lock: Lock,
+        /// What `acquire` printed
+        token: u64,
+    },
+}
+
+/// Which lock.
+#[derive(Debug, Args)]
+pub struct Lock {
+    /// The lock's name, which is a key of the bucket
+    name: String,
+    /// A consistent bucket
+    #[arg(long, default_value = "strong")]
+    bucket: String,
+}
+
+/// For how long.
+#[derive(Debug, Args)]
+pub struct Lease {
+    /// Seconds from now until the lock frees itself
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..))]
+    ttl: u32,
+}
+
+type Pair = (&'static str, Option<String>);
+
+impl Lease {
+    fn pair(&self) -> Pair {
+        ("ttl_ms", Some((u64::from(self.ttl) * 1_000).to_string()))
+    }
+}
+
+impl Lock {
+    fn ask(&self, method: Method, pairs: &[Pair], session: &mut Session) -> Result<Value, Failure> {
+        let [bucket, name] = [&self.bucket, &self.name].map(|part| percent::encode(part.as_bytes()));
+        let target = format!("/v1/locks/{bucket}/{name}{}", percent::query(pairs));
+        session.send(Intent::Write, method, &target, &[], &Value::Null)
+    }
+}
+
+/// Runs it.
+pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> {
+    let named = |token: &u64| ("token", Some(token.to_string()));
+    let done = match command {
+        LockCommand::Acquire {
+            lock,
+            lease,
+            owner,
+            wait,
+        } => {
+            let random = || format!("torc-{:016x}", RandomState::new().hash_one(std::process::id()));
+            let pairs = [lease.pair(), ("owner", Some(owner.clone().unwrap_or_else(random)))];
+            return acquire(lock, &pairs, Duration::from_secs(*wait), session);
+        }
+        LockCommand::Renew { lock, token, lease } => {
+            lock.ask(Method::PUT, &[named(token), lease.pair()], session)?;
+            json!({ "renewed": lock.name })
+        }
+        LockCommand::Release { lock, token } => {
+            lock.ask(Method::DELETE, &[named(token)], session)?;
+            json!({ "released": lock.name })
+        }
+    };
+    if session.json {
+        print_line(&done.to_string());
+    }
+    Ok(())
+}
+
+/// Asking again is safe after an unknown outcome too, because the owner is the same.
+fn acquire(lock: &Lock, pairs: &[Pair], patience: Duration, session: &mut Session) -> Result<(), Failure> {
+    let began = Instant::now();
+    let may_pass = |failure: &Failure| failure.is_temporary() || failure.error["error"] == "lock_held";
+    let granted = loop {
+        match lock.ask(Method::POST, pairs, session) {
+            Err(failure) if may_pass(&failure) && began.elapsed() < patience => std::thread::sleep(TRY_AGAIN_AFTER),
+            result => break result?,
+        }
+    };
+    session.tell(&granted, &granted["token"].to_string());
+    Ok(())
+}

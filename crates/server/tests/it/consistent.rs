@@ -1,0 +1,243 @@
+//! Consistent buckets on real processes: what was acknowledged stays, whatever happens to the nodes.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::harness::{Cluster, Node, Reply, Resp, Settings, done, err, eventually, torc_with};
+
+const SOON: Duration = Duration::from_secs(40);
+const COUNTER: &str = "/v1/kv/strong/counter";
+
+fn start(nodes: u16) -> Cluster {
+    Cluster::start(&Settings {
+        nodes,
+        top: "partitions = 16",
+        ..Settings::default()
+    })
+}
+
+#[track_caller]
+fn run(cluster: &Cluster, at: usize, line: &str) -> String {
+    done(&torc_with(cluster, at, &Vec::from_iter(line.split(' ')), b""))
+        .trim()
+        .to_owned()
+}
+
+#[track_caller]
+fn refused(cluster: &Cluster, at: usize, line: &str, words: &str) {
+    let output = torc_with(cluster, at, &Vec::from_iter(line.split(' ')), b"");
+    assert!(
+        output.status.code() == Some(1) && err(&output).contains(words),
+        "{line}: {output:?}"
+    );
+}
+
+fn redis(node: &Node, bucket: &str) -> Resp {
+    let mut client = node.resp();
+    assert_eq!(client.call(&format!("TORC.USE {bucket}")), Reply::ok());
+    client
+}
+
+fn group(node: &Node) -> Value {
+    node.json("/v1/status")["groups"][0].take()
+}
+
+/// The leader and the two other nodes, once all three are sound.
+fn roles(cluster: &Cluster) -> [usize; 3] {
+    run(cluster, 0, "cluster wait --timeout 40");
+    let name = group(&cluster[0])["leader"].take();
+    let leader = cluster
+        .nodes
+        .iter()
+        .position(|node| name == node.name)
+        .expect("a leader");
+    [leader, (leader + 1) % 3, (leader + 2) % 3]
+}
+
+/// Counts at one node while something happens. No step may fail, get lost, or be done twice.
+fn count_during(cluster: &mut Cluster, at: usize, count: &mut i64, trouble: impl FnOnce(&mut Cluster) + Send) {
+    let mut client = redis(&cluster[at], "strong");
+    let mut step = || {
+        *count += 1;
+        assert_eq!(client.call("INCR counter"), Reply::Integer(*count));
+    };
+    step();
+    std::thread::scope(|scope| {
+        let trouble = scope.spawn(|| trouble(cluster));
+        while !trouble.is_finished() {
+            step();
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
+    step();
+}
+
+fn wipe(node: &mut Node) {
+    node.kill();
+    std::fs::remove_dir_all(&node.dir).expect("its directory");
+}
+
+#[test]
+fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
+    let (mut cluster, mut count) = (start(3), 0);
+    let token = run(&cluster, 0, "lock acquire job --ttl 600");
+
+    let [leader, second, third] = roles(&cluster);
+    count_during(&mut cluster, second, &mut count, |cluster| cluster[leader].kill());
+    assert_eq!(group(&cluster[second])["missing"], json!([cluster[leader].name]));
+    assert!(run(&cluster, second, "cluster status").contains("Bucket strong is degraded"));
+    for bucket in ["default", "redis"] {
+        run(&cluster, second, &format!("bucket drop {bucket} --yes"));
+    }
+    refused(
+        &cluster,
+        second,
+        &format!("cluster may-stop {}", cluster[third].name),
+        "'strong'",
+    );
+    cluster[leader].start();
+    cluster.await_ready();
+
+    // A leader that is cut off neither writes nor reads, while the others go on.
+    let [leader, second, third] = roles(&cluster);
+    cluster[leader].faults(&json!({ "cut": [cluster[second].name, cluster[third].name] }).to_string());
+    let hasty = format!("{COUNTER}?timeout_ms=200");
+    assert_eq!(
+        cluster[leader].ask("PUT", &hasty, &[], b"-1").expect(504).json()["outcome"],
+        "unknown"
+    );
+    cluster[leader].get(&hasty).expect(503);
+    cluster[second].get(&format!("{COUNTER}?timeout_ms=30000")).expect(200);
+    count_during(&mut cluster, second, &mut count, |cluster| cluster[leader].faults("{}"));
+
+    cluster.kill_all();
+    cluster.start_all();
+
+    // In the end no disk of the beginning is left.
+    for at in roles(&cluster) {
+        count_during(&mut cluster, (at + 1) % 3, &mut count, |cluster| {
+            wipe(&mut cluster[at]);
+            cluster[at].start();
+            cluster.await_ready();
+            roles(cluster);
+        });
+    }
+    refused(&cluster, 1, "lock acquire job", "lock_held");
+    run(&cluster, 1, &format!("lock renew job {token}"));
+    run(&cluster, 2, &format!("lock release job {token}"));
+    refused(&cluster, 0, &format!("lock renew job {token}"), "does not hold");
+}
+
+#[test]
+fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
+    let (mut cluster, mut count) = (start(3), 0);
+    let token = |cluster: &Cluster| {
+        run(cluster, 3, "lock acquire job --owner me --wait 30")
+            .parse::<u64>()
+            .expect("a token")
+    };
+    count_during(&mut cluster, 0, &mut count, |cluster| {
+        cluster.add().start();
+        cluster.await_ready();
+    });
+    let name = group(&cluster[0])["leader"].take();
+    let leaver = (0..3).find(|&at| name == cluster[at].name).unwrap_or(0);
+    count_during(&mut cluster, 3, &mut count, |cluster| {
+        run(cluster, 3, &format!("cluster leave {} --yes", cluster[leaver].name));
+        run(cluster, 3, "cluster wait --timeout 40");
+    });
+    let mut homes = cluster[3].json("/v1/ring?bucket=strong&key=k")["homes"].take();
+    let mut voters = group(&cluster[3])["voters"].take();
+    for names in [&mut homes, &mut voters] {
+        names.as_array_mut().expect("names").sort_by_key(Value::to_string);
+    }
+    assert!(voters == homes && voters[2] == "n4", "{voters} {homes}");
+    refused(&cluster, 3, "cluster rescue --yes", "has a leader");
+
+    let before = token(&cluster);
+    eventually("all have the last write", SOON, || {
+        (0..3)
+            .filter(|&at| at != leaver)
+            .all(|at| group(&cluster[at])["copy"]["last"] == group(&cluster[3])["copy"]["last"])
+    });
+    (0..3).for_each(|at| cluster[at].kill());
+    eventually("the bucket has no leader", SOON, || {
+        group(&cluster[3])["leader"].is_null()
+    });
+    let lone = cluster[3].ask("PUT", COUNTER, &[], b"-1").expect(503);
+    assert_eq!(lone.json()["outcome"], "not_applied");
+    let told = run(&cluster, 3, "cluster rescue --yes");
+    assert!(
+        told.contains("the copy of n4") && told.contains("writes may be missing"),
+        "{told}"
+    );
+    assert!(
+        token(&cluster) > before + (1 << 40),
+        "above all that the lost nodes can have given"
+    );
+    assert_eq!(cluster[3].get(COUNTER).text(), count.to_string());
+}
+
+#[test]
+fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
+    let cluster = start(1);
+    let torc = |line: &str| run(&cluster, 0, line);
+    let written: Value = serde_json::from_str(&torc("put strong k one --if-absent --json")).expect("JSON");
+    refused(&cluster, 0, "put strong k two --if-absent", "precondition_failed");
+    torc(&format!(
+        "put strong k two --content-type text/x --ttl 600 --if-match {}",
+        written["revision"]
+    ));
+    refused(
+        &cluster,
+        0,
+        &format!("delete strong k --if-match {}", written["revision"]),
+        "precondition_failed",
+    );
+    torc("put strong other v");
+    torc("delete strong other");
+    assert_eq!([torc("list strong"), torc("get strong k")], ["k", "two"]);
+    assert!(torc("bucket show strong").contains("serving: n1 leads"));
+    assert_eq!(cluster[0].get("/metrics").metric("torc_raft_leaders"), 1.0);
+
+    let mut old = redis(&cluster[0], "strong");
+    let long = ["a", "b", "c"].map(|letter| letter.repeat(600_000)).join(" ");
+    for line in [
+        "HSET h f v",
+        "SADD s m",
+        "ZADD z 1.5 m",
+        "XADD x 1-1 f v",
+        "SET  empty",
+        &format!("RPUSH l {long}"),
+    ] {
+        assert!(!matches!(old.call(line), Reply::Error(_)), "{line:.20}");
+    }
+    torc("bucket create copy --mode consistent");
+    let dir = cluster.dir.path().join("backup").display().to_string();
+    done(&torc_with(&cluster, 0, &["export", "--all", &dir], b""));
+    for _ in 0..2 {
+        done(&torc_with(
+            &cluster,
+            0,
+            &["import", "copy", &format!("{dir}/strong.jsonl")],
+            b"",
+        ));
+    }
+    torc("cluster set-database 0 copy");
+    let mut new = cluster[0].resp();
+    for line in [
+        "DBSIZE",
+        "GET k",
+        "GET ",
+        "HGETALL h",
+        "SMEMBERS s",
+        "ZSCORE z m",
+        "XRANGE x - +",
+        "LRANGE l 0 -1",
+    ] {
+        assert!(old.call(line) == new.call(line), "{line}");
+    }
+    assert!(matches!(new.call("TTL k"), Reply::Integer(500..=600)));
+    assert_eq!(cluster[0].get("/v1/kv/copy/k").header("content-type"), Some("text/x"));
+}
