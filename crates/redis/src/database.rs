@@ -105,6 +105,7 @@ impl Database {
 
     fn finish(&mut self, ending: Option<Ending>) -> Done {
         let mut state = self.tx.state();
+        let signals = state.take_signals();
         let draft = std::mem::take(&mut state.draft);
         let mut writes = draft.writes.finish();
         if state.stored_root.is_some_and(|stored| stored != state.root) {
@@ -116,7 +117,7 @@ impl Database {
             (Some(ending), _) => ending,
             (None, None) => Ending::Tidied { is_more: false },
             (None, Some(_)) if !draft.is_new => Ending::Stale,
-            (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(distinct(draft.waits)),
+            (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
             (None, Some(CallId { caller, slot, number })) => {
                 let answer = Answer {
                     number,
@@ -137,7 +138,7 @@ impl Database {
         Done {
             ending,
             writes,
-            signals: distinct(draft.signals),
+            signals,
             published: draft.published,
         }
     }
@@ -150,15 +151,6 @@ impl fmt::Debug for Database {
             .field("call", &self.call)
             .finish_non_exhaustive()
     }
-}
-
-/// Drops repeats and keeps the order: clients are served in the order in which their keys got elements.
-fn distinct(mut signals: Vec<Bytes>) -> Vec<Bytes> {
-    if signals.len() > 1 {
-        let mut seen = std::collections::BTreeSet::new();
-        signals.retain(|signal| seen.insert(signal.clone()));
-    }
-    signals
 }
 
 async fn tidy(tx: Rc<Tx>) -> Result<Option<Ending>> {

@@ -81,8 +81,10 @@ async fn renamenx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    match words[3..].iter().find(|word| !word.is("replace")) {
+    let mut options = words[3..].iter();
+    match options.find(|word| !word.is("replace")) {
         Some(word) if word.is("db") => {
+            options.next().ok_or(Error::SYNTAX)?.integer()?;
             return Err(Error::fixed(
                 "ERR Copying to another database is not allowed in cluster mode",
             ));

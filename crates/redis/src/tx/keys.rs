@@ -144,9 +144,8 @@ impl Tx {
 
     fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {
         let mut state = self.state();
-        let name = Bytes::copy_from_slice(&state.root.head_name(key));
         state.root.keys += u64::from(old.is_none());
-        state.draft.write(name, Some(record));
+        state.write_head(key, Some(record));
         state.replace_traces(key, old.map(Traces::of).unwrap_or_default(), Traces::of(head));
     }
 

@@ -1,9 +1,11 @@
 //! What a database remembers: some things for the reign of a leader, and a draft for each job.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::error::Error;
-use crate::head::{Head, Kind};
+use crate::head::Head;
 use crate::limits::ITEM_BYTES;
 use crate::names::{self, Name};
 use crate::reply::Encoder;
@@ -71,7 +73,6 @@ pub struct Savepoint {
 pub struct Traces {
     pub expiry_ms: Option<u64>,
     pub id: Option<u64>,
-    pub is_stream: bool,
 }
 
 impl Traces {
@@ -79,7 +80,6 @@ impl Traces {
         Self {
             expiry_ms: head.expiry.map(|expiry| expiry.at_ms),
             id: head.id,
-            is_stream: head.kind == Kind::Stream,
         }
     }
 }
@@ -171,6 +171,33 @@ impl State {
         draft.waits.clear();
     }
 
+    /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the clients that wait
+    /// there would get WRONGTYPE.
+    pub fn take_signals(&mut self) -> Vec<Bytes> {
+        let (mut signals, mut seen) = (std::mem::take(&mut self.draft.signals), BTreeSet::new());
+        signals.retain(|signal| {
+            let head = self
+                .draft
+                .writes
+                .get(&self.root.head_name(&signal[1..]))
+                .flatten()
+                .and_then(Head::decode);
+            head.is_some_and(|head| head.kind as u8 == signal[0]) && seen.insert(signal.clone())
+        });
+        signals
+    }
+
+    /// `None` deletes the head. The command has mostly just read it, and then its name needs no allocation.
+    pub fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
+        let (name, last_read) = (self.root.head_name(key), &self.draft.heads[0].0);
+        let name = if name[..] == last_read[..] {
+            last_read.clone()
+        } else {
+            Bytes::copy_from_slice(&name)
+        };
+        self.draft.write(name, record);
+    }
+
     pub fn expire(&mut self, key: Bytes, traces: Traces) {
         self.remove(&key, traces);
         self.draft.expired.push((key, traces));
@@ -180,8 +207,7 @@ impl State {
         let revision = self.revision();
         self.deletions.note(self.root.hash(key), revision);
         self.root.keys = self.root.keys.saturating_sub(1);
-        self.draft
-            .write(Bytes::copy_from_slice(&self.root.head_name(key)), None);
+        self.write_head(key, None);
         self.replace_traces(key, traces, Traces::default());
     }
 
@@ -199,10 +225,6 @@ impl State {
         }
         if let Some(id) = old.id.filter(|_| old.id != new.id) {
             self.discard(Some(id));
-        }
-        // Readers of a group stop waiting when their stream is gone.
-        if old.is_stream && !new.is_stream {
-            self.draft.signal(Kind::Stream.signal(key));
         }
     }
 

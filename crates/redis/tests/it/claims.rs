@@ -20,7 +20,7 @@ fn filled() -> Memory {
     ask(
         &mut memory,
         "set old 1; flushdb; set string 10 px 9; hset hash 0 1 1 2; rpush list 0 1 2; sadd set 0 1; \
-         zadd sorted-set 0 0 1 1; xadd stream 1-1 f v; xgroup create stream g 0; xreadgroup group g 1 streams stream >",
+         zadd sorted-set 0 0 1 1; xadd stream 1-1 f v",
     );
     memory
 }

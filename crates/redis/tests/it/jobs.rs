@@ -61,6 +61,18 @@ fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
     }
 }
 
+/// A client that waited in BLPOP got WRONGTYPE, because a transaction pushed and then wrote a string there.
+#[test]
+fn only_keys_that_keep_their_type_wake_waiting_clients() {
+    let mut memory = Memory::new(None);
+    memory.moment.may_wait = true;
+    let waits = memory.call(&pipeline("blpop d b 0"));
+    let done = memory.call(&transaction(
+        "lpush a 1; set a x; lpush c 1; rename c d; lpush b 1; lpush d 2",
+    ));
+    assert_eq!((waits.ending, waits.writes), (Ending::Waits(done.signals), vec![]));
+}
+
 #[test]
 fn a_long_pipeline_ends_early_and_the_rest_can_follow() {
     let (mut memory, job) = (Memory::new(None), pipeline("incr n; setrange a 1048575 x; incr n"));

@@ -57,6 +57,29 @@ fn tidying_reads_nothing_while_nothing_is_due() {
 }
 
 #[test]
+fn the_records_of_a_large_key_follow_its_name_and_go_with_it() {
+    let mut memory = Memory::new(None);
+    let elements = (0..3_000)
+        .map(|number| number.to_string())
+        .collect::<Vec<_>>()
+        .join(" ");
+    ask(&mut memory, &format!("rpush a {elements}"));
+    let records = records_in(&memory, b'E');
+    assert!(records > 1);
+    memory.page_records_max = 1;
+    for ending in ["del b", "set b 1", "pexpire b 1", "rename b a"] {
+        tell(&mut memory, "copy a c; rename c b -> 1 OK");
+        memory.tidy();
+        assert_eq!(records_in(&memory, b'E'), 2 * records);
+        ask(&mut memory, ending);
+        memory.pass(2);
+        memory.tidy();
+        assert_eq!(records_in(&memory, b'E'), records, "{ending}");
+    }
+    tell(&mut memory, &format!("lrange a 0 -1 -> [{elements}]"));
+}
+
+#[test]
 fn answers_are_kept_for_an_hour() {
     let mut memory = Memory::new(None);
     ask(&mut memory, "set a 1");
