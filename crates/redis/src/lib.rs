@@ -14,7 +14,7 @@ mod error;
 pub mod flags;
 pub mod glob;
 mod head;
-mod interpreter;
+pub mod interpreter;
 mod job;
 pub mod limits;
 mod memory;

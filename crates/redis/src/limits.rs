@@ -47,3 +47,13 @@ pub const ONE_PAGE_MEMBERS_MAX: u64 = 128;
 pub const MEMBERS_PAGE_BYTES: usize = 4 << 20;
 /// The product of the lengths that LCS compares: two strings of 8 KiB. The bucket's other jobs wait meanwhile.
 pub const LCS_CELLS_MAX: usize = 1 << 26;
+/// The text of a script or library. It is one record, which each call reads.
+pub const SCRIPT_BYTES_MAX: usize = 4 << 20;
+/// The first line of a script or library, if it begins with `#!`. It is read without a pause.
+pub const SHEBANG_BYTES_MAX: usize = 1024;
+/// Texts kept for EVAL, and as many for SCRIPT LOAD. Some programs make a new text for each call.
+pub const SCRIPTS_KEPT_MAX: u64 = 10_000;
+/// The name of a library or function is part of the name of a record.
+pub const FUNCTION_NAME_BYTES_MAX: usize = 256;
+/// The work that a library may do to register its functions: half a second, as in Redis.
+pub const REGISTER_WORK_MAX: usize = 500_000;

@@ -106,8 +106,8 @@ pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> 
         }
     };
     std::panic::set_hook(Box::new(|panic| {
-        // The store makes an error of it, and says so.
-        if torc_store::is_guarded() {
+        // The store or the interpreter makes an error of it, and says so.
+        if torc_store::is_guarded() || torc_scripts::is_guarded() {
             return;
         }
         let text = panic.payload_as_str().unwrap_or("a panic without words");

@@ -6,6 +6,7 @@ use crate::tidy::{Source, Violation};
 const ALLOWED: &[(&str, &[&str])] = &[
     ("torc-features", &[]),
     ("torc-redis", &["torc-features"]),
+    ("torc-scripts", &["torc-features", "torc-redis"]),
     ("torc-core", &["torc-features", "torc-redis"]),
     ("torc-store", &["torc-features", "torc-core"]),
     ("torc-frontends", &["torc-features", "torc-redis", "torc-core"]),
@@ -19,6 +20,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-features",
             "torc-redis",
             "torc-core",
+            "torc-scripts",
             "torc-store",
             "torc-frontends",
         ],

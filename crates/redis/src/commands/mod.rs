@@ -8,6 +8,7 @@ pub mod keys;
 mod lcs;
 mod locks;
 mod scans;
+mod scripts;
 mod server;
 pub mod strings;
 pub mod values;
@@ -36,6 +37,7 @@ pub static FILES: &[&[Spec]] = &[
     lcs::SPECS,
     locks::SPECS,
     scans::SPECS,
+    scripts::SPECS,
     server::SPECS,
     strings::SPECS,
     values::SPECS,

@@ -140,6 +140,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     let mut node = Node::new(seed(), boot, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
+    node.set_interpreter(Rc::new(torc_scripts::Lua::default()));
     tracing::info!(
         node = config.name,
         incarnation = node.incarnation(),

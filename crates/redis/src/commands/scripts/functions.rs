@@ -1,0 +1,187 @@
+//! FCALL and FUNCTION.
+
+use bytes::Bytes;
+
+use super::libraries::Library;
+use super::run::Invocation;
+use super::texts::{SHA_BYTES, sha_of};
+use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
+use crate::codec::{Reader, put_bytes};
+use crate::error::{Error, Result};
+use crate::interpreter::{Function, Goal};
+use crate::reply::Reply;
+use crate::tx::Tx;
+use crate::word::Word;
+
+const HELP: &[&str] = &[
+    "FUNCTION LOAD [REPLACE] code: stores a library in this bucket",
+    "FUNCTION DELETE library: deletes a library",
+    "FUNCTION FLUSH [SYNC|ASYNC]: deletes all libraries",
+    "FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]: describes libraries",
+    "FUNCTION STATS: counts libraries and functions",
+    "FUNCTION DUMP: all libraries as one string",
+    "FUNCTION RESTORE dump [APPEND|REPLACE|FLUSH]: loads the libraries of such a string",
+];
+
+/// A dump is this, each text after its length, and the SHA-1 of all that.
+const DUMP_START: &[u8] = b"torc functions 1";
+
+pub async fn call(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let (flags, text) = Library::find_function(tx, &words[1])
+        .await
+        .ok_or(Error::fixed("ERR Function not found"))?;
+    words[2]
+        .integer()
+        .map_err(|_| Error::fixed("ERR Bad number of keys provided"))?;
+    let (_, lua) = split_shebang(&text)?;
+    Invocation::of(words)?
+        .run(tx, Goal::Call, words[1].clone(), lua, Some(flags))
+        .await
+}
+
+pub async fn function(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    match (words[1].shown().to_ascii_lowercase().as_str(), &words[2..]) {
+        ("load" | "restore", _) if tx.moment().is_full => Err(Error::FULL),
+        ("load", [options @ .., text]) => load(tx, options, text).await,
+        ("delete", [name]) => Library::delete(tx, name)
+            .await?
+            .then_some(Reply::OK)
+            .ok_or(Error::fixed("ERR Library not found")),
+        ("flush", mode) if is_flush_mode(mode) => {
+            Library::delete_all(tx).await;
+            Ok(Reply::OK)
+        }
+        ("flush", [_]) => Err(Error::fixed("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")),
+        ("list", options) => list(tx, options).await,
+        ("stats", []) => stats(tx).await,
+        ("dump", []) => dump(tx).await,
+        ("restore", [dump]) => restore(tx, dump, b"append").await,
+        ("restore", [dump, policy]) => restore(tx, dump, policy).await,
+        ("kill", []) => Err(NOT_BUSY),
+        ("help", []) => Ok(help(HELP)),
+        _ => Err(unknown_subcommand(words)),
+    }
+}
+
+async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
+    if let Some(unknown) = options.iter().find(|option| !option.is("replace")) {
+        return Err(Error::new(format!("ERR Unknown option given: {}", unknown.shown())));
+    }
+    let library = Library::of(tx, text).await?;
+    if Library::delete(tx, &library.name).await? && options.is_empty() {
+        return Err(Error::new(format!(
+            "ERR Library '{}' already exists",
+            library.name.shown()
+        )));
+    }
+    library.store(tx).await?;
+    Ok(Reply::Bulk(library.name))
+}
+
+async fn list(tx: &Tx, mut options: &[Bytes]) -> Result<Reply> {
+    let (mut pattern, mut is_with_code, mut listed) = (None, false, Vec::new());
+    while let Some(option) = options.split_off_first() {
+        if option.is("withcode") && !is_with_code {
+            is_with_code = true;
+        } else if option.is("libraryname") && pattern.is_none() {
+            let given = options
+                .split_off_first()
+                .ok_or(Error::fixed("ERR library name argument was not given"))?;
+            pattern = Some(given.to_ascii_lowercase());
+        } else {
+            return Err(Error::new(format!("ERR Unknown argument {}", option.shown())));
+        }
+    }
+    for Library { name, text, functions } in Library::all(tx).await? {
+        if tx
+            .matches(pattern.as_deref().unwrap_or(b"*"), &name.to_ascii_lowercase())
+            .await
+        {
+            let fields = [
+                ("library_name", Reply::Bulk(name)),
+                ("engine", Reply::bulk("LUA")),
+                ("functions", Reply::Array(functions.into_iter().map(describe).collect())),
+            ];
+            listed.push(map(fields
+                .into_iter()
+                .chain(is_with_code.then_some(("library_code", Reply::Bulk(text))))));
+        }
+    }
+    Ok(Reply::Array(listed))
+}
+
+fn describe(function: Function) -> Reply {
+    map([
+        ("name", Reply::Bulk(function.name)),
+        ("description", Reply::optional(function.description)),
+        ("flags", Reply::Set(function.flags.names().map(Reply::status).collect())),
+    ])
+}
+
+async fn stats(tx: &Tx) -> Result<Reply> {
+    let libraries = Library::all(tx).await?;
+    let functions = libraries.iter().map(|library| library.functions.len()).sum();
+    let counts = map([
+        ("libraries_count", Reply::count(libraries.len())),
+        ("functions_count", Reply::count(functions)),
+    ]);
+    Ok(map([
+        ("running_script", Reply::Nil),
+        ("engines", map([("LUA", counts)])),
+    ]))
+}
+
+async fn dump(tx: &Tx) -> Result<Reply> {
+    let mut dump = DUMP_START.to_vec();
+    for library in Library::all(tx).await? {
+        put_bytes(&mut dump, &library.text);
+    }
+    dump.extend(sha_of(tx, &dump).await);
+    Ok(Reply::bulk(dump))
+}
+
+async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
+    const NO_DUMP: Error = Error::fixed(
+        "ERR DUMP payload version or checksum are wrong; only dumps of Torc fit, so bring libraries from Redis with \
+         FUNCTION LIST WITHCODE and FUNCTION LOAD",
+    );
+    if policy.is("flush") {
+        Library::delete_all(tx).await;
+    } else if !policy.is("append") && !policy.is("replace") {
+        return Err(Error::fixed(
+            "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.",
+        ));
+    }
+    let (body, sha) = dump.split_last_chunk::<SHA_BYTES>().ok_or(NO_DUMP)?;
+    let texts = dump.slice_ref(body.strip_prefix(DUMP_START).ok_or(NO_DUMP)?);
+    if sha_of(tx, body).await != sha[..] {
+        return Err(NO_DUMP);
+    }
+    // The old libraries go first, because a function may have moved from one to another.
+    let (mut reader, mut libraries) = (Reader::new(&texts), Vec::<Library>::new());
+    while !reader.is_empty() {
+        let library = Library::of(tx, &reader.bytes().ok_or(NO_DUMP)?).await?;
+        if libraries.last().is_some_and(|last| last.name >= library.name) {
+            return Err(NO_DUMP);
+        } else if Library::delete(tx, &library.name).await? && !policy.is("replace") {
+            return Err(Error::new(format!(
+                "ERR Library {} already exists",
+                library.name.shown()
+            )));
+        }
+        libraries.push(library);
+    }
+    for library in libraries {
+        library.store(tx).await?;
+    }
+    Ok(Reply::OK)
+}
+
+fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+    Reply::Map(
+        fields
+            .into_iter()
+            .map(|(name, value)| (Reply::bulk(name), value))
+            .collect(),
+    )
+}

@@ -1,0 +1,171 @@
+//! The libraries of functions.
+//!
+//! ```text
+//! l library    text, and for each function: name, flags, 0 or (1, description)
+//! f function   flags, library        the name is in lower case
+//! ```
+
+use bytes::Bytes;
+
+use super::run::examine;
+use super::{split_shebang, value_of};
+use crate::codec::{Reader, put_bytes};
+use crate::error::{Error, Result};
+use crate::interpreter::{Flags, Function, Goal, check_name};
+use crate::names::{Name, lasting};
+use crate::tx::{Tx, Walk};
+use crate::word::Word;
+
+const LIBRARIES: u8 = b'l';
+const FUNCTIONS: u8 = b'f';
+
+pub struct Library {
+    pub name: Bytes,
+    pub text: Bytes,
+    pub functions: Vec<Function>,
+}
+
+impl Library {
+    /// Runs a text to learn its functions.
+    pub async fn of(tx: &Tx, text: &Bytes) -> Result<Self> {
+        let (Some(shebang), lua) = split_shebang(text)? else {
+            return Err(Error::fixed("ERR Missing library metadata"));
+        };
+        let mut name = None;
+        for option in shebang.options {
+            let invalid = || Error::new(format!("ERR Invalid metadata value given: {}", option.shown()));
+            if name.replace(value_of(option, "name").ok_or_else(invalid)?).is_some() {
+                return Err(Error::fixed(
+                    "ERR Invalid metadata value, name argument was given multiple times",
+                ));
+            }
+        }
+        let name = name.ok_or(Error::fixed("ERR Library name was not given"))?;
+        check_name(name).map_err(|why| Error::new(format!("ERR {why}")))?;
+        if !shebang.engine.is("lua") {
+            return Err(Error::new(format!("ERR Engine '{}' not found", shebang.engine.shown())));
+        }
+        let functions = examine(tx, Goal::Register, lua).await?;
+        if functions.is_empty() {
+            return Err(Error::fixed("ERR No functions registered"));
+        }
+        Self {
+            name: text.slice_ref(name),
+            text: text.clone(),
+            functions,
+        }
+        .held(tx)
+        .await
+    }
+
+    pub async fn all(tx: &Tx) -> Result<Vec<Self>> {
+        let prefix = lasting(LIBRARIES, b"");
+        let (mut walk, mut all) = (Walk::under(&prefix, 16), Vec::new());
+        while let Some((name, record)) = walk.next(tx).await {
+            all.push(
+                Self::decode(name.slice(prefix.len()..), &record)
+                    .ok_or(Error::DAMAGED)?
+                    .held(tx)
+                    .await?,
+            );
+        }
+        Ok(all)
+    }
+
+    /// The flags of a function, and the text of its library.
+    pub async fn find_function(tx: &Tx, name: &[u8]) -> Option<(Flags, Bytes)> {
+        check_name(name).ok()?;
+        let record = tx.get(&function_name(name)).await?;
+        let (flags, library) = record.split_first()?;
+        Some((Flags(*flags), Reader::new(&Self::record(tx, library).await?).bytes()?))
+    }
+
+    /// No library has its name.
+    pub async fn store(&self, tx: &Tx) -> Result<()> {
+        let mut record = Vec::new();
+        put_bytes(&mut record, &self.text);
+        for Function {
+            name,
+            description,
+            flags,
+        } in &self.functions
+        {
+            if tx.get(&function_name(name)).await.is_some() {
+                return Err(Error::new(format!("ERR Function {} already exists", name.shown())));
+            }
+            tx.put(function_name(name), [&[flags.0], &self.name[..]].concat().into());
+            put_bytes(&mut record, name);
+            record.extend([flags.0, description.is_some().into()]);
+            description
+                .iter()
+                .for_each(|description| put_bytes(&mut record, description));
+        }
+        tx.put(lasting(LIBRARIES, &self.name), record.into());
+        Ok(())
+    }
+
+    /// False if there was none.
+    pub async fn delete(tx: &Tx, name: &Bytes) -> Result<bool> {
+        let Some(record) = Self::record(tx, name).await else {
+            return Ok(false);
+        };
+        for function in Self::decode(name.clone(), &record).ok_or(Error::DAMAGED)?.functions {
+            tx.delete(function_name(&function.name));
+            tx.work(1).await;
+        }
+        tx.delete(lasting(LIBRARIES, name));
+        Ok(true)
+    }
+
+    pub async fn delete_all(tx: &Tx) {
+        for space in [LIBRARIES, FUNCTIONS] {
+            let mut walk = Walk::under(lasting(space, b""), 16);
+            while let Some((name, _)) = walk.next(tx).await {
+                tx.delete(name);
+            }
+        }
+    }
+
+    async fn record(tx: &Tx, name: &[u8]) -> Option<Bytes> {
+        check_name(name).ok()?;
+        tx.get(&lasting(LIBRARIES, name)).await
+    }
+
+    /// Counts it as memory of the command.
+    async fn held(self, tx: &Tx) -> Result<Self> {
+        /// What FUNCTION LIST makes of a function.
+        const LISTED_BYTES: usize = 512;
+        tx.hold(self.text.len())?;
+        for function in &self.functions {
+            tx.hold(LISTED_BYTES + function.name.len() + function.description.as_ref().map_or(0, Bytes::len))?;
+            tx.work(1).await;
+        }
+        Ok(self)
+    }
+
+    fn decode(name: Bytes, record: &Bytes) -> Option<Self> {
+        let mut reader = Reader::new(record);
+        let (text, mut functions) = (reader.bytes()?, Vec::new());
+        while !reader.is_empty() {
+            let (name, flags) = (
+                reader.bytes().filter(|name| check_name(name).is_ok())?,
+                Flags(reader.byte()?),
+            );
+            let description = if reader.byte()? == 1 {
+                Some(reader.bytes()?)
+            } else {
+                None
+            };
+            functions.push(Function {
+                name,
+                description,
+                flags,
+            });
+        }
+        Some(Self { name, text, functions })
+    }
+}
+
+fn function_name(name: &[u8]) -> Name {
+    lasting(FUNCTIONS, &name.to_ascii_lowercase())
+}

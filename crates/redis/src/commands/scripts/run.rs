@@ -1,0 +1,144 @@
+//! Drives a script, and runs the commands that it calls.
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::flags::NO_SCRIPT;
+use crate::interpreter::{End, Flags, Function, Goal, Stop, Task};
+use crate::limits::REGISTER_WORK_MAX;
+use crate::reply::Reply;
+use crate::table::{find, wait_of};
+use crate::tx::Tx;
+use crate::word::Word;
+
+/// Commands about a connection or a node. A script runs on the leader, far from both.
+const NOT_OF_BUCKETS: &[&str] = &[
+    "auth",
+    "client",
+    "cluster",
+    "command",
+    "config",
+    "discard",
+    "exec",
+    "hello",
+    "info",
+    "multi",
+    "psubscribe",
+    "pubsub",
+    "quit",
+    "reset",
+    "select",
+    "subscribe",
+    "unwatch",
+    "wait",
+    "watch",
+];
+
+/// `COMMAND what numkeys key… argument…`
+pub struct Invocation<'a> {
+    keys: &'a [Bytes],
+    arguments: &'a [Bytes],
+    is_read_only: bool,
+}
+
+impl<'a> Invocation<'a> {
+    pub fn of(words: &'a [Bytes]) -> Result<Self> {
+        let count =
+            usize::try_from(words[2].integer()?).map_err(|_| Error::fixed("ERR Number of keys can't be negative"))?;
+        let too_many = Error::fixed("ERR Number of keys can't be greater than number of args");
+        let (keys, arguments) = words[3..].split_at_checked(count).ok_or(too_many)?;
+        Ok(Self {
+            keys,
+            arguments,
+            is_read_only: words[0].contains(&b'_'),
+        })
+    }
+
+    /// A script without a shebang has no flags.
+    pub async fn run(&self, tx: &Tx, goal: Goal, name: Bytes, text: Bytes, flags: Option<Flags>) -> Result<Reply> {
+        let is_read_only = flags.map_or(self.is_read_only, Flags::is_read_only);
+        if self.is_read_only && !is_read_only {
+            return Err(Error::fixed(
+                "ERR Can not execute a script with write flag using *_ro command.",
+            ));
+        }
+        let task = Task {
+            goal,
+            text,
+            name,
+            keys: self.keys.to_vec(),
+            arguments: self.arguments.to_vec(),
+            seed: tx.random(),
+        };
+        Ok(drive(tx, task, is_read_only).await?.0)
+    }
+}
+
+/// Compiles a script, or finds the functions of a library.
+pub async fn examine(tx: &Tx, goal: Goal, text: Bytes) -> Result<Vec<Function>> {
+    Ok(drive(
+        tx,
+        Task {
+            goal,
+            text,
+            ..Task::default()
+        },
+        true,
+    )
+    .await?
+    .1)
+}
+
+async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<(Reply, Vec<Function>)> {
+    let work_max = if task.goal == Goal::Register {
+        REGISTER_WORK_MAX
+    } else {
+        usize::MAX
+    };
+    let interpreter = tx
+        .interpreter()
+        .ok_or(Error::fixed("ERR this node has no interpreter for scripts"))?;
+    let mut script = interpreter.start(task).ok_or(Error::fixed(
+        "OOM the node has no memory for a script, so nothing was written; try again",
+    ))?;
+    let (mut reply, mut all_work) = (None, 0);
+    while all_work < work_max {
+        let (stop, work) = script.go_on(reply.take());
+        all_work += work;
+        tx.work(work).await;
+        match stop {
+            Stop::Pause => {}
+            Stop::Command(words) => match admit(&words, is_read_only) {
+                Ok(()) => reply = Some(tx.call(&words).await),
+                Err(error) => reply = Some(error.into()),
+            },
+            Stop::End(End::Returned(reply)) => return Ok((reply, Vec::new())),
+            Stop::End(End::Registered(functions)) => return Ok((Reply::Nil, functions)),
+            Stop::End(End::Failed(error)) => return Err(Error::new(error.replace(['\r', '\n'], " "))),
+        }
+    }
+    Err(Error::new(format!(
+        "ERR FUNCTION LOAD timeout: a library may work for about {} ms; move the work into its functions",
+        work_max / 1000
+    )))
+}
+
+fn admit(words: &[Bytes], is_read_only: bool) -> Result<()> {
+    const NOT_ALLOWED: Error = Error::fixed("ERR This Redis command is not allowed from script");
+    Err(match find(&words[0]) {
+        None if NOT_OF_BUCKETS.iter().any(|name| words[0].is(name)) => NOT_ALLOWED,
+        None => Error::fixed("ERR Unknown Redis command called from script"),
+        Some(spec) if !spec.takes(words.len()) => {
+            Error::fixed("ERR Wrong number of args calling Redis command from script")
+        }
+        Some(spec) if spec.has(NO_SCRIPT) || (spec.is_blocking() && spec.group != "stream") => NOT_ALLOWED,
+        Some(spec) if spec.is_blocking() && wait_of(words).is_some() => Error::new(format!(
+            "ERR {} command is not allowed with BLOCK option from scripts",
+            spec.name
+        )),
+        Some(spec) if is_read_only && spec.may_write() => {
+            Error::fixed("ERR Write commands are not allowed from read-only scripts.")
+        }
+        Some(_) => return Ok(()),
+    })
+}

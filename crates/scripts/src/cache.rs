@@ -1,0 +1,61 @@
+//! The syntax trees of recent scripts. The key is the text, so two texts with one SHA-1 can't be confused.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::limits::CACHE_BYTES_MAX;
+use crate::meter;
+use crate::syntax::{self, Chunk};
+use crate::value::Text;
+use crate::vm::{Result, Vm};
+
+/// The length comes first because it is quick to compare. Then the source's name and the text.
+type Key = (usize, &'static str, Bytes);
+
+#[derive(Default)]
+pub struct Cache(RefCell<Halves>);
+
+/// When the young half is full, it replaces the old one. A tree that is used moves to the young half.
+#[derive(Default)]
+struct Halves {
+    young: BTreeMap<Key, (Rc<Chunk>, usize)>,
+    old: BTreeMap<Key, (Rc<Chunk>, usize)>,
+    young_bytes: usize,
+}
+
+impl Cache {
+    pub fn compile(&self, vm: &Vm, source: &'static str, text: &Bytes) -> Result<Rc<Chunk>> {
+        meter::work_on(text.len() / 8);
+        let key = (text.len(), source, text.clone());
+        if let Some((chunk, _)) = self.0.borrow().young.get(&key) {
+            return Ok(chunk.clone());
+        }
+        let (old, room) = (self.0.borrow_mut().old.remove(&key), meter::room());
+        let (chunk, bytes) = match old {
+            Some(old) => old,
+            None => (
+                syntax::compile(vm, &Text::new(source), text)?,
+                room.abs_diff(meter::room()) + text.len() + size_of::<Key>(),
+            ),
+        };
+        if bytes <= CACHE_BYTES_MAX / 2 {
+            // A copy, since the text may be a part of a large job. What the cache frees gives the script no room.
+            let key = (text.len(), source, Bytes::copy_from_slice(text));
+            meter::measure(&mut 0, || self.0.borrow_mut().add(key, chunk.clone(), bytes));
+        }
+        Ok(chunk)
+    }
+}
+
+impl Halves {
+    fn add(&mut self, key: Key, chunk: Rc<Chunk>, bytes: usize) {
+        if self.young_bytes + bytes > CACHE_BYTES_MAX / 2 {
+            (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
+        }
+        self.young_bytes += bytes;
+        self.young.insert(key, (chunk, bytes));
+    }
+}

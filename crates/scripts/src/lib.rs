@@ -1,0 +1,21 @@
+//! Lua 5.1 as the scripts of Redis 7.0 know it. `docs/scripts.md` says what users see; decision 0018 says why it is ours.
+//!
+//! `syntax` reads a script into a tree, `vm` runs the tree, and `library` has the functions that a script can call.
+//! A script has a stack of its own, so it can be suspended anywhere: for a command, or because `meter` says so.
+//! Scripts share only what can't change: syntax trees and frozen tables.
+
+mod cache;
+mod heap;
+mod library;
+mod limits;
+mod meter;
+mod number;
+mod replies;
+mod script;
+mod syntax;
+mod table;
+mod task;
+mod value;
+mod vm;
+
+pub use script::{Lua, is_guarded};

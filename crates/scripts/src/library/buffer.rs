@@ -1,0 +1,58 @@
+//! A string that is being built. It counts as memory, and each addition is a tick.
+
+use crate::meter::Held;
+use crate::value::Value;
+use crate::vm::{Result, Vm};
+
+/// A long addition may pause after each piece.
+pub const PIECE_BYTES: usize = 64 << 10;
+
+pub struct Buffer<'a> {
+    vm: &'a Vm<'a>,
+    bytes: Vec<u8>,
+    held: Held,
+}
+
+impl<'a> Buffer<'a> {
+    pub fn new(vm: &'a Vm<'a>) -> Buffer<'a> {
+        Buffer {
+            vm,
+            bytes: Vec::new(),
+            held: Held::default(),
+        }
+    }
+
+    pub fn push(&mut self, bytes: impl AsRef<[u8]>) -> Result<()> {
+        self.vm.reserve(bytes.as_ref().len())?;
+        self.bytes.reserve(bytes.as_ref().len());
+        for piece in bytes.as_ref().chunks(PIECE_BYTES) {
+            self.held.add(piece.len());
+            self.vm.tick()?;
+            self.bytes.extend_from_slice(piece);
+        }
+        self.vm.tick()
+    }
+
+    pub fn repeat(&mut self, bytes: &[u8], count: usize) -> Result<()> {
+        let mut left = bytes.len().saturating_mul(count);
+        self.vm.reserve(left)?;
+        self.bytes.reserve(left);
+        let many = bytes.repeat(count.min(PIECE_BYTES / bytes.len().max(1)));
+        let piece = if many.is_empty() { bytes } else { &many };
+        while left > 0 {
+            self.push(&piece[..left.min(piece.len())])?;
+            left = left.saturating_sub(piece.len());
+        }
+        Ok(())
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl From<Buffer<'_>> for Value {
+    fn from(buffer: Buffer) -> Value {
+        buffer.bytes.into()
+    }
+}

@@ -1,0 +1,98 @@
+//! The global names of a script. Every table here is frozen, because all scripts of a node share it.
+
+mod base;
+mod bit;
+mod buffer;
+mod call;
+mod cjson;
+mod cmsgpack;
+mod coroutine;
+mod format;
+mod math;
+mod pattern;
+mod redis;
+mod registry;
+mod search;
+mod string;
+mod structs;
+mod table;
+
+use std::rc::Rc;
+
+pub use base::plain_text;
+use buffer::Buffer;
+pub use call::Call;
+pub use coroutine::Thread;
+pub use registry::Registry;
+
+use crate::table::Table;
+use crate::value::{Function, Value};
+use crate::vm::Result;
+
+type Results = Result<Vec<Value>>;
+pub type Native = fn(&Call) -> Results;
+type Functions = &'static [(&'static str, Native)];
+
+pub struct Libraries {
+    /// The globals of a script or function.
+    pub running: Rc<Table>,
+    /// The globals of a library while it registers its functions.
+    pub loading: Rc<Table>,
+    pub string_meta: Rc<Table>,
+}
+
+impl Default for Libraries {
+    fn default() -> Libraries {
+        let (running, string) = (base::library(), library(string::FUNCTIONS));
+        for (name, library) in [
+            ("string", string.clone()),
+            ("table", library(table::FUNCTIONS)),
+            ("coroutine", library(coroutine::FUNCTIONS)),
+            ("math", math::library()),
+            ("bit", library(bit::FUNCTIONS)),
+            ("struct", library(structs::FUNCTIONS)),
+            ("cmsgpack", library(cmsgpack::FUNCTIONS)),
+            ("cjson", cjson::library(&Value::Nil)),
+            ("redis", redis::library(redis::FUNCTIONS)),
+        ] {
+            running.set(name, library.frozen());
+        }
+        Libraries {
+            running: strict(running),
+            loading: strict(Table::of("redis", strict(redis::library(registry::FUNCTIONS)))),
+            string_meta: Table::of("__index", string).frozen(),
+        }
+    }
+}
+
+fn library(functions: Functions) -> Rc<Table> {
+    bound_library(functions, &Value::Nil)
+}
+
+fn bound_library(functions: Functions, bound: &Value) -> Rc<Table> {
+    let table = Table::new();
+    for &(name, native) in functions {
+        table.set(name, Function::native(native, bound.clone()));
+    }
+    table
+}
+
+/// Freezes a table, and makes it an error to read a name that it lacks.
+fn strict(table: Rc<Table>) -> Rc<Table> {
+    const META: Functions = &[("__index", |call| {
+        Err(call.error(format!(
+            "Script attempted to access nonexistent global variable '{}'",
+            call.text(2)?
+        )))
+    })];
+    table.set_meta(Some(library(META).frozen()));
+    table.frozen()
+}
+
+fn one(value: impl Into<Value>) -> Results {
+    Ok(vec![value.into()])
+}
+
+fn none() -> Results {
+    Ok(Vec::new())
+}

@@ -1,0 +1,116 @@
+//! The functions of `string` that take a pattern.
+
+use std::ops::Range;
+
+use crate::library::pattern::Matcher;
+use crate::library::string::part;
+use crate::library::{Buffer, Call, Results, none, one};
+use crate::meter;
+use crate::table::Table;
+use crate::value::{Function, Value};
+use crate::vm::{Result, first};
+
+pub fn find(call: &Call) -> Results {
+    let (text, pattern) = (call.text(1)?, call.text(2)?);
+    let mut matcher = Matcher::new(call, &text);
+    meter::work(pattern.len());
+    let found = if call.value(4).is_true() || !pattern.iter().any(|byte| b"^$*+?.([%-".contains(byte)) {
+        let start = start(call, &text)?;
+        let offset = memchr::memmem::find(&text[start..], &pattern);
+        meter::work(offset.unwrap_or(text.len() - start) / 4);
+        offset.map(|offset| start + offset..start + offset + pattern.len())
+    } else {
+        search(call, &mut matcher, &text)?
+    };
+    match found {
+        Some(found) => Ok([vec![(found.start + 1).into(), found.end.into()], matcher.captures()?].concat()),
+        None => one(Value::Nil),
+    }
+}
+
+pub fn first_match(call: &Call) -> Results {
+    let text = call.text(1)?;
+    let mut matcher = Matcher::new(call, &text);
+    search(call, &mut matcher, &text)?.map_or_else(|| one(Value::Nil), |found| matcher.captures_or(&text[found]))
+}
+
+fn start(call: &Call, text: &[u8]) -> Result<usize> {
+    Ok(text.len() - part(text, call.integer_or(3, 1)?, -1).len())
+}
+
+fn search(call: &Call, matcher: &mut Matcher, text: &[u8]) -> Result<Option<Range<usize>>> {
+    let (pattern, start) = (call.text(2)?, start(call, text)?);
+    match pattern.strip_prefix(b"^") {
+        Some(pattern) => matcher.search(pattern, start..=start),
+        None => matcher.search(&pattern, start..=text.len()),
+    }
+}
+
+pub fn all_matches(call: &Call) -> Results {
+    let state = Table::list(vec![call.text(1)?.into(), call.text(2)?.into(), 0.into()]);
+    one(Function::native(next_match, state.into()))
+}
+
+fn next_match(call: &Call) -> Results {
+    if let Value::Table(state) = call.bound
+        && let (Value::Text(text), Value::Text(pattern), Value::Number(start)) = (state.at(1), state.at(2), state.at(3))
+    {
+        let mut matcher = Matcher::new(call, &text);
+        if let Some(found) = matcher.search(&pattern, start as usize..=text.len())? {
+            state.set(3, found.end + usize::from(found.is_empty()));
+            return matcher.captures_or(&text[found]);
+        }
+    }
+    none()
+}
+
+pub fn substitute(call: &Call) -> Results {
+    let (text, pattern, count_max) = (call.text(1)?, call.text(2)?, call.integer_or(4, i64::MAX)?);
+    let is_replacement = matches!(call.value(3).kind(), "string" | "number" | "function" | "table");
+    call.check(is_replacement, 3, "string/function/table expected")?;
+    let (pattern, last) = pattern
+        .strip_prefix(b"^")
+        .map_or((&*pattern, text.len()), |pattern| (pattern, 0));
+    let (mut matcher, mut out) = (Matcher::new(call, &text), Buffer::new(call.vm));
+    let (mut count, mut copied, mut start) = (0, 0, 0);
+    while count < count_max
+        && let Some(found) = matcher.search(pattern, start..=last)?
+    {
+        out.push(&text[copied..found.start])?;
+        (count, copied, start) = (count + 1, found.end, found.end + usize::from(found.is_empty()));
+        replace(call, &matcher, &text[found], &mut out)?;
+    }
+    out.push(&text[copied..])?;
+    Ok(vec![out.into(), count.into()])
+}
+
+fn replace(call: &Call, matcher: &Matcher, whole: &[u8], out: &mut Buffer) -> Result<()> {
+    let replacement = match call.value(3).clone() {
+        function @ Value::Function(_) => first(call.vm.call(function, matcher.captures_or(whole)?)?),
+        table @ Value::Table(_) => call.vm.index(table, &matcher.capture(0, whole)?, None)?,
+        _ => return expand(&call.text(3)?, matcher, whole, out),
+    };
+    match replacement.to_text() {
+        Some(text) => out.push(&*text),
+        None if replacement.is_true() => {
+            Err(call.error(format!("invalid replacement value (a {})", replacement.kind())))
+        }
+        None => out.push(whole),
+    }
+}
+
+fn expand(mut template: &[u8], matcher: &Matcher, whole: &[u8], out: &mut Buffer) -> Result<()> {
+    while let Some(at) = memchr::memchr(b'%', template) {
+        out.push(&template[..at])?;
+        match template.get(at + 1).copied().unwrap_or(0) {
+            b'0' => out.push(whole)?,
+            digit @ b'1'..=b'9' => {
+                let capture = matcher.capture(usize::from(digit - b'1'), whole)?;
+                out.push(capture.to_text().as_deref().unwrap_or_default())?;
+            }
+            other => out.push([other])?,
+        }
+        template = template.get(at + 2..).unwrap_or_default();
+    }
+    out.push(template)
+}

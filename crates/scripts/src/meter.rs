@@ -1,0 +1,74 @@
+//! Counts the work and the memory of the script that runs on this thread.
+//!
+//! Values count themselves when they are made and dropped, so the count belongs to the thread. A script puts its own
+//! room in when it goes on, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
+
+use std::cell::Cell;
+
+/// Copying or comparing so many bytes is one step.
+const BYTES_PER_STEP: usize = 16;
+
+thread_local! {
+    static STEPS: Cell<usize> = const { Cell::new(0) };
+    static ROOM: Cell<isize> = const { Cell::new(0) };
+}
+
+pub fn work(steps: usize) {
+    STEPS.set(STEPS.get().saturating_add(steps));
+}
+
+pub fn work_on(bytes: usize) {
+    work(1 + bytes / BYTES_PER_STEP);
+}
+
+/// Steps since the script went on.
+pub fn steps() -> usize {
+    STEPS.get()
+}
+
+/// Bytes that the script may still take. It is negative if the script has taken too many.
+pub fn room() -> isize {
+    ROOM.get()
+}
+
+/// Runs `action` at the cost of `room`, and says how many steps it took.
+pub fn measure<T>(room: &mut isize, action: impl FnOnce() -> T) -> (T, usize) {
+    let outer = (ROOM.replace(*room), STEPS.replace(0));
+    let result = action();
+    *room = ROOM.replace(outer.0);
+    (result, STEPS.replace(outer.1))
+}
+
+/// Bytes that count until this is dropped.
+#[derive(Debug, Default)]
+pub struct Held(usize);
+
+impl Held {
+    pub fn new(bytes: usize) -> Held {
+        let mut held = Held(0);
+        held.add(bytes);
+        held
+    }
+
+    /// For a list of `count` items.
+    pub fn list<T>(count: usize) -> Held {
+        Held::new(count * size_of::<T>())
+    }
+
+    /// For an `Rc<T>` that owns `more` bytes.
+    pub fn shared<T>(more: usize) -> Held {
+        Held::new(size_of::<T>() + 3 * size_of::<usize>() + more)
+    }
+
+    pub fn add(&mut self, bytes: usize) {
+        self.0 += bytes;
+        ROOM.set(ROOM.get().wrapping_sub_unsigned(bytes));
+        work_on(bytes);
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        ROOM.set(ROOM.get().wrapping_add_unsigned(self.0));
+    }
+}

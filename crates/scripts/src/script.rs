@@ -1,0 +1,167 @@
+//! A script as its job sees it: it starts, goes on slice by slice, and may be dropped between any two slices.
+
+use std::cell::Cell;
+use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
+
+use corosensei::stack::DefaultStack;
+use torc_redis::Reply;
+use torc_redis::interpreter::{End, Interpreter, Script, Stop, Task};
+
+use crate::cache::Cache;
+use crate::library::Libraries;
+use crate::limits::{MEMORY_BYTES_MAX, STACK_BYTES, STEPS_PER_US};
+use crate::vm::{Context, Fault, Fiber, Need, Resume};
+use crate::{meter, task};
+
+thread_local! {
+    static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// True while a panic on this thread would only end a script. If it ended the node, the next leader would run the same
+/// script and end too.
+pub fn is_guarded() -> bool {
+    IS_GUARDED.get()
+}
+
+/// The interpreter of a node. It can run several scripts by turns.
+#[derive(Clone, Default)]
+pub struct Lua {
+    libraries: Rc<Libraries>,
+    cache: Rc<Cache>,
+    spare_stack: Rc<Cell<Option<DefaultStack>>>,
+}
+
+struct Running {
+    lua: Lua,
+    context: Rc<Context>,
+    fiber: Fiber<End>,
+    room: isize,
+}
+
+impl Interpreter for Lua {
+    fn start(&self, task: Task) -> Option<Box<dyn Script>> {
+        Some(Box::new(self.running(task)?))
+    }
+}
+
+impl Lua {
+    fn running(&self, task: Task) -> Option<Running> {
+        let stack = self
+            .spare_stack
+            .take()
+            .or_else(|| DefaultStack::new(STACK_BYTES).ok())?;
+        let (context, cache) = (
+            Rc::new(Context::new(self.libraries.clone(), task.seed)),
+            self.cache.clone(),
+        );
+        let fiber = Fiber::new(context.clone(), stack, STACK_BYTES, move |vm, _| {
+            task::perform(vm, &cache, &task)
+        });
+        Some(Running {
+            lua: self.clone(),
+            context,
+            fiber,
+            room: MEMORY_BYTES_MAX.cast_signed(),
+        })
+    }
+}
+
+impl Script for Running {
+    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
+        let resume = AssertUnwindSafe(
+            || match self.fiber.resume(reply.map_or(Resume::Nothing, Resume::Reply)) {
+                ControlFlow::Continue(Need::Pause) => Stop::Pause,
+                ControlFlow::Continue(Need::Command(words)) => Stop::Command(words),
+                ControlFlow::Break(Ok(end)) => Stop::End(end),
+                ControlFlow::Break(Err(Fault::Memory)) => Stop::End(End::Failed(format!(
+                    "ERR a script may use {MEMORY_BYTES_MAX} bytes of memory, so nothing was written; do the work in smaller parts"
+                ))),
+                ControlFlow::Continue(Need::Yield(_)) | ControlFlow::Break(Err(Fault::Raised(_) | Fault::Stopped)) => {
+                    unreachable!("only coroutines yield, a task words its errors, and only a drop stops it")
+                }
+            },
+        );
+        IS_GUARDED.set(true);
+        let (stop, steps) = meter::measure(&mut self.room, || catch_unwind(resume));
+        IS_GUARDED.set(false);
+        let stop = stop.unwrap_or_else(|panic| {
+            let text = panic
+                .downcast_ref()
+                .map(String::as_str)
+                .or(panic.downcast_ref().copied())
+                .unwrap_or_default();
+            tracing::error!(text, "a script met a bug in the interpreter");
+            Stop::End(End::Failed(format!(
+                "ERR the script met a bug in Torc ({text}), so nothing was written; please report it"
+            )))
+        });
+        (stop, steps.div_ceil(STEPS_PER_US))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.lua.spare_stack.set(self.fiber.stop());
+        self.context.suspects.empty_all();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::CACHE_BYTES_MAX;
+    use torc_redis::interpreter::Goal;
+
+    /// Runs a script until it ends or calls a command, drops it, and says how many bytes it has left behind.
+    fn left_by(lua: &Lua, text: &str) -> isize {
+        let mut room = -MEMORY_BYTES_MAX.cast_signed();
+        let (own_room, _) = meter::measure(&mut room, || {
+            let mut running = lua
+                .running(Task {
+                    goal: Goal::Eval,
+                    text: text.to_owned().into(),
+                    ..Task::default()
+                })
+                .unwrap();
+            while matches!(running.go_on(None).0, Stop::Pause) {}
+            running.room
+        });
+        -(room + own_room)
+    }
+
+    #[test]
+    fn only_the_syntax_tree_outlives_a_script() {
+        let lua = Lua::default();
+        let cycles = "local a, b, c, d = {}, {}, {}, {} a.a = a b[b] = 1 setmetatable(c, c) table.insert(d, {d})
+            local function f() return f end
+            coroutine.wrap(function() local me = coroutine.running() coroutine.yield() end)()";
+        for ending in [
+            "",
+            "error(a)",
+            "string.rep('x', 1e9)",
+            "coroutine.wrap(function() redis.call('x') end)()",
+        ] {
+            let text = format!("{cycles} {ending}");
+            assert!(left_by(&lua, &text) > 1000, "{ending}");
+            assert_eq!(left_by(&lua, &text), 0, "{ending}");
+        }
+    }
+
+    #[test]
+    fn the_cache_drops_trees_that_are_not_used() {
+        const TREE_BYTES_MIN: usize = 1 << 20;
+        let lua = Lua::default();
+        left_by(&lua, "return 'used'");
+        left_by(&lua, "return 'unused'");
+        for number in 0..CACHE_BYTES_MAX / TREE_BYTES_MIN {
+            left_by(
+                &lua,
+                &format!("{} return {number}", "a.a=a ".repeat(TREE_BYTES_MIN / 400)),
+            );
+            assert_eq!(left_by(&lua, "return 'used'"), 0);
+        }
+        assert!(left_by(&lua, "return 'unused'") > 0);
+    }
+}

@@ -1,0 +1,307 @@
+//! A Lua table: an array for the keys 1 to n, and a hash table that keeps the other keys in order of arrival.
+//!
+//! The array is sized as in "The Implementation of Lua 5.0", section 4, because `#` of a table with holes depends on it.
+//! Every probe counts as work, so keys that collide slow the script down but not the node.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use crate::heap::{self, Holder};
+use crate::meter::{self, Held};
+use crate::value::{Value, hash_of};
+
+/// Ends a chain.
+const NONE: u32 = u32::MAX;
+
+/// The methods here are raw. Scripts change a table only through `Vm::raw_set`, which minds the two flags.
+pub struct Table {
+    pub id: u64,
+    pub is_frozen: Cell<bool>,
+    pub is_suspect: Cell<bool>,
+    parts: RefCell<Parts>,
+}
+
+#[derive(Default)]
+struct Parts {
+    array: Vec<Value>,
+    /// A removed key stays, with nil, until the next resize: `next` must still find it.
+    entries: Vec<Entry>,
+    /// The first entry of each chain. There is room for as many entries.
+    chains: Box<[u32]>,
+    meta: Option<Rc<Table>>,
+    held: Held,
+}
+
+#[derive(Clone)]
+struct Entry {
+    key: Value,
+    value: Value,
+    hash: u32,
+    next: u32,
+}
+
+impl Table {
+    pub fn new() -> Rc<Table> {
+        Table::list(Vec::new())
+    }
+
+    pub fn list(array: Vec<Value>) -> Rc<Table> {
+        Table::with_room(array, 0)
+    }
+
+    /// A list with room for so many other keys.
+    pub fn with_room(array: Vec<Value>, keys: usize) -> Rc<Table> {
+        let mut parts = Parts {
+            array,
+            ..Parts::default()
+        };
+        parts.make_room(keys);
+        Rc::new(Table {
+            id: heap::new_id(),
+            is_frozen: Cell::new(false),
+            is_suspect: Cell::new(false),
+            parts: RefCell::new(parts),
+        })
+    }
+
+    /// A table with one field.
+    pub fn of(name: &str, value: impl Into<Value>) -> Rc<Table> {
+        let table = Table::with_room(Vec::new(), 1);
+        table.set(name, value);
+        table
+    }
+
+    pub fn frozen(self: Rc<Table>) -> Rc<Table> {
+        self.is_frozen.set(true);
+        self
+    }
+
+    /// Replaces its contents and its metatable by those of `other`.
+    pub fn copy_from(&self, other: &Table) {
+        let (mut parts, other) = (self.parts.borrow_mut(), other.parts.borrow());
+        parts.array.clone_from(&other.array);
+        parts.make_room(other.chains.len());
+        parts.entries.extend_from_slice(&other.entries);
+        parts.chains.copy_from_slice(&other.chains);
+        parts.meta.clone_from(&other.meta);
+    }
+
+    pub fn meta(&self) -> Option<Rc<Table>> {
+        self.parts.borrow().meta.clone()
+    }
+
+    pub fn set_meta(&self, meta: Option<Rc<Table>>) {
+        self.parts.borrow_mut().meta = meta;
+    }
+
+    pub fn get(&self, key: &Value) -> Value {
+        let parts = self.parts.borrow();
+        match parts.in_array(key) {
+            Some(index) => parts.array[index].clone(),
+            None => parts.value(parts.find(hash(key), |other| other == key)),
+        }
+    }
+
+    pub fn at(&self, position: impl Into<Value>) -> Value {
+        self.get(&position.into())
+    }
+
+    pub fn field(&self, name: &str) -> Value {
+        let (parts, name) = (self.parts.borrow(), name.as_bytes());
+        if parts.entries.is_empty() {
+            return Value::Nil;
+        }
+        parts.value(parts.find(
+            hash_of(name) as u32,
+            |key| matches!(key, Value::Text(key) if **key == *name),
+        ))
+    }
+
+    /// The key is neither nil nor NaN.
+    pub fn set(&self, key: impl Into<Value>, value: impl Into<Value>) {
+        self.parts.borrow_mut().set(key.into(), value.into());
+    }
+
+    /// Lua's `#`: a position that has a value while the next one has none.
+    pub fn border(&self) -> usize {
+        let is_set = |position: usize| {
+            meter::work(1);
+            !self.at(position).is_nil()
+        };
+        let (mut set, mut unset) = (0, self.parts.borrow().array.len());
+        if unset == 0 || is_set(unset) {
+            (set, unset) = (unset, unset + 1);
+            while is_set(unset) {
+                if unset > 1 << 30 {
+                    return (1..).take_while(|&position| is_set(position)).count();
+                }
+                (set, unset) = (unset, unset * 2);
+            }
+        }
+        while unset - set > 1 {
+            let middle = set.midpoint(unset);
+            *(if is_set(middle) { &mut set } else { &mut unset }) = middle;
+        }
+        set
+    }
+
+    pub fn pairs(&self) -> Pairs<'_> {
+        Pairs { table: self, place: 0 }
+    }
+
+    /// The pairs behind a key, unless the table does not know the key.
+    pub fn pairs_after(&self, key: &Value) -> Option<Pairs<'_>> {
+        let parts = self.parts.borrow();
+        let place = match parts.in_array(key) {
+            Some(index) => index + 1,
+            None if key.is_nil() => 0,
+            None => parts.array.len() + parts.find(hash(key), |other| other == key)? + 1,
+        };
+        Some(Pairs { table: self, place })
+    }
+}
+
+impl Holder for Table {
+    fn empty(&self) {
+        heap::free(self.parts.take());
+    }
+}
+
+impl Drop for Table {
+    fn drop(&mut self) {
+        self.empty();
+    }
+}
+
+/// Keys with their values. The table may change between two of them.
+pub struct Pairs<'a> {
+    table: &'a Table,
+    place: usize,
+}
+
+impl Iterator for Pairs<'_> {
+    type Item = (Value, Value);
+
+    fn next(&mut self) -> Option<(Value, Value)> {
+        let parts = self.table.parts.borrow();
+        loop {
+            meter::work(1);
+            self.place += 1;
+            match parts.array.get(self.place - 1) {
+                Some(Value::Nil) => {}
+                Some(value) => return Some((self.place.into(), value.clone())),
+                None => match parts.entries.get(self.place - 1 - parts.array.len())? {
+                    Entry { value: Value::Nil, .. } => {}
+                    Entry { key, value, .. } => return Some((key.clone(), value.clone())),
+                },
+            }
+        }
+    }
+}
+
+impl Parts {
+    fn in_array(&self, key: &Value) -> Option<usize> {
+        Some(key.to_position()? - 1).filter(|&index| index < self.array.len())
+    }
+
+    fn find(&self, hash: u32, is_key: impl Fn(&Value) -> bool) -> Option<usize> {
+        let mut index = self.chains[hash as usize & self.chains.len().checked_sub(1)?] as usize;
+        loop {
+            meter::work(1);
+            let entry = self.entries.get(index)?;
+            if entry.hash == hash && is_key(&entry.key) {
+                return Some(index);
+            }
+            index = entry.next as usize;
+        }
+    }
+
+    fn value(&self, entry: Option<usize>) -> Value {
+        entry.map_or(Value::Nil, |index| self.entries[index].value.clone())
+    }
+
+    fn set(&mut self, key: Value, value: Value) {
+        if let Some(index) = self.in_array(&key) {
+            self.array[index] = value;
+            return;
+        }
+        let hash = hash(&key);
+        if let Some(index) = self.find(hash, |other| *other == key) {
+            self.entries[index].value = value;
+        } else if !value.is_nil() {
+            if self.entries.len() == self.chains.len() {
+                self.resize_for(&key);
+            }
+            self.add(key, hash, value);
+        }
+    }
+
+    /// The key is new, and there is room for it.
+    fn add(&mut self, key: Value, hash: u32, value: Value) {
+        if let Some(index) = self.in_array(&key) {
+            self.array[index] = value;
+            return;
+        }
+        let chain = hash as usize & (self.chains.len() - 1);
+        let next = std::mem::replace(&mut self.chains[chain], self.entries.len() as u32);
+        self.entries.push(Entry { key, value, hash, next });
+    }
+
+    fn resize_for(&mut self, key: &Value) {
+        meter::work(self.array.len() + self.entries.len());
+        let mut entries = std::mem::take(&mut self.entries);
+        entries.retain(|entry| !entry.value.is_nil());
+        let filled = (1..=self.array.len()).filter(|position| !self.array[position - 1].is_nil());
+        let others = entries.iter().map(|entry| &entry.key).chain([key]);
+        let (size, inside) = array_size(filled.clone().chain(others.filter_map(Value::to_position)));
+        let mut keys = filled.count() + entries.len() + 1 - inside;
+        if entries.len() < self.chains.len() {
+            // Keys come and go. Without spare room each new one would cost a resize.
+            keys += keys / 4 + size / 32;
+        }
+        let cut = self.array.split_off(size.min(self.array.len()));
+        self.array.resize(size, Value::Nil);
+        self.make_room(keys);
+        for (position, value) in (size + 1..).zip(cut).filter(|(_, value)| !value.is_nil()) {
+            self.add(position.into(), hash(&position.into()), value);
+        }
+        for entry in entries {
+            self.add(entry.key, entry.hash, entry.value);
+        }
+    }
+
+    /// Begins an empty hash table.
+    fn make_room(&mut self, keys: usize) {
+        let room = if keys == 0 { 0 } else { keys.next_power_of_two() };
+        self.array.shrink_to_fit();
+        self.entries = Vec::with_capacity(room);
+        self.chains = vec![NONE; room].into();
+        self.held =
+            Held::shared::<Table>(size_of_val(&self.array[..]) + room * (size_of::<Entry>() + size_of::<u32>()));
+    }
+}
+
+/// The largest power of two that the positions fill more than half, and how many of them lie within it.
+fn array_size(positions: impl Iterator<Item = usize>) -> (usize, usize) {
+    let mut by_power = [0; 27];
+    for position in positions.filter(|&position| position <= 1 << 26) {
+        by_power[position.next_power_of_two().ilog2() as usize] += 1;
+    }
+    let (mut best, mut inside) = ((0, 0), 0);
+    for (power, count) in by_power.into_iter().enumerate() {
+        inside += count;
+        if inside * 2 > 1 << power {
+            best = (1 << power, inside);
+        }
+    }
+    best
+}
+
+fn hash(key: &Value) -> u32 {
+    let bits = match key {
+        Value::Text(text) => return text.hash() as u32,
+        Value::Number(number) => (number + 0.0).to_bits(), // The sum turns -0 into 0.
+        other => other.id().unwrap_or(0),
+    };
+    ((bits ^ bits >> 32).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32
+}

@@ -1,0 +1,91 @@
+//! A `Vm` with a stack of its own.
+
+use std::cell::{Cell, RefCell};
+use std::ops::ControlFlow;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use corosensei::stack::DefaultStack;
+use corosensei::{Coroutine, CoroutineResult};
+use torc_redis::Reply;
+
+use crate::limits::STACK_RESERVE_BYTES;
+use crate::value::Value;
+use crate::vm::{Context, Fault, Result, Vm};
+
+/// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
+pub enum Need {
+    Pause,
+    Command(Vec<Bytes>),
+    Yield(Vec<Value>),
+}
+
+/// What a fiber goes on with.
+pub enum Resume {
+    Nothing,
+    Reply(Reply),
+    Values(Vec<Value>),
+    /// It returns from all its calls, and runs no more Lua.
+    Stop,
+}
+
+pub struct Fiber<T>(Option<Coroutine<Resume, Need, Result<T>>>);
+
+impl<T: 'static> Fiber<T> {
+    /// The stack has `stack_bytes`.
+    pub fn new(
+        context: Rc<Context>,
+        stack: DefaultStack,
+        stack_bytes: usize,
+        main: impl FnOnce(&Vm, Resume) -> Result<T> + 'static,
+    ) -> Fiber<T> {
+        Fiber(Some(Coroutine::with_stack(stack, move |yielder, resume| {
+            let stack_floor = stack_address() - stack_bytes + STACK_RESERVE_BYTES;
+            let vm = Vm {
+                context,
+                yielder,
+                stack_floor,
+                levels: RefCell::default(),
+                at: Cell::new(0),
+            };
+            match resume {
+                Resume::Stop => Err(Fault::Stopped),
+                resume => main(&vm, resume),
+            }
+        })))
+    }
+}
+
+impl<T> Fiber<T> {
+    pub fn resume(&mut self, resume: Resume) -> ControlFlow<Result<T>, Need> {
+        match self
+            .0
+            .as_mut()
+            .filter(|coroutine| !coroutine.done())
+            .map(|coroutine| coroutine.resume(resume))
+        {
+            Some(CoroutineResult::Yield(need)) => ControlFlow::Continue(need),
+            Some(CoroutineResult::Return(result)) => ControlFlow::Break(result),
+            None => ControlFlow::Break(Err(Fault::Stopped)),
+        }
+    }
+
+    /// Ends it, and gives its stack back. An error leaves a deep stack much sooner than unwinding would.
+    pub fn stop(&mut self) -> Option<DefaultStack> {
+        while self.resume(Resume::Stop).is_continue() {}
+        self.0.take().map(Coroutine::into_stack)
+    }
+}
+
+impl<T> Drop for Fiber<T> {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Stacks grow downwards on every processor that `corosensei` supports.
+#[inline]
+pub fn stack_address() -> usize {
+    let marker = 0u8;
+    (&raw const marker).addr()
+}

@@ -1,0 +1,171 @@
+//! Runs syntax trees, on a stack that can be suspended.
+//!
+//! Two rules keep a script from stalling or crashing the node. Every loop that a script can make long calls `tick`.
+//! Every recursion that a script can make deep calls `descend`. They hold for the parser and the libraries too.
+
+mod errors;
+mod evaluate;
+mod execute;
+mod fiber;
+mod operators;
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
+
+use corosensei::Yielder;
+
+pub use errors::{Fault, Raised, Result};
+pub use fiber::{Fiber, Need, Resume};
+
+use crate::heap::Suspects;
+use crate::library::{Call, Libraries, Registry};
+use crate::limits::{CALLS_MAX, SLICE_STEPS};
+use crate::meter::{self, Held};
+use crate::syntax::Id;
+use crate::table::Table;
+use crate::value::{Code, Function, Value};
+use execute::{Flow, Frame};
+
+/// What the coroutines of one script share. No other script sees it.
+pub struct Context {
+    pub libraries: Rc<Libraries>,
+    pub globals: Rc<Table>,
+    pub suspects: Suspects,
+    /// The state of `math.random`.
+    pub chance: Cell<u64>,
+    pub is_resp3: Cell<bool>,
+    pub log_lines: Cell<usize>,
+    pub json_settings: OnceCell<Rc<Table>>,
+    /// Present while a library registers its functions.
+    pub registry: RefCell<Option<Registry>>,
+    /// The coroutine that runs, or nil.
+    pub thread: RefCell<Value>,
+}
+
+impl Context {
+    pub fn new(libraries: Rc<Libraries>, seed: u64) -> Context {
+        let (globals, suspects) = (Table::new().frozen(), Suspects::default());
+        suspects.add(&globals);
+        Context {
+            libraries,
+            globals,
+            suspects,
+            chance: Cell::new(seed),
+            is_resp3: Cell::new(false),
+            log_lines: Cell::new(0),
+            json_settings: OnceCell::new(),
+            registry: RefCell::default(),
+            thread: RefCell::default(),
+        }
+    }
+}
+
+/// The main line of a script, or one of its coroutines.
+pub struct Vm<'a> {
+    pub context: Rc<Context>,
+    yielder: &'a Yielder<Resume, Need>,
+    /// The stack may grow down to this address.
+    stack_floor: usize,
+    levels: RefCell<Vec<Level>>,
+    /// The expression that the innermost Lua function is at. It is set before anything that can fail.
+    at: Cell<Id>,
+}
+
+/// A call that is under way.
+struct Level {
+    function: Rc<Function>,
+    /// Where its caller is.
+    from: Id,
+}
+
+impl Vm<'_> {
+    /// Counts a step, pauses if that is due, and ends a script that holds too much memory.
+    #[inline]
+    pub fn tick(&self) -> Result<()> {
+        meter::work(1);
+        self.reserve(0)?;
+        if meter::steps() >= SLICE_STEPS {
+            self.suspend(Need::Pause)?;
+        }
+        Ok(())
+    }
+
+    /// Ends the script unless it has room for so many bytes.
+    #[inline]
+    pub fn reserve(&self, bytes: usize) -> Result<()> {
+        match usize::try_from(meter::room()) {
+            Ok(room) if room >= bytes => Ok(()),
+            _ => Err(Fault::Memory),
+        }
+    }
+
+    /// A tick that also checks the stack.
+    #[inline]
+    pub fn descend(&self) -> Result<()> {
+        if fiber::stack_address() < self.stack_floor {
+            return Err(self.error("stack overflow"));
+        }
+        self.tick()
+    }
+
+    #[cold]
+    pub fn suspend(&self, need: Need) -> Result<Resume> {
+        match self.yielder.suspend(need) {
+            Resume::Stop => Err(Fault::Stopped),
+            resume => Ok(resume),
+        }
+    }
+
+    pub fn call(&self, mut callee: Value, mut arguments: Vec<Value>) -> Result<Vec<Value>> {
+        let from = self.at.get();
+        loop {
+            self.descend()?;
+            if self.levels.borrow().len() == CALLS_MAX {
+                return Err(self.error("stack overflow"));
+            }
+            let function = self.callable(callee, &mut arguments)?;
+            let _held = Held::list::<Value>(arguments.len() + 4);
+            self.levels.borrow_mut().push(Level {
+                function: function.clone(),
+                from,
+            });
+            let flow = match &function.code {
+                Code::Native(native, bound) => native(&Call {
+                    vm: self,
+                    arguments: &arguments,
+                    bound,
+                })
+                .map(Flow::Return),
+                Code::Lua(chunk, body) => Frame::run(self, chunk, *body, &function.upvalues, arguments),
+            };
+            self.levels.borrow_mut().pop();
+            self.at.set(from);
+            match flow? {
+                Flow::Return(values) => return Ok(values),
+                Flow::TailCall(next, values) => (callee, arguments) = (Value::Function(next), values),
+                Flow::Next | Flow::Break => return Ok(Vec::new()),
+            }
+        }
+    }
+
+    /// A call of which only the first result counts.
+    pub fn apply(&self, callee: &Value, arguments: &[&Value]) -> Result<Value> {
+        self.call(callee.clone(), arguments.iter().copied().cloned().collect())
+            .map(first)
+    }
+
+    fn callable(&self, callee: Value, arguments: &mut Vec<Value>) -> Result<Rc<Function>> {
+        if let Value::Function(function) = callee {
+            return Ok(function);
+        }
+        let Some(Value::Function(handler)) = self.handler(&callee, "__call") else {
+            return Err(self.not_callable(&callee));
+        };
+        arguments.insert(0, callee);
+        Ok(handler)
+    }
+}
+
+pub fn first(values: Vec<Value>) -> Value {
+    values.into_iter().next().unwrap_or_default()
+}
