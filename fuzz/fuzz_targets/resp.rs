@@ -15,6 +15,7 @@ use torc_core::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
+use torc_redis::{Replies, Reply};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));
 
@@ -81,6 +82,15 @@ fn outcome(command: &Command) -> Outcome {
             };
             Outcome::View(Box::new(view), answered)
         }
+        // A job ends after its first command, so that the rest is submitted again.
+        Command::Call(call) => {
+            let reply = if call.job.is_transaction() {
+                Reply::Array(Vec::new())
+            } else {
+                Reply::Integer(1)
+            };
+            Outcome::Replies(Replies::of(&[reply]), answered)
+        }
         Command::Update(_) => Outcome::Updated(UpdateReply::Integer(1), answered),
         Command::Batch(batch) => Outcome::Batch(batch.commands.iter().map(outcome).collect()),
         Command::Put(_)
@@ -111,7 +121,7 @@ fn answers(parts: &[&[u8]], is_at_hand: bool) -> Vec<u8> {
             continue;
         }
         let left = input.len();
-        if connection.wants_input() && left > 0 {
+        if connection.can_go_on() || (connection.wants_input() && left > 0) {
             connection.receive(&mut input, &mut node);
         }
         if node.waiting.is_empty() && input.len() == left && connection.output().is_empty() {

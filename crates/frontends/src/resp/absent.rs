@@ -18,17 +18,17 @@ pub struct Absent {
 #[rustfmt::skip]
 pub static ABSENT: &[Absent] = &[
     Absent {
-        what: "bitmaps, HyperLogLog and places",
+        what: "HyperLogLog or places",
         names: &[
-            "bitcount", "bitfield", "bitfield_ro", "bitop", "bitpos", "geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro",
-            "georadiusbymember", "georadiusbymember_ro", "geosearch", "geosearchstore", "getbit", "pfadd", "pfcount", "pfmerge", "setbit",
+            "geoadd", "geodist", "geohash", "geopos", "georadius", "georadius_ro", "georadiusbymember",
+            "georadiusbymember_ro", "geosearch", "geosearchstore", "pfadd", "pfcount", "pfmerge",
         ],
-        instead: "strings and hashes",
+        instead: "sets and sorted sets",
     },
     Absent {
-        what: "renaming, copying and sorting",
-        names: &["copy", "dump", "lcs", "migrate", "move", "rename", "renamenx", "restore", "sort", "sort_ro", "swapdb"],
-        instead: "GET and SET, and torc export and import for whole buckets",
+        what: "dumps or moves between databases",
+        names: &["dump", "migrate", "move", "restore", "swapdb"],
+        instead: "COPY within a consistent bucket, and torc export and import for whole buckets",
     },
     Absent {
         what: "expiry of single fields",

@@ -94,6 +94,7 @@ impl Connection {
     /// Takes every whole command from the front of `input` and starts what may start. Leaves the rest in `input` once
     /// [`Self::wants_input`] says no: call again with it when it says yes.
     pub fn receive(&mut self, input: &mut BytesMut, host: &mut impl Host) {
+        self.session.match_steps = 0;
         self.run_backlog(host);
         self.read_commands(input, host);
         self.end_turn(host);
@@ -162,7 +163,7 @@ impl Connection {
         !self.is_closing && self.has_room() && !self.waits_for_replies()
     }
 
-    /// True if commands have waited for the output to be sent, and [`Self::receive`] would now go on with them.
+    /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with them.
     #[must_use]
     pub fn can_go_on(&self) -> bool {
         self.has_job_to_start() || (!self.backlog.is_empty() && self.wants_input())
@@ -227,7 +228,11 @@ impl Connection {
 
     /// Goes on with the backlog while there is room.
     fn run_backlog(&mut self, host: &mut dyn Host) {
-        while !self.backlog.is_empty() && (self.is_closing || self.has_room()) && !self.waits_for_replies() {
+        while !self.backlog.is_empty()
+            && (self.is_closing || self.has_room())
+            && !self.waits_for_replies()
+            && !self.must_pause()
+        {
             match self.backlog.next() {
                 _ if self.is_closing => {}
                 Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),

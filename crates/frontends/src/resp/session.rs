@@ -44,6 +44,8 @@ pub struct Session {
     pub channels: Arc<Channels>,
     /// Its subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
+    /// The most steps that matching channels can have taken in this turn.
+    pub match_steps: usize,
     choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
@@ -127,6 +129,7 @@ impl Session {
             watches: Watches::default(),
             channels,
             subscriber: None,
+            match_steps: 0,
             choice: Choice::Database(0),
             bucket: None,
         }
@@ -134,7 +137,11 @@ impl Session {
 
     /// As if just connected (RESET).
     pub fn reset(&mut self) {
-        *self = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
+        let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
+        *self = Self {
+            match_steps: self.match_steps,
+            ..fresh
+        };
     }
 
     /// Chooses the bucket.

@@ -109,12 +109,11 @@ impl Talk {
         }
         self.connection.may_hold(self.client.may_hold());
         let polled = self.talk(context);
-        if polled.is_pending() && self.connection.is_blocked() {
-            if self.has_hung_up(context) {
+        // A blocked client that must go gets no error: workers end on an unknown error, but connect again after a close.
+        if self.connection.is_blocked() && !self.client.has_outcomes() {
+            let must_go = self.client.ending() != Ending::Never && self.connection.output().is_empty();
+            if must_go || self.has_hung_up(context) {
                 return Poll::Ready(Ok(()));
-            }
-            if self.client.ending() != Ending::Never {
-                self.shard.abandon(&self.client);
             }
         }
         self.give_back_buffers();

@@ -66,7 +66,8 @@ fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
 
     let mut worker = blocked(&cluster[1], "BLPOP jobs 0");
     cluster[1].stop();
-    assert_eq!(worker.reply().expect("a node that stops ends the wait"), Reply::Nil);
+    assert!(cluster[1].log().contains("stopped cleanly"));
+    assert!(worker.reply().is_err(), "the connection ends without a reply");
 }
 
 #[test]

@@ -89,6 +89,11 @@ impl Channels {
         count
     }
 
+    /// The most steps that it takes to match a channel against all patterns.
+    pub(super) fn match_steps(&self, channel: &[u8]) -> usize {
+        self.table().patterns_weight * (channel.len() + 1)
+    }
+
     /// The names that have subscribers.
     pub(super) fn names(&self, kind: Kind) -> Vec<Bytes> {
         self.table().listeners[kind as usize].keys().cloned().collect()

@@ -100,6 +100,7 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "BUSY messages come faster than the node passes them on; send it again in a moment",
         ));
     }
+    call.session.match_steps += call.session.channels.match_steps(&channel);
     let count = call.session.channels.deliver(&channel, call.args.at(2));
     call.reply.integer(count as i64);
     Ok(Plan::Replied)
@@ -116,7 +117,11 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let channels = &call.session.channels;
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
-            let names = matching(channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"))?;
+            let names = matching(
+                channels.names(kind),
+                call.args.words().nth(2).unwrap_or(b"*"),
+                &mut call.session.match_steps,
+            )?;
             call.reply.array(names.len());
             for name in &names {
                 call.reply.bulk(name);
@@ -142,9 +147,10 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-fn matching(mut names: Vec<Bytes>, pattern: &[u8]) -> Result<Vec<Bytes>, Refused> {
+fn matching(mut names: Vec<Bytes>, pattern: &[u8], steps_taken: &mut usize) -> Result<Vec<Bytes>, Refused> {
     check_name(pattern)?;
     let steps = names.len() * pattern.len() + names.iter().map(Bytes::len).sum::<usize>() * weight(pattern);
+    *steps_taken += steps;
     if steps > MATCH_STEPS_MAX {
         return Err(Refused::of(format!(
             "TOOLARGE matching all channels may take more than {MATCH_STEPS_MAX} steps; use a shorter pattern"

@@ -14,6 +14,9 @@ use crate::resp::writer::Writer;
 impl Connection {
     /// Takes a command that came in so many bytes.
     pub(super) fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
+        if self.must_pause() {
+            return self.backlog.push_front(Step::Command(args.to_owned()));
+        }
         let spec = match self.look_up(args) {
             Ok(spec) => spec,
             Err(refused) => return self.refuse_before_start(&refused),

@@ -72,9 +72,17 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
     drop(first);
     assert!(second.ask("SUBSCRIBE b c").ends_with(":2\r\n"));
 
-    let (_, [mut costly, _]) = two_clients(usize::MAX);
+    let (_, [mut costly, mut speaker]) = two_clients(usize::MAX);
     let refused = (0..20).find(|number| costly.ask(&format!("PSUBSCRIBE *{number:01000}")).starts_with("-BUSY "));
     assert_eq!(refused, Some(16));
+
+    // Each of these messages may take long, so other clients have their turn in between.
+    speaker.give(format!("PUBLISH {:0100} m\r\n", 0).repeat(2).as_bytes());
+    for goes_on in [true, false] {
+        assert_eq!(speaker.taken(), ":0\r\n");
+        assert_eq!(speaker.connection.can_go_on(), goes_on);
+        speaker.give(b"");
+    }
 }
 
 #[test]
