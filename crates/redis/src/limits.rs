@@ -32,11 +32,12 @@ pub const ANSWER_KEPT_MS: u64 = 3_600_000;
 /// A longer member or value gets a record of its own, and is not written again with its neighbours. Part of the format.
 pub const SHORT_TEXT_BYTES_MAX: usize = 128;
 /// Entries of a node. Each change writes a node on each level, so small nodes cost fewer bytes and more reads.
-pub const NODE_ENTRIES_MAX: usize = 64;
+/// Part of the format. Unit tests have tiny nodes, so that few elements make a deep tree.
+pub const NODE_ENTRIES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 /// A leaf is split when its members and values are longer than this.
 pub const LEAF_BYTES: usize = 1024;
 /// Nodes that a command keeps decoded for one tree. Each takes up to 20 KB.
-pub const LOADED_NODES_MAX: usize = 1024;
+pub const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest instead, if that is no more than this.
 pub const REBUILD_BYTES_MAX: usize = 4 << 20;
 /// Up to this size, hashes and sets are listed in a natural order. Redis's compact encodings end here too.

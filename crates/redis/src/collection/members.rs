@@ -20,7 +20,8 @@ pub struct Found {
 
 /// The order of a member. It is also a cursor, and has 48 bits because some clients keep cursors as floats.
 pub fn hash_of(member: &[u8]) -> u64 {
-    SipHasher13::new().hash(member) >> 16
+    // In unit tests, members often collide.
+    SipHasher13::new().hash(member) >> if cfg!(test) { 57 } else { 16 }
 }
 
 impl Collection<'_> {

@@ -11,6 +11,8 @@ mod members;
 mod node;
 mod parts;
 mod scores;
+#[cfg(test)]
+mod tests;
 mod tree;
 
 use std::cell::Cell;
@@ -25,8 +27,8 @@ use crate::collection::node::Node;
 pub use crate::collection::node::{Entry, Text};
 use crate::collection::parts::Parts;
 pub use crate::collection::scores::{order_of, score_of};
+use crate::collection::tree::{NODE_WORK, Sorted, Tree};
 pub use crate::collection::tree::{Place, Side};
-use crate::collection::tree::{Sorted, Tree};
 use crate::error::{Error, Result};
 use crate::head::{Head, Kind};
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
@@ -69,6 +71,7 @@ impl<'a> Collection<'a> {
         if !kinds.contains(&head.kind) {
             return Err(Error::WRONG_TYPE);
         }
+        tx.work(NODE_WORK).await;
         let body = Body::decode(&mut Reader::new(&head.body)).ok_or(Error::DAMAGED)?;
         Ok(Self::of(tx, key, head.kind, Some(head), body))
     }

@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::limits::{LEAF_BYTES, LOADED_NODES_MAX};
 
 /// About how many microseconds it takes to decode and encode a node.
-const NODE_WORK: usize = 3;
+pub const NODE_WORK: usize = 5;
 
 pub struct Tree<'a> {
     root: Node,

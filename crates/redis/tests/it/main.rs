@@ -1,6 +1,7 @@
 //! The commands, driven over records in memory.
 
 mod claims;
+mod collections;
 mod jobs;
 mod key_model;
 mod keys;

@@ -1,0 +1,343 @@
+//! Random commands against plain models. Here nodes have four entries and hashes seven bits, so trees are deep, nodes
+//! are unloaded within a command, and members collide.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use proptest::collection::vec;
+use proptest::prelude::{ProptestConfig, Strategy, any, proptest};
+
+use crate::codec::Reader;
+use crate::collection::node::Node;
+use crate::collection::{Body, Text};
+use crate::head::Head;
+use crate::{Memory, Reply};
+
+/// Which command, two numbers for it, and some elements.
+type Step = (u8, usize, usize, Vec<String>);
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    vec(
+        (
+            0..10u8,
+            0..1000usize,
+            0..1000usize,
+            vec((0..300usize).prop_map(text), 1..30),
+        ),
+        20..50,
+    )
+}
+
+/// Every third text is long, and differs from the others only at its end.
+fn text(number: usize) -> String {
+    format!("{number:x>0$}", [4, 128, 129][number % 3])
+}
+
+/// A bucket with one key, `k`.
+struct Bucket {
+    memory: Memory,
+    head: Bytes,
+    /// The records that belong to no key.
+    others: BTreeSet<Bytes>,
+}
+
+impl Bucket {
+    fn new() -> Self {
+        let mut memory = Memory::new(None);
+        memory.run(&["set", "k", "v"]);
+        let mut names = memory.records.clone().into_keys();
+        memory.run(&["del", "k"]);
+        let others: BTreeSet<_> = memory.records.keys().cloned().collect();
+        let head = names.find(|name| !others.contains(name)).unwrap();
+        Self { memory, head, others }
+    }
+
+    fn reply(&mut self, line: &str) -> Reply {
+        self.memory.run(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    /// The texts and numbers in the reply.
+    fn run(&mut self, line: impl AsRef<str>) -> Vec<String> {
+        flat(self.reply(line.as_ref()))
+    }
+
+    fn count(&mut self, line: String) -> usize {
+        self.run(line)[0].parse().unwrap()
+    }
+
+    /// The parts that exist must be those that the trees name.
+    fn check_parts(&mut self) {
+        self.memory.tidy();
+        let mut records = self.memory.records.clone();
+        records.retain(|name, _| !self.others.contains(name));
+        let body = records.remove(&self.head).map_or_else(Body::default, |record| {
+            Body::decode(&mut Reader::new(&Head::decode(&record).unwrap().body)).unwrap()
+        });
+        let number = |name: &Bytes| u64::from_be_bytes(*name.last_chunk().unwrap());
+        let parts: BTreeMap<_, _> = records.iter().map(|(name, record)| (number(name), record)).collect();
+        let (mut named, mut nodes) = (BTreeSet::new(), vec![body.sequence, body.members]);
+        while let Some(node) = nodes.pop() {
+            for text in node.entries.iter().flat_map(|entry| [&entry.key, &entry.value]) {
+                if let Text::Long { part, .. } = text {
+                    named.insert(*part);
+                }
+            }
+            for child in node.children {
+                named.insert(child.part);
+                nodes.push(Node::decode(&mut Reader::new(parts[&child.part])).unwrap());
+            }
+        }
+        assert_eq!(Vec::from_iter(named), Vec::from_iter(records.keys().map(number)));
+    }
+}
+
+fn flat(reply: Reply) -> Vec<String> {
+    match reply {
+        Reply::Nil | Reply::NilArray | Reply::Status(_) => Vec::new(),
+        Reply::Integer(number) => vec![number.to_string()],
+        Reply::Double(number) => vec![number.to_string()],
+        Reply::Bulk(bytes) => vec![String::from_utf8(bytes.into()).unwrap()],
+        Reply::Array(items) | Reply::Set(items) => items.into_iter().flat_map(flat).collect(),
+        Reply::Map(pairs) | Reply::Pairs(pairs) => pairs.into_iter().flat_map(<[_; 2]>::from).flat_map(flat).collect(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn each(texts: &[String], words: impl Fn(&String) -> String) -> String {
+    texts.iter().map(words).collect::<Vec<_>>().join(" ")
+}
+
+fn list_step(bucket: &mut Bucket, list: &mut Vec<String>, (choice, a, b, texts): Step) {
+    let (at, count, new) = (a % list.len().max(1), texts.len().min(list.len()), texts[0].clone());
+    match if list.is_empty() { 0 } else { choice } {
+        0 | 1 => {
+            bucket.run(format!("rpush k {}", texts.join(" ")));
+            list.extend(texts);
+        }
+        2 | 3 => {
+            bucket.run(format!("lpush k {}", texts.join(" ")));
+            list.splice(..0, texts.into_iter().rev());
+        }
+        4 => assert_eq!(bucket.run(format!("lpop k {count}")), list.drain(..count).as_slice()),
+        5 => {
+            assert_eq!(bucket.run("rpoplpush k k").last(), list.last());
+            list.rotate_right(1);
+        }
+        6 => {
+            bucket.run(format!("lset k {at} {new}"));
+            list[at] = new;
+        }
+        7 => {
+            bucket.run(format!("linsert k before {} {new}", list[at]));
+            list.insert(list.iter().position(|value| *value == list[at]).unwrap(), new);
+        }
+        8 => {
+            let old = list[at].clone();
+            assert_eq!(
+                bucket.count(format!("lrem k -999 {old}")),
+                list.extract_if(.., |value| *value == old).count()
+            );
+        }
+        _ => {
+            bucket.run(format!("ltrim k {at} {}", at + b / 10));
+            *list = list.drain(at..).take(b / 10 + 1).collect();
+        }
+    }
+    assert_eq!(bucket.run("lrange k 0 -1"), *list);
+}
+
+fn hash_step(bucket: &mut Bucket, hash: &mut Vec<[String; 2]>, (choice, a, _, fields): Step) {
+    if choice < 5 {
+        bucket.run(format!(
+            "hset k {}",
+            each(&fields, |field| format!("{field} {}", text(a)))
+        ));
+        for field in fields {
+            match hash.iter_mut().find(|pair| pair[0] == field) {
+                Some(pair) => pair[1] = text(a),
+                None => hash.push([field, text(a)]),
+            }
+        }
+    } else {
+        let removed = hash.extract_if(.., |pair| fields.contains(&pair[0])).count();
+        assert_eq!(bucket.count(format!("hdel k {}", fields.join(" "))), removed);
+    }
+    assert_eq!(bucket.run("hgetall k"), hash.concat());
+}
+
+fn set_step(bucket: &mut Bucket, set: &mut BTreeSet<String>, (choice, a, _, members): Step) {
+    let count = (a % 60).min(set.len());
+    match choice {
+        0..6 => {
+            let added = members.iter().filter(|&member| set.insert(member.clone())).count();
+            assert_eq!(bucket.count(format!("sadd k {}", members.join(" "))), added);
+        }
+        6 => {
+            let picked = BTreeSet::from_iter(bucket.run(format!("srandmember k {count}")));
+            assert!(picked.len() == count && picked.is_subset(set));
+        }
+        7 => {
+            bucket.run(format!("sadd other {}", members.join(" ")));
+            bucket.run("sdiffstore k k other");
+            bucket.run("del other");
+            set.retain(|member| !members.contains(member));
+        }
+        _ => {
+            let popped = bucket.run(format!("spop k {count}"));
+            assert!(popped.len() == count && popped.iter().all(|member| set.remove(member)));
+        }
+    }
+    assert_eq!(BTreeSet::from_iter(bucket.run("smembers k")), *set);
+}
+
+fn sorted_set_step(bucket: &mut Bucket, set: &mut Vec<(i64, String)>, (choice, a, b, members): Step) {
+    let (low, high) = (a as i64 % 7 - 4, b as i64 % 7 - 2);
+    match choice {
+        0..6 => {
+            bucket.run(format!("zadd k {}", each(&members, |member| format!("{low} {member}"))));
+            set.retain(|(_, member)| !members.contains(member));
+            set.extend(BTreeSet::from_iter(members).into_iter().map(|member| (low, member)));
+            set.sort();
+        }
+        6 => {
+            let removed = set.extract_if(.., |(_, member)| members.contains(member)).count();
+            assert_eq!(bucket.count(format!("zrem k {}", members.join(" "))), removed);
+        }
+        7 => assert_eq!(bucket.count("zinterstore k 2 k k aggregate max".into()), set.len()),
+        _ => {
+            let removed = set.extract_if(.., |(score, _)| low < *score && *score <= high).count();
+            assert_eq!(bucket.count(format!("zremrangebyscore k ({low} {high}")), removed);
+        }
+    }
+    let listed = set
+        .iter()
+        .rev()
+        .flat_map(|(score, member)| [member.clone(), score.to_string()]);
+    assert_eq!(bucket.run("zrevrange k 0 -1 withscores"), Vec::from_iter(listed));
+    if let Some(rank) = b.checked_rem(set.len()) {
+        assert_eq!(bucket.count(format!("zrank k {}", set[rank].1)), rank);
+    }
+}
+
+fn stream_step(bucket: &mut Bucket, stream: &mut Vec<[String; 3]>, (choice, a, b, values): Step) {
+    bucket.memory.pass(a as u64 % 2);
+    let at = a % stream.len().max(1);
+    match if stream.is_empty() { 0 } else { choice } {
+        0..5 => {
+            for value in values.into_iter().take(8) {
+                let id = bucket.run(format!("xadd k maxlen {} * f {value}", b / 10)).remove(0);
+                stream.push([id, "f".into(), value]);
+            }
+            stream.drain(..stream.len().saturating_sub(b / 10));
+        }
+        5 => assert_eq!(
+            bucket.count(format!("xtrim k minid {}", stream[at][0])),
+            stream.drain(..at).count()
+        ),
+        6 => assert_eq!(
+            bucket.run(format!("xrange k ({} +", stream[at][0])),
+            stream[at + 1..].concat()
+        ),
+        _ => assert_eq!(bucket.count(format!("xdel k {}", stream.remove(at)[0])), 1),
+    }
+    assert_eq!(bucket.run("xrange k - +"), stream.concat());
+}
+
+fn follow<Model: Default>(steps: Vec<Step>, take: fn(&mut Bucket, &mut Model, Step)) {
+    let (mut bucket, mut model) = (Bucket::new(), Model::default());
+    for step in steps {
+        take(&mut bucket, &mut model, step);
+        bucket.check_parts();
+    }
+    bucket.run("del k");
+    bucket.check_parts();
+}
+
+proptest! {
+    // `PROPTEST_CASES=200` runs more.
+    #![proptest_config(ProptestConfig::with_cases(6))]
+
+    #[test]
+    fn a_list_follows_its_model(steps in steps()) {
+        follow(steps, list_step);
+    }
+
+    #[test]
+    fn a_hash_follows_its_model(steps in steps()) {
+        follow(steps, hash_step);
+    }
+
+    #[test]
+    fn a_set_follows_its_model(steps in steps()) {
+        follow(steps, set_step);
+    }
+
+    #[test]
+    fn a_sorted_set_follows_its_model(steps in steps()) {
+        follow(steps, sorted_set_step);
+    }
+
+    #[test]
+    fn a_stream_follows_its_model(steps in steps()) {
+        follow(steps, stream_step);
+    }
+
+    #[test]
+    fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 20)) {
+        let mut bucket = Bucket::new();
+        let members: Vec<String> = (0..30).map(|number| if number < 3 { text(number) } else { number.to_string() }).collect();
+        bucket.run(format!("zadd k {}", each(&members, |member| format!("1 {member}"))));
+        let sound = bucket.memory.records.clone();
+        let names: Vec<&Bytes> = sound.keys().filter(|name| !bucket.others.contains(*name)).collect();
+        for (which, at, byte) in damages {
+            let name = names[which % names.len()];
+            let mut record = sound[name].to_vec();
+            match byte % 4 {
+                0 => record.truncate(at % record.len()),
+                1 => record = sound[names[at % names.len()]].to_vec(),
+                _ => record[at % sound[name].len()] ^= 1 << (byte >> 5),
+            }
+            bucket.memory.records = sound.clone();
+            bucket.memory.records.insert(name.clone(), record.into());
+            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9", "zpopmax k 99"] {
+                bucket.reply(line);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_node_that_is_its_own_child_gives_an_error() {
+    let mut bucket = Bucket::new();
+    bucket.run("rpush k a b c d e");
+    let is_first_leaf = |name: &Bytes| !bucket.others.contains(name) && name.ends_with(&1u64.to_be_bytes());
+    let (_, leaf) = bucket
+        .memory
+        .records
+        .iter_mut()
+        .find(|(name, _)| is_first_leaf(name))
+        .unwrap();
+    *leaf = Bytes::from_static(&[1, 1, 0, 1, 4]);
+    assert_eq!(bucket.reply("lindex k 0"), crate::error::Error::DAMAGED.into());
+}
+
+#[test]
+fn a_scan_gives_each_lasting_member_once_while_others_come_and_go() {
+    let mut bucket = Bucket::new();
+    let mut lasting: Vec<String> = (0..200).map(text).collect();
+    bucket.run(format!("sadd k {}", lasting.join(" ")));
+    let (mut cursor, mut seen, mut pages) = ("0".to_owned(), Vec::new(), 0);
+    while pages == 0 || cursor != "0" {
+        let mut page = bucket.run(format!("sscan k {cursor} count 3 match x*"));
+        cursor = page.remove(0);
+        seen.extend(page);
+        pages += 1;
+        bucket.run(format!("sadd k {pages}"));
+        bucket.run(format!("srem k {}", pages / 2));
+        assert!(pages < 200);
+    }
+    seen.sort();
+    lasting.sort();
+    assert!(pages > 30);
+    assert_eq!(seen, lasting);
+}
