@@ -230,8 +230,6 @@ pub enum Cause {
     NoSuchBucket,
     /// The bucket's mode or conflict policy can't honour the command; says why and what to use instead.
     WrongMode(String),
-    /// Not in this version.
-    NotInThisVersion(String),
     /// A put would leave more siblings than the bucket allows.
     TooManySiblings {
         /// The bucket's limit.

@@ -164,7 +164,6 @@ fn cause() -> impl Strategy<Value = Cause> {
         ".{0,9}".prop_map(Cause::BadContext),
         Just(Cause::NoSuchBucket),
         ".{0,9}".prop_map(Cause::WrongMode),
-        ".{0,9}".prop_map(Cause::NotInThisVersion),
         any::<(u32, u32)>().prop_map(|(limit, actual)| Cause::TooManySiblings { limit, actual }),
         any::<(u64, u64)>().prop_map(|(limit, actual)| Cause::ValueTooLarge { limit, actual }),
         any::<(u64, u64)>().prop_map(|(limit, actual)| Cause::KeyTooLarge { limit, actual }),

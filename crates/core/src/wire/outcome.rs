@@ -15,7 +15,7 @@ const BAD_REQUEST: u32 = 1;
 const BAD_CONTEXT: u32 = 2;
 const NO_SUCH_BUCKET: u32 = 3;
 const WRONG_MODE: u32 = 4;
-const NOT_IN_THIS_VERSION: u32 = 5;
+// 5 was used by an earlier version.
 const TOO_MANY_SIBLINGS: u32 = 6;
 const VALUE_TOO_LARGE: u32 = 7;
 const KEY_TOO_LARGE: u32 = 8;
@@ -121,7 +121,6 @@ fn pack_failure(failure: &Failure) -> v1::Failed {
         Cause::BadRequest(text) => with_text(&mut failed, text, BAD_REQUEST),
         Cause::BadContext(text) => with_text(&mut failed, text, BAD_CONTEXT),
         Cause::WrongMode(text) => with_text(&mut failed, text, WRONG_MODE),
-        Cause::NotInThisVersion(text) => with_text(&mut failed, text, NOT_IN_THIS_VERSION),
         Cause::Redis(text) => with_text(&mut failed, text, REDIS),
         Cause::Unavailable(text) => with_text(&mut failed, text, UNAVAILABLE),
         Cause::NoSuchBucket => NO_SUCH_BUCKET,
@@ -157,7 +156,6 @@ fn unpack_failure(failed: &v1::Failed) -> Result<Failure, WireError> {
         BAD_REQUEST => Cause::BadRequest(text()),
         BAD_CONTEXT => Cause::BadContext(text()),
         WRONG_MODE => Cause::WrongMode(text()),
-        NOT_IN_THIS_VERSION => Cause::NotInThisVersion(text()),
         REDIS => Cause::Redis(text()),
         UNAVAILABLE => Cause::Unavailable(text()),
         NO_SUCH_BUCKET => Cause::NoSuchBucket,

@@ -307,7 +307,6 @@ impl From<Failure> for Problem {
                 "the bucket is gone; GET /v1/buckets lists those there are",
             ),
             Cause::WrongMode(text) => Self::new(Code::WrongMode, text),
-            Cause::NotInThisVersion(text) => Self::new(Code::NotInThisVersion, text),
             Cause::TooManySiblings { limit, actual } => Self::new(
                 Code::TooManySiblings,
                 format!(

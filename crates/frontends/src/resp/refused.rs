@@ -60,7 +60,7 @@ pub fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::WrongType => return Refused::WRONG_TYPE.0,
         Cause::Siblings => return Refused::SIBLINGS.0,
         Cause::Redis(line) => return line.clone().into(),
-        Cause::BadRequest(_) | Cause::BadContext(_) | Cause::NotInThisVersion(_) | Cause::RequestIdReused => "ERR",
+        Cause::BadRequest(_) | Cause::BadContext(_) | Cause::RequestIdReused => "ERR",
         Cause::NoSuchBucket => "NOBUCKET",
         Cause::WrongMode(_) => "WRONGMODE",
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
@@ -80,8 +80,6 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         | Cause::WrongMode(text)
         | Cause::Redis(text)
         | Cause::Unavailable(text) => text.clone().into(),
-        Cause::NotInThisVersion(text) if text.contains("not in this version") => text.clone().into(),
-        Cause::NotInThisVersion(text) => format!("{text} is not in this version").into(),
         Cause::NoSuchBucket => "there is no such bucket".into(),
         Cause::TooManySiblings { limit, actual } => format!(
             "the put would leave {actual} siblings; the bucket allows {limit}: read, merge, put with the context"

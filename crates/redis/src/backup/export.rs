@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 
-use crate::backup::{Piece, UNFINISHED};
+use crate::backup::{LIBRARY, Piece, UNFINISHED};
 use crate::codec::{Reader, put_number};
 use crate::collection::{Collection, Entry, Side, score_of};
 use crate::commands::collections::streams::id::Id;
+use crate::commands::scripts::libraries::Library;
 use crate::commands::values::Heads;
 use crate::error::{Error, Result};
 use crate::head::{Head, Kind};
-use crate::limits::{ITEM_BYTES, PIPELINE_BYTES};
+use crate::limits::{ITEM_BYTES, KEY_BYTES_MAX, PIPELINE_BYTES};
 use crate::reply::Reply;
 use crate::tx::Tx;
 
@@ -18,11 +19,11 @@ const ELEMENTS_MAX: usize = 10_000;
 /// Each member of a sorted set may rewrite another record on import, and a command's writes are limited.
 const SCORED_MAX: usize = 1_000;
 
-/// Where the next page begins.
+/// Where the next page begins: at a key, or after a library.
 #[derive(Default)]
 struct Cursor {
     key: Bytes,
-    /// Of the key's next piece. The other fields count only above 0.
+    /// Of the key's next piece. At 0 the key is read from its start.
     number: u64,
     kind: u64,
     stamp: u64,
@@ -53,7 +54,7 @@ impl Cursor {
             kind: reader.number()?,
             stamp: reader.number()?,
             place: Id::new(reader.number()?, reader.number()?).0,
-            key: reader.rest(),
+            key: Some(reader.rest()).filter(|key| key.len() <= KEY_BYTES_MAX)?,
         })
     }
 }
@@ -64,6 +65,9 @@ pub async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .get(2)
         .map(|word| Cursor::decode(word).ok_or(Error::SYNTAX))
         .transpose()?;
+    if let Some(from) = from.take_if(|from| from.kind == LIBRARY.into()) {
+        return with_library(tx, &from.key, Vec::new()).await;
+    }
     let mut heads = Heads::new(tx, &words[1], from.as_ref().map(|from| &from.key))?;
     let (mut found, mut next) = (Vec::new(), None);
     while next.is_none()
@@ -85,21 +89,51 @@ pub async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         });
         let (piece, rest) = piece(tx, &at, head).await?;
         heads.bytes += key.len() + piece.words.iter().map(|word| word.len() + ITEM_BYTES).sum::<usize>();
-        found.push(Reply::Array(vec![Reply::Bulk(key), Reply::Bulk(piece.encode())]));
+        found.push((key, piece));
         next = rest.map(|place| Cursor {
             number: at.number + 1,
             place,
             ..at
         });
     }
-    let next = next.or(heads.rest.map(|key| Cursor {
+    match next.or(heads.rest.map(|key| Cursor {
         key,
         ..Cursor::default()
-    }));
-    Ok(Reply::Array(vec![
+    })) {
+        None => with_library(tx, b"", found).await,
+        next => Ok(page(next, found)),
+    }
+}
+
+/// Libraries follow the keys, one on each page.
+async fn with_library(tx: &Tx, after: &[u8], mut found: Vec<(Bytes, Piece)>) -> Result<Reply> {
+    let Some(Library { name, text, .. }) = Library::after(tx, after).await? else {
+        return Ok(page(None, found));
+    };
+    found.push((
+        name.clone(),
+        Piece {
+            is_last: true,
+            words: vec![text],
+            ..Piece::default()
+        },
+    ));
+    let next = Cursor {
+        key: name,
+        kind: LIBRARY.into(),
+        ..Cursor::default()
+    };
+    Ok(page(Some(next), found))
+}
+
+fn page(next: Option<Cursor>, found: Vec<(Bytes, Piece)>) -> Reply {
+    let pairs = found
+        .into_iter()
+        .map(|(key, piece)| Reply::Array(vec![Reply::Bulk(key), Reply::Bulk(piece.encode())]));
+    Reply::Array(vec![
         Reply::optional(next.map(|next| next.encode())),
-        Reply::Array(found),
-    ]))
+        Reply::Array(pairs.collect()),
+    ])
 }
 
 /// The piece at a cursor, and the place of the next one.
@@ -113,7 +147,7 @@ async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<u128>)
         .expiry
         .map(|expiry| expiry.at_ms.saturating_sub(tx.moment().time_ms));
     let piece = Piece {
-        kind: head.kind,
+        kind: Some(head.kind),
         number: at.number,
         is_last: rest.is_none(),
         has_changed: head.revision != at.stamp,

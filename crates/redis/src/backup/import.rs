@@ -11,6 +11,7 @@ use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::commands::collections::streams::id::Id;
 use crate::commands::keys::arrive;
+use crate::commands::scripts::libraries::Library;
 use crate::commands::strings;
 use crate::commands::values::LABEL_BYTES_MAX;
 use crate::error::{Error, Result};
@@ -30,6 +31,9 @@ const OUT_OF_ORDER: Error =
 /// `key piece`: answers whether the piece was used.
 pub async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(UNSOUND)?);
+    let Some(kind) = piece.kind else {
+        return add_library(tx, &piece).await;
+    };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
     let awaiting = |number| Bytes::from([UNFINISHED, format!("{hash:016x}:{number}").as_bytes()].concat());
     let before = if piece.number == 0 {
@@ -52,7 +56,7 @@ pub async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if piece.number > 0 && tx.head(&before).await?.is_none() {
         return tx.head(&after).await?.map(|_| Reply::flag(false)).ok_or(OUT_OF_ORDER);
     }
-    add(tx, &before, &piece).await?;
+    add(tx, &before, kind, &piece).await?;
     let mut head = tx.head(&before).await?.ok_or(UNSOUND)?;
     if before != after {
         tx.detach(&before, &head);
@@ -62,8 +66,17 @@ pub async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::flag(true))
 }
 
-async fn add(tx: &Tx, key: &Bytes, piece: &Piece) -> Result<()> {
-    let (width, words) = match (piece.kind, &piece.words[..]) {
+async fn add_library(tx: &Tx, piece: &Piece) -> Result<Reply> {
+    let library = Library::of(tx, piece.words.first().ok_or(UNSOUND)?).await?;
+    let is_new = Library::record(tx, &library.name).await.is_none();
+    if is_new {
+        library.store(tx).await?;
+    }
+    Ok(Reply::flag(is_new))
+}
+
+async fn add(tx: &Tx, key: &Bytes, kind: Kind, piece: &Piece) -> Result<()> {
+    let (width, words) = match (kind, &piece.words[..]) {
         (Kind::String, [content_type, value]) if content_type.len() <= LABEL_BYTES_MAX => {
             let mut head = strings::fresh(tx, value.clone())?;
             head.content_type = content_type.clone();
@@ -74,13 +87,13 @@ async fn add(tx: &Tx, key: &Bytes, piece: &Piece) -> Result<()> {
         (Kind::String | Kind::Stream, _) => return Err(UNSOUND),
     };
     let mut all = match piece.number {
-        0 => Collection::replacing(tx, key, piece.kind),
-        _ => Collection::open(tx, key, piece.kind).await?,
+        0 => Collection::replacing(tx, key, kind),
+        _ => Collection::open(tx, key, kind).await?,
     };
     for element in words.chunks(width) {
         add_element(&mut all, element).await?;
     }
-    if piece.kind == Kind::Stream && piece.is_last {
+    if kind == Kind::Stream && piece.is_last {
         all.serial = all.serial.max(u128::from_be_bytes(fixed(&piece.words[0])?));
         all.sequence.is_changed = true;
     }

@@ -18,6 +18,8 @@ use crate::head::Kind;
 use crate::table::{NONE, ONE, Spec, spec};
 
 const VERSION: u8 = 1;
+/// Stands in the place of a kind for a library of functions.
+const LIBRARY: u8 = 0xff;
 const IS_LAST: u8 = 1;
 const HAS_CHANGED: u8 = 2;
 /// More than an export puts into one piece.
@@ -31,10 +33,11 @@ pub const SPECS: &[Spec] = &[
     spec!("torc.import", 3, WRITE | GROWS | NO_SCRIPT, ONE, "torc", import::import, "Serves PUT /v1/records"),
 ];
 
-/// A key, or a part of a large one.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A key, a part of a large one, or a library of functions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
-    kind: Kind,
+    /// `None` for a library.
+    kind: Option<Kind>,
     /// Counts the pieces of a key from 0.
     pub number: u64,
     /// The key has no further piece.
@@ -46,24 +49,24 @@ pub struct Piece {
     /// When the key expires, by the calendar; 0 for never.
     expires_ms: u64,
     /// String: content type, value. List, set: elements. Hash: field, value, and so on. Sorted set: member, score.
-    /// Stream: its last id; then id, fields.
+    /// Stream: its last id; then id, fields. Library: its text.
     words: Vec<Bytes>,
 }
 
 impl Piece {
-    /// What TYPE answers for the key.
+    /// What TYPE answers for the key, or `library`.
     pub fn type_name(&self) -> &'static str {
-        self.kind.name()
+        self.kind.map_or("library", Kind::name)
     }
 
     /// The value, if the key is a string.
     pub fn value(&self) -> Option<&Bytes> {
-        self.words.get(1).filter(|_| self.kind == Kind::String)
+        self.words.get(1).filter(|_| self.kind == Some(Kind::String))
     }
 
     fn encode(&self) -> Bytes {
         let flags = u8::from(self.is_last) * IS_LAST + u8::from(self.has_changed) * HAS_CHANGED;
-        let mut out = vec![VERSION, self.kind as u8, flags];
+        let mut out = vec![VERSION, self.kind.map_or(LIBRARY, |kind| kind as u8), flags];
         for number in [self.number, self.stamp, self.expires_ms] {
             put_number(&mut out, number);
         }
@@ -80,7 +83,10 @@ impl Piece {
         let rest = (XxHash3_64::oneshot(body).to_be_bytes() == *checksum).then(|| bytes.slice_ref(rest))?;
         let mut reader = Reader::new(&rest);
         let mut piece = Self {
-            kind: *Kind::ALL.get(usize::from(*kind))?,
+            kind: match *kind {
+                LIBRARY => None,
+                kind => Some(*Kind::ALL.get(usize::from(kind))?),
+            },
             is_last: flags & IS_LAST != 0,
             has_changed: flags & HAS_CHANGED != 0,
             number: reader.counter()?,

@@ -8,7 +8,7 @@ pub mod keys;
 mod lcs;
 mod locks;
 mod scans;
-mod scripts;
+pub mod scripts;
 mod server;
 pub mod strings;
 pub mod values;

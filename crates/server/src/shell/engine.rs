@@ -450,5 +450,7 @@ fn note_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
         }
     } else if let Some((bucket, key)) = command.bucket().zip(command.key()) {
         hot_keys.note(bucket, key, now);
+    } else if let Some((bucket, key)) = command.bucket().zip(command.first_key()) {
+        hot_keys.note(bucket, &key, now);
     }
 }

@@ -136,7 +136,6 @@ impl Verdict {
             | Cause::BadContext(_)
             | Cause::NoSuchBucket
             | Cause::WrongMode(_)
-            | Cause::NotInThisVersion(_)
             | Cause::TooManySiblings { .. }
             | Cause::ValueTooLarge { .. }
             | Cause::KeyTooLarge { .. }

@@ -213,6 +213,13 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     ] {
         assert!(!matches!(old.call(line), Reply::Error(_)), "{line:.20}");
     }
+    for name in ["f", "ff"] {
+        let text = format!("#!lua name={name}\nredis.register_function('{name}', function() return 7 end)");
+        assert_eq!(
+            old.try_call(&[b"FUNCTION", b"LOAD", text.as_bytes()]).ok(),
+            Some(Reply::bulk(name))
+        );
+    }
     torc("bucket create copy --mode consistent");
     let dir = cluster.dir.path().join("backup").display().to_string();
     done(&torc_with(&cluster, 0, &["export", "--all", &dir], b""));
@@ -228,6 +235,8 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     let mut new = cluster[0].resp();
     for line in [
         "DBSIZE",
+        "FCALL f 0",
+        "FCALL ff 0",
         "GET k",
         "GET ",
         "HGETALL h",

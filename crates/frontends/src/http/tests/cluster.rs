@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 use torc_core::bucket::Bucket;
-use torc_core::cluster::{Cluster, Command, Member, Survey};
+use torc_core::cluster::{Cluster, Command, Member, Survey, Wish};
 use torc_core::gossip::member::Usage;
-use torc_core::id::NodeId;
+use torc_core::id::{BucketId, NodeId};
 use torc_core::limits::BUCKETS_MAX;
+use torc_core::raft::Seat;
 use torc_core::ring::Ring;
 
 use crate::http::tests::documents::held;
@@ -148,6 +149,36 @@ fn there_are_only_so_many_buckets() {
     put(&mut cluster, "last", &json!({})).expect("there is room for one");
     let reply = put(&mut cluster, "more", &json!({})).expect_err("one too many");
     assert_eq!(error(&reply), (409, "change_refused".into()));
+}
+
+#[test]
+fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
+    let (mut cluster, bucket) = (four_nodes(), BucketId(3));
+    let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
+    let homes = part.expect("its place").homes.clone();
+    let voters = homes.iter().map(|&node| Seat { node, number: 1 }).collect();
+    cluster
+        .apply(
+            2,
+            Command::Found {
+                bucket,
+                after: 0,
+                voters,
+            },
+        )
+        .expect("it is sound");
+    for lost in [&homes[..1], &homes[..2]] {
+        let mut survey = Survey::default();
+        survey.away.extend(lost);
+        survey.dead.extend(lost);
+        let wish = Wish {
+            remove: lost.iter().map(|node| format!("n{}", node.0)).collect(),
+            ..Wish::default()
+        };
+        let preview = wish.preview(&cluster, &survey).expect("they are members");
+        let plan = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
+        assert_eq!(plan.contains("'strong' loses its majority"), lost.len() == 2, "{plan}");
+    }
 }
 
 #[test]

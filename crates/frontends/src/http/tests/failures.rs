@@ -27,7 +27,6 @@ fn every_cause_of_a_put_has_its_status_and_code() {
         (Cause::BadContext(text()), 400, "bad_context"),
         (Cause::NoSuchBucket, 404, "no_such_bucket"),
         (Cause::WrongMode(text()), 409, "wrong_mode"),
-        (Cause::NotInThisVersion(text()), 501, "not_in_this_version"),
         (
             Cause::TooManySiblings {
                 limit: 100,

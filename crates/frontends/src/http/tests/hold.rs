@@ -4,7 +4,7 @@ use http::Method;
 use serde_json::Value;
 
 use crate::http::tests::schema;
-use crate::http::{HttpReply, openapi_document, table};
+use crate::http::{HttpReply, table};
 
 /// Headers that every HTTP answer may have.
 const PLAIN: [&str; 4] = ["content-type", "content-length", "allow", "retry-after"];
@@ -23,9 +23,8 @@ pub(crate) fn hold(method: &Method, target: &str, reply: &HttpReply) {
         assert!(fits, "a request that is not in the table: {what}");
         return hold_error(method, reply, &what);
     };
-    let document = openapi_document();
     let name = operation.method.as_str().to_ascii_lowercase();
-    let response = &document["paths"][resource.template()][name]["responses"][status];
+    let response = &schema::DOCUMENT["paths"][resource.template()][name]["responses"][status];
     assert!(response.is_object(), "the status is not documented: {what}");
     for (name, _) in &reply.headers {
         let documented = response["headers"].as_object().into_iter().flatten();

@@ -7,6 +7,7 @@ use torc_core::command::Command;
 use torc_core::outcome::{Answered, Cause, Failure, Found, Inspected, KeysPage, Listed, Outcome, Written};
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
+use torc_redis::{Memory, Replies};
 
 use crate::http::tests::server::{Server, catalog, ring};
 use crate::http::{Route, parse_raw, percent_encode_into, route};
@@ -20,6 +21,9 @@ fn encoded(bytes: &[u8]) -> String {
 /// An outcome that a core could give to `command`.
 fn outcome_of(command: &Command) -> Outcome {
     match command {
+        Command::Call(call) => {
+            Outcome::Replies(Replies::of(&Memory::new(None).replies(&call.job)), Answered::default())
+        }
         Command::Get(_) => Outcome::Found(Box::new(Found {
             context: Some(ClientContext::Dots(Context::new())),
             siblings: Vec::new(),

@@ -1,13 +1,16 @@
 //! As much of JSON Schema as the OpenAPI document uses, to hold bodies against it.
 
+use std::sync::LazyLock;
+
 use serde_json::Value;
 
 use crate::http::openapi_document;
 
+pub(crate) static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi_document);
+
 /// What is wrong with `value`, or nothing.
 pub(crate) fn check(value: &Value, schema: &Value) -> Result<(), String> {
-    let document = openapi_document();
-    check_at("$", value, schema, &document)
+    check_at("$", value, schema, &DOCUMENT)
 }
 
 fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result<(), String> {
@@ -69,7 +72,12 @@ fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result
             None if schema["additionalProperties"] == Value::Bool(false) => {
                 return Err(format!("{at}: '{name}' is not documented"));
             }
-            None => {}
+            None => check_at(
+                &format!("{at}.{name}"),
+                field,
+                &schema["additionalProperties"],
+                document,
+            )?,
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ use super::{split_shebang, value_of};
 use crate::codec::{Reader, put_bytes};
 use crate::error::{Error, Result};
 use crate::interpreter::{Flags, Function, Goal, check_name};
-use crate::names::{Name, lasting};
+use crate::names::{Name, end_of, lasting};
 use crate::tx::{Tx, Walk};
 use crate::word::Word;
 
@@ -72,6 +72,18 @@ impl Library {
         Ok(all)
     }
 
+    /// The first library whose name is above this one.
+    pub async fn after(tx: &Tx, name: &[u8]) -> Result<Option<Self>> {
+        let prefix = lasting(LIBRARIES, b"");
+        let mut walk = Walk::new(lasting(LIBRARIES, &[name, &[0]].concat()), end_of(&prefix), 1);
+        let Some((name, record)) = walk.next(tx).await else {
+            return Ok(None);
+        };
+        Self::decode(name.slice(prefix.len()..), &record)
+            .map(Some)
+            .ok_or(Error::DAMAGED)
+    }
+
     /// The flags of a function, and the text of its library.
     pub async fn find_function(tx: &Tx, name: &[u8]) -> Option<(Flags, Bytes)> {
         check_name(name).ok()?;
@@ -126,7 +138,7 @@ impl Library {
         }
     }
 
-    async fn record(tx: &Tx, name: &[u8]) -> Option<Bytes> {
+    pub async fn record(tx: &Tx, name: &[u8]) -> Option<Bytes> {
         check_name(name).ok()?;
         tx.get(&lasting(LIBRARIES, name)).await
     }

@@ -2,7 +2,7 @@
 
 mod eval;
 mod functions;
-mod libraries;
+pub mod libraries;
 mod run;
 mod texts;
 

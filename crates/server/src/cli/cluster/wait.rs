@@ -141,6 +141,12 @@ struct Left {
 
 fn left_to_move(cluster: &Value) -> Left {
     let mut words = work(cluster);
+    // Its partition moves only with a leader.
+    words.extend(
+        items(&cluster["groups"])
+            .filter(|group| group["state"] == "stopped")
+            .map(group_line),
+    );
     if words.is_empty() {
         words.push("the leader has yet to finish planning".into());
     }
