@@ -202,7 +202,8 @@ fn refused(error: &str) -> Problem {
             "this Torc-Request-Id was used for another write of the key; use a new one",
         ),
         ("DISKFULL", text) => Problem::new(Code::DiskFull, text),
-        ("ERR", text) => Problem::bad_request(text),
+        // A slow leader is no mistake of the client, who may ask again.
+        ("ERR", text) if !text.starts_with("the command was stopped") => Problem::bad_request(text),
         (_, text) => Problem::new(Code::Unavailable, text),
     }
 }

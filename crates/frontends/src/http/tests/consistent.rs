@@ -171,6 +171,11 @@ fn a_write_that_fails_says_whether_it_may_still_appear() {
     );
     for (outcome, status, told) in [
         (replied(Reply::error("DISKFULL no room")), 507, "not_applied"),
+        (
+            replied(Reply::error("ERR the command was stopped after 4000 ms")),
+            503,
+            "not_applied",
+        ),
         (replied(Reply::Array(Vec::new())), 503, "unknown"),
         (Outcome::Failed(Failure { cause, certainty }), 504, "unknown"),
     ] {
