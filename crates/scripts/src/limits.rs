@@ -4,7 +4,7 @@
 pub const MEMORY_BYTES_MAX: usize = 64 << 20;
 
 /// A step is the work of one node of the syntax tree. The job counts its work in microseconds.
-pub const STEPS_PER_US: usize = 100;
+pub const STEPS_PER_US: usize = 50;
 
 /// A script reports its work after so many steps, and the job decides whether to pause.
 pub const SLICE_STEPS: usize = 200 * STEPS_PER_US;
@@ -23,6 +23,9 @@ pub const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// An error is a line for people. The rest of a longer one is cut off.
 pub const ERROR_BYTES_MAX: usize = 64 << 10;
+
+/// A longer string does not count as a number, because reading a number has no pause.
+pub const NUMBER_BYTES_MAX: usize = 128 << 10;
 
 /// What `redis.log` passes on for one script, so that a loop does not flood the log.
 pub const LOG_LINES_MAX: usize = 100;

@@ -1,5 +1,6 @@
 //! Numbers as C reads and prints them, because Lua leaves both to C.
 
+use crate::limits::NUMBER_BYTES_MAX;
 use crate::meter;
 
 /// The steps of printing one digit of a fraction, which takes long arithmetic.
@@ -12,6 +13,9 @@ pub fn is_space(byte: u8) -> bool {
 
 /// The text without the space around it and without its sign, and the sign as a factor.
 pub fn unsigned(text: &[u8]) -> Option<(&str, f64)> {
+    if text.len() > NUMBER_BYTES_MAX {
+        return None;
+    }
     meter::work(4 + text.len() / 2);
     let text = str::from_utf8(text)
         .ok()?

@@ -14,6 +14,7 @@ use crate::syntax::Chunk;
 use crate::table::Table;
 
 #[derive(Clone, Default)]
+#[repr(u64)] // Values then move as two whole words.
 pub enum Value {
     #[default]
     Nil,

@@ -78,7 +78,11 @@ impl<'a> Directive<'a> {
         };
         let digits = format!(
             "{:0>1$}",
-            if digits == "0" { "" } else { &digits },
+            if digits == "0" && !(self.letter == b'o' && self.has(b'#')) {
+                ""
+            } else {
+                &digits
+            },
             self.precision.unwrap_or(1)
         );
         self.pad_number(out, prefix, &digits, self.precision.is_none())

@@ -7,7 +7,7 @@ use torc_redis::Reply;
 
 use crate::library::buffer::PIECE_BYTES;
 use crate::library::{Call, Functions, Results, none, one};
-use crate::limits::{LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
+use crate::limits::{ERROR_BYTES_MAX, LOG_LINE_BYTES_MAX, LOG_LINES_MAX};
 use crate::meter::{self, Held};
 use crate::table::Table;
 use crate::value::{Function, Value};
@@ -97,6 +97,7 @@ fn reply_of(call: &Call, make: fn(&[u8]) -> Rc<Table>) -> Results {
 
 /// The first of several words is the error's code.
 fn error_reply(text: &[u8]) -> Rc<Table> {
+    let text = &text[..text.len().min(ERROR_BYTES_MAX)];
     meter::work_on(text.len());
     let mut text = text.strip_prefix(b"-").unwrap_or(text);
     while let [rest @ .., b'\r' | b'\n'] = text {

@@ -2,23 +2,20 @@
 
 use std::ops::Range;
 
+use crate::library::buffer::PIECE_BYTES;
 use crate::library::pattern::Matcher;
 use crate::library::string::part;
 use crate::library::{Buffer, Call, Results, none, one};
 use crate::meter;
 use crate::table::Table;
 use crate::value::{Function, Value};
-use crate::vm::{Result, first};
+use crate::vm::{Result, Vm, first};
 
 pub fn find(call: &Call) -> Results {
     let (text, pattern) = (call.text(1)?, call.text(2)?);
     let mut matcher = Matcher::new(call, &text);
-    meter::work(pattern.len());
-    let found = if call.value(4).is_true() || !pattern.iter().any(|byte| b"^$*+?.([%-".contains(byte)) {
-        let start = start(call, &text)?;
-        let offset = memchr::memmem::find(&text[start..], &pattern);
-        meter::work(offset.unwrap_or(text.len() - start) / 4);
-        offset.map(|offset| start + offset..start + offset + pattern.len())
+    let found = if call.value(4).is_true() || is_plain(call.vm, &pattern)? {
+        locate(call.vm, &text, &pattern, start(call, &text)?)?.map(|at| at..at + pattern.len())
     } else {
         search(call, &mut matcher, &text)?
     };
@@ -26,6 +23,33 @@ pub fn find(call: &Call) -> Results {
         Some(found) => Ok([vec![(found.start + 1).into(), found.end.into()], matcher.captures()?].concat()),
         None => one(Value::Nil),
     }
+}
+
+fn is_plain(vm: &Vm, pattern: &[u8]) -> Result<bool> {
+    for byte in pattern {
+        vm.tick()?;
+        if b"^$*+?.([%-".contains(byte) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Where the needle first is, from `at` on. It looks for the needle's head in one piece of the text at a time.
+pub fn locate(vm: &Vm, text: &[u8], needle: &[u8], mut at: usize) -> Result<Option<usize>> {
+    let head = &needle[..needle.len().min(32)];
+    while at + needle.len() <= text.len() {
+        let piece = &text[at..text.len().min(at + PIECE_BYTES + head.len())];
+        let offset = memchr::memmem::find(piece, head);
+        meter::work_on(offset.map_or(piece.len(), |offset| offset + needle.len()));
+        vm.tick()?;
+        match offset {
+            Some(offset) if text[at + offset..].starts_with(needle) => return Ok(Some(at + offset)),
+            Some(offset) => at += offset + 1,
+            None => at += PIECE_BYTES,
+        }
+    }
+    Ok(None)
 }
 
 pub fn first_match(call: &Call) -> Results {

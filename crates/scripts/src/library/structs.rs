@@ -1,5 +1,6 @@
 //! The library `struct`: numbers and strings in the layouts of a little-endian machine of 64 bits, or as a format says.
 
+use crate::library::search::locate;
 use crate::library::{Buffer, Call, Functions, Results, one};
 use crate::number;
 use crate::value::{Text, Value};
@@ -162,7 +163,7 @@ fn unpack(call: &Call) -> Results {
         call.check_results(values.len() + 2, "stack overflow (too many results)")?;
         let rest = data.get(at + gap..).ok_or_else(too_short)?;
         let size = match (letter, size) {
-            (b's', _) => memchr::memchr(0, rest).ok_or_else(|| call.error("unfinished string in data"))?,
+            (b's', _) => locate(call.vm, rest, &[0], 0)?.ok_or_else(|| call.error("unfinished string in data"))?,
             (b'c', 0) => {
                 let size = values.pop().and_then(|size| size.to_number());
                 number::truncated(size.ok_or_else(|| call.error("format 'c0' needs a previous size"))?) as usize

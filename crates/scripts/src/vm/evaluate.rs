@@ -11,7 +11,7 @@ use crate::vm::{Result, first};
 
 impl Frame<'_> {
     /// The first value of an expression.
-    #[inline]
+    #[inline(always)]
     pub fn value(&mut self, id: Id) -> Result<Value> {
         match self.chunk.expression(id) {
             Expression::Constant(value) => Ok(value.clone()),
@@ -147,6 +147,7 @@ impl Frame<'_> {
         Ok(table.into())
     }
 
+    #[inline(never)]
     fn closure(&mut self, body: usize) -> Value {
         let captures = self.chunk.bodies[body].captures.iter();
         let upvalues = captures.map(|variable| self.capture(*variable)).collect();

@@ -1,4 +1,4 @@
-//! Runs the statements of one call.
+//! Runs the statements of one call. Large cases are not inlined, so that a call takes little stack.
 
 use std::rc::Rc;
 
@@ -141,6 +141,7 @@ impl Frame<'_> {
         Ok(Flow::Next)
     }
 
+    #[inline(never)]
     fn count(&mut self, slot: usize, range: [Id; 3], block: Block) -> Result<Flow> {
         let (start, limit, step) = (self.value(range[0])?, self.value(range[1])?, self.value(range[2])?);
         self.vm.at.set(range[2]);
@@ -162,6 +163,7 @@ impl Frame<'_> {
         })
     }
 
+    #[inline(never)]
     fn iterate(&mut self, slot: usize, count: usize, values: &[Id], round: Id, block: Block) -> Result<Flow> {
         let [iterator, state, mut control] = {
             let mut values = self.list(None, values)?.into_iter();
@@ -208,6 +210,11 @@ impl Frame<'_> {
             let (target, value) = (self.target(id)?, self.value(value)?);
             return self.store(id, target, value);
         }
+        self.assign_many(ids, values)
+    }
+
+    #[inline(never)]
+    fn assign_many(&mut self, ids: &[Id], values: &[Id]) -> Result<()> {
         let _held = Held::list::<(Target, Value)>(ids.len());
         let targets = ids.iter().map(|&id| self.target(id)).collect::<Result<Vec<_>>>()?;
         let mut values = self.list(None, values)?;

@@ -140,6 +140,8 @@ impl Vm<'_> {
             };
             self.levels.borrow_mut().pop();
             self.at.set(from);
+            // Functions such as `pcall` also work on the way back up.
+            self.tick()?;
             match flow? {
                 Flow::Return(values) => return Ok(values),
                 Flow::TailCall(next, values) => (callee, arguments) = (Value::Function(next), values),

@@ -51,13 +51,13 @@ fn an_operation_counts_as_the_work_that_it_is() {
         assert_eq!(
             eval(
                 &mut bucket,
-                &format!("{start} for i = 1, 40 do local _ = {operation} end")
+                &format!("{start} for i = 1, 20 do local _ = {operation} end")
             ),
             "nil"
         );
         bucket.pauses
     };
-    assert_eq!(pauses("#a"), 0);
+    let of_the_start = pauses("#a");
     for operation in [
         "a == b",
         "a < b",
@@ -65,10 +65,11 @@ fn an_operation_counts_as_the_work_that_it_is() {
         "a .. 1",
         "u[b]",
         "next(t)",
+        "pcall(struct.unpack, 's', a)",
         "a:find('2')",
         "redis.sha1hex(a)",
     ] {
-        assert!(pauses(operation) >= 2, "{operation}");
+        assert!(pauses(operation) >= of_the_start + 2, "{operation}");
     }
 }
 
@@ -92,7 +93,7 @@ fn memory_is_bounded_and_pcall_does_not_help() {
         "local s = ('x'):rep(2000) s:gsub('.', s)",
         "local s = ('x'):rep(4e5) redis.call('del', s, s, s)",
         "loadstring(('a=1 '):rep(2e4))",
-        "return t",
+        "ballast.s = ('x'):rep(9e5) return t",
         "local s = ('x'):rep(9e5) cjson.encode(t)",
         "local s = ('x'):rep(9e5) cmsgpack.pack(t)",
     ] {
