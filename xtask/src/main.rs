@@ -5,6 +5,7 @@ mod chaos;
 mod children;
 mod ci;
 mod client;
+mod frameworks;
 mod fuzz;
 mod packages;
 mod redis_suite;
@@ -40,6 +41,8 @@ enum Task {
     Bench(bench::Options),
     /// Run real nodes under load, ring changes and every kind of trouble, and check what clients were promised.
     Chaos(chaos::Options),
+    /// Let Celery, BullMQ and other frameworks work on three nodes while the leader is killed.
+    Frameworks(frameworks::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),
     /// Run units of Redis's own test suite against a cluster, and write docs/redis-suite.md.
@@ -69,6 +72,7 @@ fn main() -> ExitCode {
         Task::Tidy => tidy::run(&root),
         Task::Clients => ci::prepare_clients(&root).map(|clients| println!("{clients}")),
         Task::Bench(options) => bench::run(&root, &options),
+        Task::Frameworks(options) => frameworks::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),
         Task::Chaos(options) => chaos::run(&root, &options),
         Task::RedisSuite(options) => redis_suite::run(&root, &options),

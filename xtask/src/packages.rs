@@ -1,4 +1,4 @@
-//! Programs of the system that tasks need: present, installed from Debian's packages, or asked for in plain words.
+//! Programs that tasks need: present, installed from Debian, PyPI or npm, or asked for in plain words.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -65,6 +65,45 @@ pub fn install(packages: &[&str]) -> anyhow::Result<()> {
         // A fresh machine has no package lists, an old one has lists of packages that are gone.
         children::run(apt_get().arg("update"), INSTALL_TIME_MAX).context("apt-get update")?;
         apt_get_install(packages).with_context(|| format!("cannot install {list}"))?;
+    }
+    Ok(())
+}
+
+/// Makes `folder` a virtual environment with the listed packages.
+pub fn from_pypi(folder: &Path, list: &str) -> anyhow::Result<()> {
+    unless_installed(folder, list, || {
+        let make = || {
+            children::run(
+                Command::new("python3").args(["-m", "venv", "--clear"]).arg(folder),
+                INSTALL_TIME_MAX,
+            )
+        };
+        if make().is_err() {
+            install(&["python3-venv"])?; // Debian ships `venv` without the part that puts pip into it.
+            make()?;
+        }
+        let mut pip = Command::new(folder.join("bin/python3"));
+        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+        children::run(pip.arg("--no-input").args(list.lines()), INSTALL_TIME_MAX)
+    })
+}
+
+/// Puts the listed packages into `folder/node_modules`, and runs none of their scripts.
+pub fn from_npm(folder: &Path, list: &str) -> anyhow::Result<()> {
+    unless_installed(folder, list, || {
+        std::fs::create_dir_all(folder)?;
+        let mut npm = Command::new("npm");
+        npm.args(["install", "--ignore-scripts", "--omit=optional", "--no-save"]);
+        npm.args(["--no-audit", "--no-fund", "--prefix"]).arg(folder);
+        children::run(npm.args(list.lines()), INSTALL_TIME_MAX)
+    })
+}
+
+fn unless_installed(folder: &Path, list: &str, install: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+    let stamp = folder.join("packages.txt");
+    if std::fs::read_to_string(&stamp).ok().as_deref() != Some(list) {
+        install().with_context(|| format!("cannot install packages into {}", folder.display()))?;
+        std::fs::write(&stamp, list)?;
     }
     Ok(())
 }

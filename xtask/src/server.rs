@@ -102,12 +102,20 @@ struct ClusterNode {
 
 /// Builds this tree's own `torc` for speed, and says where it is.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
+    build_with(root, "release").map(|()| root.join("target/release/torc"))
+}
+
+/// Builds it as the tests do.
+pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
+    build_with(root, "dev").map(|()| root.join("target/debug/torc"))
+}
+
+fn build_with(root: &Path, profile: &str) -> anyhow::Result<()> {
     let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     build
         .current_dir(root)
-        .args(["build", "--release", "--locked", "--package", "torc"]);
-    children::run(&mut build, BUILD_TIME_MAX)?;
-    Ok(root.join("target/release/torc"))
+        .args(["build", "--profile", profile, "--locked", "--package", "torc"]);
+    children::run(&mut build, BUILD_TIME_MAX)
 }
 
 impl Server {
@@ -164,7 +172,9 @@ impl Server {
         let mut command = Command::new(&self.program);
         command.arg("serve").arg("--config").arg(folder.join("torc.toml"));
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        self.children.push(children::start(&mut command, "torc serve")?);
+        let child = children::start(&mut command, "torc serve")?;
+        self.pids[index] = child.id();
+        self.children.push(child);
         Ok(())
     }
 

@@ -62,7 +62,11 @@ pub const PLAN: &[Round] = &[
         is_long: false,
     },
     Round {
-        lanes: &[&[step("search", &[], search), step("mutants", &[], mutants)]],
+        lanes: &[&[
+            step("frameworks", &[], frameworks),
+            step("search", &[], search),
+            step("mutants", &[], mutants),
+        ]],
         is_long: true,
     },
 ];
@@ -174,6 +178,10 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
     Ok(format!(": {SEARCH_SEEDS} seeds"))
+}
+
+fn frameworks(root: &Path) -> anyhow::Result<String> {
+    crate::frameworks::run(root, &Default::default()).map(|()| String::new())
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {
