@@ -203,6 +203,14 @@ fn command_of(pid: i32) -> String {
     }
 }
 
+/// A field of a process's status in bytes, such as `VmRSS:`; 0 if the process has ended.
+pub fn memory_bytes(pid: u32, field: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
+    let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
+    kilobytes.unwrap_or(0) * 1_024
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,4 +1,4 @@
-//! The servers that tasks run: Redis or this tree's own Torc, on free ports with a folder of its own, ended when dropped.
+//! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when dropped.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -68,6 +68,8 @@ pub enum Kind {
     TorcDevThatFails,
     /// Three Redises that know nothing of each other: only for trying the harness.
     ThreeRedis,
+    /// A cluster of three nodes of etcd, with its default settings.
+    ThreeEtcd,
 }
 
 /// A running server.
@@ -79,7 +81,7 @@ pub struct Server {
     durability: Durability,
     base_port: u16,
     children: Vec<Child>,
-    /// Where its nodes speak the Redis protocol.
+    /// Where its nodes speak the Redis protocol; those of etcd: gRPC.
     pub addresses: Vec<String>,
     /// Where the nodes of `torc dev` speak HTTP.
     pub http: Vec<String>,
@@ -190,6 +192,7 @@ impl Server {
                     self.launch_redis(self.base_port + node, &folder)?;
                 }
             }
+            Kind::ThreeEtcd => self.launch_etcd()?,
             Kind::Torc => self.launch_torc("")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("memory_max = \"{mib}MiB\""))?,
             Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
@@ -219,6 +222,23 @@ impl Server {
             .arg("--dir")
             .arg(folder);
         self.add(&mut command, folder, "redis-server", port)
+    }
+
+    fn launch_etcd(&mut self) -> anyhow::Result<()> {
+        let (folder, ports) = (self.folder.clone(), [10, 20, 30].map(|more| self.base_port + more));
+        let url = |port: u16| format!("http://127.0.0.1:{port}");
+        let members = ports.map(|port| format!("{port}={}", url(port + 1))).join(",");
+        for port in ports {
+            let (name, clients, peers) = (port.to_string(), url(port), url(port + 1));
+            let mut command = Command::new("etcd");
+            command
+                .current_dir(&folder)
+                .args(["--name", &name, "--initial-cluster", &members])
+                .args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients])
+                .args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
+            self.add(&mut command, &folder, "etcd", port)?;
+        }
+        Ok(())
     }
 
     fn launch_torc(&mut self, more: &str) -> anyhow::Result<()> {
@@ -293,7 +313,14 @@ impl Server {
     fn wait_until_it_answers(&mut self, index: usize) -> anyhow::Result<()> {
         let started = Instant::now();
         while started.elapsed() < READY_TIME_MAX {
-            if answers(&self.addresses[index]) {
+            let address = &self.addresses[index];
+            let is_ready = match self.kind {
+                Kind::ThreeEtcd => Client::new()
+                    .json("GET", &format!("http://{address}/health"), None)
+                    .is_ok(),
+                _ => answers(address),
+            };
+            if is_ready {
                 return Ok(());
             }
             for child in &mut self.children {

@@ -42,7 +42,8 @@ pub struct Side {
 }
 
 impl Side {
-    fn of(runs: Vec<Measurement>) -> Side {
+    /// There is at least one run.
+    pub fn of(runs: Vec<Measurement>) -> Side {
         let by = |pick: fn(&Measurement) -> f64| median(runs.iter().map(pick).collect());
         let median = Measurement {
             operations_per_second: by(|run| run.operations_per_second),

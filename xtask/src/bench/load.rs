@@ -16,6 +16,8 @@ pub struct Generator {
     pub program: PathBuf,
     /// Measured seconds of one run.
     pub seconds: f64,
+    /// The bucket, if it is not that of database 0.
+    pub bucket: Option<&'static str>,
     /// Keys.
     pub keys: u64,
     /// Bytes of a value.
@@ -246,6 +248,7 @@ impl Generator {
             ])
             .args(["--resp", &addresses.join(",")])
             .args(pids.iter().flat_map(|pid| ["--server-pid", pid]))
+            .args(self.bucket.iter().flat_map(|bucket| ["--bucket", bucket]))
             .args(arguments)
             .stdin(Stdio::null())
             .output()

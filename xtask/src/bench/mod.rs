@@ -1,13 +1,15 @@
 //! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has five
-//! times more data than memory, three that mend what differs between them, one with more threads, and three of which one is
-//! killed.
+//! times more data than memory, three that mend what differs between them, one with more threads, three of which one is
+//! killed, and a consistent bucket against etcd.
 //!
 //! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
 //! medians. Every result stands beside the disk's fdatasync rate; directories in memory are refused.
 
 mod case;
 mod comparison;
+mod etcd;
 mod failover;
+mod grpc;
 mod load;
 mod memory;
 mod picture;
@@ -78,6 +80,8 @@ enum Part {
     Shards,
     /// Three nodes of which one is killed and returns.
     Failover,
+    /// A consistent bucket on three nodes against etcd.
+    Etcd,
 }
 
 impl Options {
@@ -125,6 +129,8 @@ pub struct Results {
     pub shards: Vec<Sharded>,
     /// A minute in which a node is killed and returns.
     pub failover: Option<Failover>,
+    /// Three nodes against etcd.
+    pub etcd: Option<etcd::AgainstEtcd>,
 }
 
 /// Builds, measures, prints, and writes `target/bench/bench.json` and `bench.md`.
@@ -151,6 +157,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let generator = Generator {
         program: program.clone(),
         seconds: options.seconds(),
+        bucket: None,
         keys: KEYS,
         value_bytes: 100,
         directory: data.clone(),
@@ -178,6 +185,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         repair: None,
         shards: Vec::new(),
         failover: None,
+        etcd: None,
     };
     // What was measured before a failure is still written.
     let measured = bench.measure(options, &mut results);
@@ -223,6 +231,9 @@ impl Bench {
         }
         if options.wants(Part::Failover) && !self.self_check {
             failover::measure(self, results)?;
+        }
+        if options.wants(Part::Etcd) && !self.self_check {
+            etcd::measure(self, results)?;
         }
         Ok(())
     }

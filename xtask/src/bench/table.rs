@@ -71,6 +71,9 @@ pub fn markdown(results: &Results) -> String {
             );
         }
     }
+    if let Some(etcd) = &results.etcd {
+        etcd.append(&mut text);
+    }
     if !results.memory.is_empty() {
         append_memory(&mut text, &results.memory);
     }

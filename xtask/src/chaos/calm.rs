@@ -32,7 +32,7 @@ pub fn measure(cluster: &Cluster, writers: &mut [Writer], tally: &Mutex<Tally>) 
     let keys: Vec<String> = writers.iter().flat_map(Writer::names).collect();
     let mut phase = |name: &str, task: &dyn Fn() -> anyhow::Result<()>| {
         let began_s = cluster.seconds();
-        under_load(writers, None, || task().and_then(|()| cluster.await_rest()))?;
+        under_load(writers, |_| {}, || task().and_then(|()| cluster.await_rest()))?;
         anyhow::Ok(Phase::take(name, cluster.seconds() - began_s, tally))
     };
     let rest = || {

@@ -25,6 +25,9 @@ pub const REST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
 pub struct View {
     pub state: String,
     pub leader: Option<String>,
+    /// The leader of the bucket `strong`, where a round has asked for it.
+    #[serde(skip)]
+    pub strong_leader: Option<String>,
     pub nodes: Vec<Row>,
     blocked: Value,
 }
@@ -127,7 +130,7 @@ impl Cluster {
     }
 
     /// The first member that runs and is to stay.
-    fn contact(&self) -> &Node {
+    pub fn contact(&self) -> &Node {
         let staying = self
             .nodes
             .iter()

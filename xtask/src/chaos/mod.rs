@@ -1,6 +1,7 @@
 //! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one machine.
 //! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each trouble the
-//! ring must come to rest by itself, and at the end all homes must hold the same.
+//! ring must come to rest by itself, and at the end all homes must hold the same. What clients of the consistent bucket
+//! were answered must be linearizable.
 
 mod calm;
 mod change;
@@ -11,6 +12,7 @@ mod plot;
 mod report;
 mod rounds;
 mod sample;
+mod strong;
 mod trouble;
 mod writer;
 
@@ -28,6 +30,7 @@ use self::change::Change;
 use self::cluster::Cluster;
 use self::report::Report;
 use self::sample::Sampler;
+use self::strong::Strong;
 use self::trouble::Trouble;
 use self::writer::{Tally, Writer};
 
@@ -66,7 +69,7 @@ pub struct Options {
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long)]
     torc: Option<PathBuf>,
-    /// Where chaos.json and chaos.svg go.
+    /// Where chaos.json, chaos.svg and the history strong.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
 }
@@ -74,6 +77,7 @@ pub struct Options {
 /// Runs it, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
+    let judge = (!options.calm).then(|| strong::build_judge(root)).transpose()?;
     children::adopt_orphans()?;
     let dir = root.join("target/chaos/nodes");
     let _ = std::fs::remove_dir_all(&dir);
@@ -99,10 +103,16 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     all_at_once(&mut writers, Writer::fill);
     *tally.lock().expect("no holder panics") = Tally::default();
     cluster.note(format!("{} keys are written", options.keys));
-    if options.calm {
-        calm::measure(&cluster, &mut writers, &tally)?;
-    } else {
-        make_trouble(options, &root.join(&options.out), &cluster, &mut writers, &tally)?;
+    match judge {
+        None => calm::measure(&cluster, &mut writers, &tally)?,
+        Some(judge) => make_trouble(
+            options,
+            &judge,
+            &root.join(&options.out),
+            &cluster,
+            &mut writers,
+            &tally,
+        )?,
     }
     cluster.stop()?;
     let survivors = children::survivors(Duration::from_secs(5));
@@ -112,6 +122,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 
 fn make_trouble(
     options: &Options,
+    judge: &Path,
     out: &Path,
     cluster: &Arc<Cluster>,
     writers: &mut [Writer],
@@ -119,14 +130,26 @@ fn make_trouble(
 ) -> anyhow::Result<()> {
     let mut sampler = Sampler::new(cluster, tally);
     let mut marks = Vec::new();
-    let ended = under_load(writers, Some(&mut sampler), || {
-        rounds::run(options, cluster, tally, &mut marks)
+    let strong = Strong::new(cluster)?;
+    let beside = |is_over: &AtomicBool| {
+        std::thread::scope(|scope| {
+            for client in 0..strong::CLIENTS {
+                let strong = &strong;
+                scope.spawn(move || strong.work(client, options.seed, is_over));
+            }
+            sampler.work(is_over);
+        })
+    };
+    let ended = under_load(writers, beside, || {
+        rounds::run(options, cluster, &strong, tally, &mut marks)
     });
     cluster.note("the load has ended; what was promised is looked up".to_owned());
+    let ended = ended.and_then(|()| strong.read_everything());
     let names = writers.iter().flat_map(Writer::names).collect();
     let unequal = ended.and_then(|()| cluster.await_equal(names));
     all_at_once(writers, Writer::check_everything);
     let count = unequal.as_ref().ok().copied();
+    std::fs::create_dir_all(out)?;
     let report = Report::new(
         options.seed,
         cluster.seconds(),
@@ -134,8 +157,8 @@ fn make_trouble(
         sampler.into_samples(),
         marks,
         count,
+        strong.judge(judge, out)?,
     );
-    std::fs::create_dir_all(out)?;
     report.write(out).context("cannot write the report")?;
     println!("{}chaos: report in {}", report.summary(), out.display());
     unequal?;
@@ -151,14 +174,14 @@ fn all_at_once(writers: &mut [Writer], work: fn(&mut Writer)) {
     });
 }
 
-/// The clients work, and samples are taken, for as long as `task` takes.
-fn under_load<T>(writers: &mut [Writer], sampler: Option<&mut Sampler>, task: impl FnOnce() -> T) -> T {
+/// The clients work, and `beside` does, for as long as `task` takes.
+fn under_load<T>(writers: &mut [Writer], beside: impl FnOnce(&AtomicBool) + Send, task: impl FnOnce() -> T) -> T {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for writer in writers {
             scope.spawn(|| writer.work(&is_over));
         }
-        scope.spawn(|| sampler.map(|sampler| sampler.work(&is_over)));
+        scope.spawn(|| beside(&is_over));
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(task));
         is_over.store(true, Ordering::Relaxed);
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))

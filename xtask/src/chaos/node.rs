@@ -149,6 +149,10 @@ impl Node {
         self.log().lines().last().unwrap_or_default().to_owned()
     }
 
+    pub fn resp_port(&self) -> u16 {
+        self.base_port + 3
+    }
+
     pub fn url(&self, path: &str) -> String {
         format!("http://127.0.0.1:{}{path}", self.base_port + 2)
     }
@@ -238,11 +242,9 @@ impl Node {
     /// Resident memory in bytes; 0 while it is down.
     pub fn memory_bytes(&self) -> u64 {
         let process = self.process.lock().expect("no holder panics");
-        let Some(child) = &*process else { return 0 };
-        let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kilobytes = line.and_then(|line| line.trim().trim_end_matches(" kB").parse::<u64>().ok());
-        kilobytes.unwrap_or(0) * 1_024
+        process
+            .as_ref()
+            .map_or(0, |child| children::memory_bytes(child.id(), "VmRSS:"))
     }
 }
 

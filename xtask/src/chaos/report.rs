@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::plot;
 use super::rounds::Mark;
 use super::sample::Sample;
+use super::strong::Notes;
 use super::writer::Tally;
 
 /// More than this at one node is a leak: its budget is 96 MiB.
@@ -30,6 +31,7 @@ pub struct Report {
     /// Keys whose homes differed at the end; none were compared if the nodes did not become whole.
     pub unequal_keys: Option<u64>,
     pub memory_bytes_max_of_a_node: u64,
+    pub strong: Notes,
     pub troubles: Vec<Mark>,
     pub samples: Vec<Sample>,
 }
@@ -42,6 +44,7 @@ impl Report {
         samples: Vec<Sample>,
         troubles: Vec<Mark>,
         unequal_keys: Option<u64>,
+        strong: Notes,
     ) -> Self {
         let tally = tally.lock().expect("no holder panics");
         Self {
@@ -57,6 +60,7 @@ impl Report {
             broken: tally.broken.clone(),
             unequal_keys,
             memory_bytes_max_of_a_node: samples.iter().map(|sample| sample.memory_bytes_max).max().unwrap_or(0),
+            strong,
             troubles,
             samples,
         }
@@ -64,7 +68,10 @@ impl Report {
 
     /// True if every promise was kept.
     pub fn is_clean(&self) -> bool {
-        self.broken_promises == 0 && self.unequal_keys == Some(0) && self.memory_bytes_max_of_a_node < MEMORY_BYTES_MAX
+        self.broken_promises == 0
+            && self.strong.is_linearizable
+            && self.unequal_keys == Some(0)
+            && self.memory_bytes_max_of_a_node < MEMORY_BYTES_MAX
     }
 
     /// `chaos.json` and `chaos.svg` in a folder.
@@ -98,6 +105,6 @@ impl Report {
             self.unequal_keys
                 .map_or("not compared".to_owned(), |count| count.to_string())
         ));
-        text
+        text + &self.strong.summary()
     }
 }

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::change::{self, Change};
 use super::cluster::{Cluster, REST_TIME_MAX, View};
 use super::node::{Node, Standing};
+use super::strong::{Strong, group};
 use super::trouble::{Strike, Trouble};
 use super::writer::Tally;
 use super::{Draw, Options, patiently};
@@ -31,16 +32,23 @@ pub struct Mark {
 }
 
 /// What a node is to a change.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 enum Role {
     Giver,
     Taker,
     Leader,
+    StrongLeader,
     Bystander,
 }
 
 /// Runs rounds until the time is over or a promise is broken.
-pub fn run(options: &Options, cluster: &Cluster, tally: &Mutex<Tally>, marks: &mut Vec<Mark>) -> anyhow::Result<()> {
+pub fn run(
+    options: &Options,
+    cluster: &Cluster,
+    strong: &Strong,
+    tally: &Mutex<Tally>,
+    marks: &mut Vec<Mark>,
+) -> anyhow::Result<()> {
     let until_s = cluster.seconds() + options.minutes as f64 * 60.0;
     let mut draw = Draw::new(options.seed, 0);
     let (mut troubles, mut changes) = (Vec::new(), Vec::new());
@@ -55,6 +63,7 @@ pub fn run(options: &Options, cluster: &Cluster, tally: &Mutex<Tally>, marks: &m
         let mut draw = Draw::new(draw.below(u64::MAX), 1);
         let mark = round(cluster, change, trouble, lasts, &mut draw);
         marks.push(mark.with_context(|| format!("{change:?} with {trouble:?}"))?);
+        strong.drill(marks.len() - 1)?;
         let tally = tally.lock().expect("no holder panics");
         let (done, failed) = (tally.reads + tally.writes, tally.errors.values().sum::<u64>());
         cluster.note(format!(
@@ -81,7 +90,8 @@ fn round(
     draw: &mut Draw,
 ) -> anyhow::Result<Mark> {
     let begun = change.begin(cluster, draw)?;
-    let view = await_moves(cluster, draw.one_of(&[0, 0, 1, 1, 20, 40, 70, 100]))?;
+    let mut view = await_moves(cluster, draw.one_of(&[0, 0, 1, 1, 20, 40, 70, 100]))?;
+    view.strong_leader = group::leader(cluster);
     let moves_left = view.moves();
     let is_aborted = draw.below(ABORTS_ONE_IN) == 0 && moves_left > 0;
     if is_aborted {
@@ -90,7 +100,14 @@ fn round(
     let mut members = cluster.members();
     // A leaver that came back empty after its removal would join as a new node.
     members.retain(|node| !trouble.destroys() || node.standing() == Standing::Member);
-    let roles = [Role::Taker, Role::Giver, Role::Leader, Role::Bystander];
+    let roles = [
+        Role::Taker,
+        Role::Giver,
+        Role::Leader,
+        Role::StrongLeader,
+        Role::StrongLeader,
+        Role::Bystander,
+    ];
     let role = if trouble == Trouble::DiskFull {
         Role::Taker
     } else {
@@ -106,7 +123,8 @@ fn round(
         lasts,
     };
     let (words, began_s) = (trouble.words(&strike), cluster.seconds());
-    let roles: Vec<_> = roles.into_iter().filter(|role| role.is_of(node, &view)).collect();
+    let mut roles: Vec<_> = roles.into_iter().filter(|role| role.is_of(node, &view)).collect();
+    roles.dedup();
     cluster.note(format!(
         "{words}; {moves_left} moves are left, {} is {roles:?}",
         node.name
@@ -146,6 +164,7 @@ impl Role {
             Self::Giver => row.to_give > 0,
             Self::Taker => row.to_take > 0,
             Self::Leader => view.leader.as_ref() == Some(&node.name),
+            Self::StrongLeader => view.strong_leader.as_ref() == Some(&node.name),
             Self::Bystander => row.to_give + row.to_take == 0,
         })
     }

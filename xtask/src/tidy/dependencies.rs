@@ -30,6 +30,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["torc-features", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
     ),
     ("xtask", &["torc-features", "torc-redis", "torc-core", "torc-sim"]),
+    ("torc-judge", &[]),
 ];
 
 /// Crates that would bring a clock, a socket, a thread or chance into the core.

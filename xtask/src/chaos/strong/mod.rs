@@ -1,0 +1,232 @@
+//! Clients of the consistent bucket `strong`. They share a register, a counter, a set and a lock, and note every command with
+//! its times and its answer. The program in `xtask/judge` judges that history.
+//!
+//! Keys rotate, so that each has a short history. At the end every key is read once more.
+
+mod connection;
+pub mod drills;
+pub mod group;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use anyhow::Context;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use self::connection::Connection;
+use super::cluster::Cluster;
+use super::{Draw, patiently};
+use crate::children;
+
+pub const CLIENTS: u64 = 6;
+/// Clients begin their commands at multiples of this, so that the commands overlap.
+const BEAT_US: u64 = 40_000;
+/// Keys rotate after so many commands.
+const GENERATION_COMMANDS: u64 = 600;
+/// An unknown outcome counts as so many commands: each one doubles the judge's search.
+const UNKNOWN_COMMANDS: u64 = 60;
+const LOCK_TTL_MS: i64 = 1_000;
+const JUDGE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+const READ_TIME_MAX: Duration = Duration::from_secs(30);
+/// These errors promise that nothing was written.
+const REFUSALS: [&str; 3] = ["NOREPLICAS", "BUSY", "DISKFULL"];
+
+const SWAP: &str =
+    "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1";
+const ADD: &str = "local sum = (redis.call('GET', KEYS[1]) or 0) + ARGV[1] redis.call('SET', KEYS[1], sum) return sum";
+
+/// See the module.
+pub struct Strong<'a> {
+    cluster: &'a Cluster,
+    notes: Mutex<Notes>,
+}
+
+/// What the clients and the drills have seen.
+#[derive(Debug, Default, Serialize)]
+pub struct Notes {
+    #[serde(skip)]
+    history: String,
+    #[serde(skip)]
+    age: u64,
+    /// By command.
+    answered: BTreeMap<&'static str, u64>,
+    errors: BTreeMap<String, u64>,
+    drills: drills::Results,
+    pub is_linearizable: bool,
+}
+
+/// Builds the judge, and says where it is.
+pub fn build_judge(root: &Path) -> anyhow::Result<PathBuf> {
+    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    build
+        .current_dir(root)
+        .args(["build", "--locked", "--manifest-path", "xtask/judge/Cargo.toml"]);
+    children::run(build.args(["--target-dir", "target/judge"]), JUDGE_TIME_MAX)?;
+    Ok(root.join("target/judge/debug/torc-judge"))
+}
+
+impl<'a> Strong<'a> {
+    /// Uses the bucket for the first time, which founds its group.
+    pub fn new(cluster: &'a Cluster) -> anyhow::Result<Self> {
+        let strong = Self {
+            cluster,
+            notes: Mutex::default(),
+        };
+        strong.insist("register-0", "SET", &[0])?;
+        group::await_rest(cluster)?;
+        Ok(strong)
+    }
+
+    /// One client. It goes to another node after an error, and now and then without one.
+    pub fn work(&self, client: u64, seed: u64, is_over: &AtomicBool) {
+        let mut draw = Draw::new(seed, u64::MAX - client);
+        let (mut kept, mut seen, mut token) = (None, 0, None);
+        while !is_over.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_micros(BEAT_US - self.now_us() % BEAT_US));
+            let open = || Connection::open(draw.one_of(&self.cluster.members())).ok();
+            let Some(mut connection) = kept.take().or_else(open) else {
+                continue;
+            };
+            let (fresh, small) = (draw.below(1_000_000) as i64, 1 + draw.below(9) as i64);
+            let (kind, verb, numbers) = match draw.below(14) {
+                0 | 1 => ("register", "GET", vec![]),
+                2 => ("register", "SET", vec![fresh]),
+                3 => ("register", "SETNX", vec![fresh]),
+                4 if small < 4 => ("register", "GETDEL", vec![]),
+                4 | 5 => ("register", "swap-script", vec![seen, fresh]),
+                6 => ("counter", "GET", vec![]),
+                7 | 8 => ("counter", draw.one_of(&["INCRBY", "add-script"]), vec![fresh]),
+                9 | 10 => ("set", draw.one_of(&["SADD", "SREM"]), vec![small]),
+                11 => ("set", "SMEMBERS", vec![]),
+                _ => match token.take() {
+                    Some(token) if small > 2 => ("lock", "TORC.UNLOCK", vec![token]),
+                    _ => ("lock", "TORC.LOCK", vec![LOCK_TTL_MS, fresh]),
+                },
+            };
+            let Ok(answer) = self.call(client, &mut connection, &self.key(kind), verb, &numbers) else {
+                continue;
+            };
+            match (kind, verb) {
+                ("register", "GET") => seen = answer.as_i64().unwrap_or(0),
+                (_, "TORC.LOCK") => token = answer.as_i64(),
+                _ => {}
+            }
+            kept = (draw.below(100) > 0).then_some(connection);
+        }
+    }
+
+    /// Reads every key, so that the judge also sees what was lost long after it was written.
+    pub fn read_everything(&self) -> anyhow::Result<()> {
+        let last = self.notes().age / GENERATION_COMMANDS;
+        for generation in 0..=last {
+            for (kind, verb) in [
+                ("register", "GET"),
+                ("counter", "GET"),
+                ("drill", "GET"),
+                ("set", "SMEMBERS"),
+            ] {
+                self.insist(&format!("{kind}-{generation}"), verb, &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the history into a folder, and has it judged.
+    pub fn judge(self, judge: &Path, folder: &Path) -> anyhow::Result<Notes> {
+        let (mut notes, file) = (std::mem::take(&mut *self.notes()), folder.join("strong.jsonl"));
+        std::fs::write(&file, &notes.history)?;
+        notes.is_linearizable = children::run(Command::new(judge).arg(file), JUDGE_TIME_MAX).is_ok();
+        Ok(notes)
+    }
+
+    fn insist(&self, key: &str, verb: &'static str, numbers: &[i64]) -> anyhow::Result<Value> {
+        let ask = || {
+            self.call(
+                CLIENTS,
+                &mut Connection::open(self.cluster.contact())?,
+                key,
+                verb,
+                numbers,
+            )
+        };
+        patiently(READ_TIME_MAX, ask).with_context(|| format!("strong does not answer {verb} {key}"))
+    }
+
+    /// Sends a command and notes it. A refused one stays out of the history: the judge objects if its effect shows.
+    fn call(
+        &self,
+        client: u64,
+        connection: &mut Connection,
+        key: &str,
+        verb: &'static str,
+        numbers: &[i64],
+    ) -> anyhow::Result<Value> {
+        let mut words = match verb {
+            "swap-script" => vec!["EVAL", SWAP, "1", key],
+            "add-script" => vec!["EVAL", ADD, "1", key],
+            _ => vec![verb, key],
+        };
+        let texts: Vec<String> = numbers.iter().map(i64::to_string).collect();
+        words.extend(texts.iter().map(String::as_str));
+        let began_us = self.now_us();
+        let answer = connection
+            .ask(&words)
+            .unwrap_or_else(|error| Err(format!("connection {error}")));
+        let mut line = json!({
+            "key": key, "client": client, "node": connection.node, "verb": verb, "numbers": numbers,
+            "answer": answer.as_ref().ok(), "began_us": began_us, "ended_us": self.now_us(),
+        });
+        let mut notes = self.notes();
+        if let Err(error) = &answer {
+            let kind = error.split(' ').next().unwrap_or_default();
+            *notes.errors.entry(kind.to_owned()).or_default() += 1;
+            match kind {
+                _ if REFUSALS.contains(&kind) => anyhow::bail!("{error}"),
+                "UNKNOWN" | "connection" if ["GET", "SMEMBERS"].contains(&verb) => anyhow::bail!("{error}"),
+                "UNKNOWN" | "connection" => line["ended_us"] = Value::Null,
+                // No model gives this answer.
+                _ => line["answer"] = json!(error),
+            }
+            notes.age += UNKNOWN_COMMANDS;
+        } else {
+            *notes.answered.entry(verb).or_default() += 1;
+            notes.age += 1;
+        }
+        notes.history.push_str(&format!("{line}\n"));
+        answer.map_err(anyhow::Error::msg)
+    }
+
+    fn key(&self, kind: &str) -> String {
+        format!("{kind}-{}", self.notes().age / GENERATION_COMMANDS)
+    }
+
+    fn notes(&self) -> MutexGuard<'_, Notes> {
+        self.notes.lock().expect("no holder panics")
+    }
+
+    fn now_us(&self) -> u64 {
+        (self.cluster.seconds() * 1e6) as u64
+    }
+}
+
+impl Notes {
+    /// A few lines.
+    pub fn summary(&self) -> String {
+        let verdict = if self.is_linearizable {
+            "linearizable"
+        } else {
+            "NOT PROVEN LINEARIZABLE"
+        };
+        let answered: u64 = self.answered.values().sum();
+        format!(
+            "chaos: strong: {answered} commands answered, {verdict}; errors: {:?}\n{}",
+            self.errors,
+            self.drills.summary()
+        )
+    }
+}
