@@ -12,8 +12,8 @@ use anyhow::Context;
 use crate::children;
 use crate::redis_suite::report::{Line, UnitReport};
 
-/// Redis needs 10 s for the slowest test of these units; a cluster gets more.
-const TEST_TIME_MAX: Duration = Duration::from_secs(90);
+/// Redis needs 10 s for the slowest test of these units. Torc syncs each write, and may be a debug build.
+const TEST_TIME_MAX: Duration = Duration::from_secs(600);
 /// A server that hangs in more tests than this is not worth more passes.
 const HUNG_MAX: usize = 12;
 

@@ -11,6 +11,9 @@
 
 lassign $argv unit host port skipfile
 set argv [list --host $host --port $port --singledb --durable --skipfile $skipfile]
+# `consistent/NAME` is `unit/NAME` in database 1. There the tests are not stopped by how Redis lays values out.
+set ::is_consistent [regsub {^consistent/} $unit {unit/} unit]
+if {$::is_consistent} {lappend argv --ignore-encoding --ignore-digest}
 set argc [llength $argv]
 
 set file [open tests/test_helper.tcl]
@@ -32,6 +35,18 @@ proc send_data_packet {fd status data {elapsed 0}} {
     puts "suite $status $elapsed [binary encode hex [encoding convertto utf-8 $data]]"
 }
 
+rename redis suite_redis
+proc redis {args} {
+    set client [suite_redis {*}$args]
+    if {$::is_consistent} {
+        $client write "SELECT 1\r\n"
+        $client flush
+        $client read
+    }
+    lappend ::opened $client
+    return $client
+}
+
 # The commands that the present test has sent, as `SET NX` or `GET`.
 set ::sent {}
 rename ::redis::__dispatch__raw__ ::redis::torc_dispatch
@@ -48,6 +63,8 @@ proc ::redis::__dispatch__raw__ {id method argv} {
         # The suite itself logs the name of every test with DEBUG LOG.
         if {$name ni $::sent && $name ne {DEBUG LOG}} {lappend ::sent $name}
     }
+    # With --singledb the suite takes its database for number 0.
+    if {$::is_consistent && [string tolower "$method [lindex $argv 0]"] eq "select 0"} {set argv 1}
     uplevel 1 [list ::redis::torc_dispatch $id $method $argv]
 }
 
@@ -56,11 +73,18 @@ set ::in_test 0
 proc test {args} {
     set failed $::num_failed
     set ::sent {}
+    set ::opened {}
     incr ::in_test
     catch {uplevel 1 [list suite_test {*}$args]} result options
     incr ::in_test -1
     send_data_packet stdout commands [join $::sent ","]
-    if {$::num_failed > $failed} {catch {reconnect}}
+    if {$::num_failed > $failed} {
+        # Clients that it has left blocked or subscribed would be counted by later tests.
+        foreach client $::opened {
+            if {$client ne [srv 0 client]} {catch {$client close}}
+        }
+        catch {reconnect}
+    }
     return -options $options $result
 }
 

@@ -30,6 +30,8 @@ pub enum Category {
     Persistence,
     /// Its expectation holds in one process and not on a cluster.
     Cluster,
+    /// Torc does it in another way, which docs/redis.md describes.
+    Different,
     /// It should pass and does not yet.
     Missing,
 }
@@ -47,19 +49,20 @@ impl Category {
             Category::Limit => "limit",
             Category::Persistence => "persistence",
             Category::Cluster => "cluster",
+            Category::Different => "different",
             Category::Missing => "missing",
         }
     }
 }
 
-/// A test that can't pass.
+/// Tests of one unit that can't pass for one reason.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exception {
     /// `unit/type/string`.
     pub unit: String,
-    /// The test's name.
-    pub test: String,
+    /// Their names.
+    pub tests: Vec<String>,
     /// The kind of reason.
     pub category: Category,
     /// The reason.
@@ -104,7 +107,7 @@ impl Expectations {
 
     /// Judges one result.
     pub fn judge(&self, result: &TestResult) -> Judgement {
-        let is_for = |exception: &&Exception| exception.unit == result.unit && exception.test == result.name;
+        let is_for = |exception: &&Exception| exception.unit == result.unit && exception.tests.contains(&result.name);
         let exception = self.exception.iter().find(is_for);
         match (&result.verdict, exception) {
             (Verdict::Passed, None) => Judgement::Passed,
@@ -118,16 +121,15 @@ impl Expectations {
         }
     }
 
-    /// Exceptions for tests that are no part of any unit run: misspelt, or gone with a newer Redis.
-    pub fn unknown<'a>(&'a self, results: &[TestResult], units: &[String]) -> Vec<&'a Exception> {
-        let known = |e: &Exception| {
-            results
-                .iter()
-                .any(|result| result.unit == e.unit && result.name == e.test)
-        };
-        self.exception
+    /// Units and names of excepted tests that are no part of any unit run: misspelt, or gone with a newer Redis.
+    pub fn unknown<'a>(&'a self, results: &[TestResult], units: &[String]) -> Vec<(&'a str, &'a str)> {
+        let is_known = |unit, test| results.iter().any(|result| result.unit == unit && result.name == test);
+        let run = self
+            .exception
             .iter()
-            .filter(|e| units.contains(&e.unit) && !known(e))
+            .filter(|exception| units.contains(&exception.unit));
+        run.flat_map(|exception| exception.tests.iter().map(|test| (&exception.unit[..], &test[..])))
+            .filter(|&(unit, test)| !is_known(unit, test))
             .collect()
     }
 
@@ -139,6 +141,8 @@ impl Expectations {
                 .commands_outside
                 .get(command)
                 .or_else(|| self.commands_outside.get(first_word));
+            let is_consistent = result.unit.starts_with("consistent/");
+            let category = category.filter(|category| !is_consistent || **category != Category::NeedsAgreement);
             category.map(|category| (command.clone(), *category))
         };
         let (category, reason) = match result.commands.iter().find_map(outside) {
@@ -147,7 +151,7 @@ impl Expectations {
         };
         let quote = |text: &str| toml::Value::String(text.to_owned()).to_string();
         format!(
-            "[[exception]]\nunit = {}\ntest = {}\ncategory = {}\nreason = {}\n",
+            "[[exception]]\nunit = {}\ntests = [{}]\ncategory = {}\nreason = {}\n",
             quote(&result.unit),
             quote(&result.name),
             quote(category.name()),
@@ -163,7 +167,7 @@ mod tests {
     fn expectations() -> Expectations {
         toml::from_str(
             "[tests_minimum]\n\"unit/scan\" = 1\n[commands_outside]\nINCR = \"needs-agreement\"\n\"SET NX\" = \"needs-agreement\"\n\
-             [[exception]]\nunit = \"unit/scan\"\ntest = \"A\"\ncategory = \"debug\"\nreason = \"DEBUG JMAP\"\n",
+             [[exception]]\nunit = \"unit/scan\"\ntests = [\"A\"]\ncategory = \"debug\"\nreason = \"DEBUG JMAP\"\n",
         )
         .expect("the file is well formed")
     }
@@ -223,7 +227,7 @@ mod tests {
         let text = format!("[tests_minimum]\n{}", expectations().propose(&failed, "x"));
         let read: Expectations = toml::from_str(&text).expect("a proposal is an entry of the file");
         assert_eq!(
-            (read.exception[0].category, read.exception[0].test.as_str()),
+            (read.exception[0].category, read.exception[0].tests[0].as_str()),
             (Category::NeedsAgreement, "B \"q\"")
         );
         let unexplained = result("C", Verdict::Failed("x".to_owned()), &["GET"]);

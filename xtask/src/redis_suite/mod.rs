@@ -101,11 +101,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         }
     }
     let results: Vec<TestResult> = judged.iter().map(|(result, _)| result.clone()).collect();
-    for exception in expectations.unknown(&results, units) {
-        complaints.push(format!(
-            "{}: there is no test `{}`; correct its exception",
-            exception.unit, exception.test
-        ));
+    for (unit, test) in expectations.unknown(&results, units) {
+        complaints.push(format!("{unit}: there is no test `{test}`; correct its exception"));
     }
     if !options.no_page {
         if *units == all_units {

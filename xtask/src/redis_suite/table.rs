@@ -13,7 +13,8 @@ pub fn page(judged: &[(TestResult, Judgement)], units: &[String], redis: &str) -
     let _ = writeln!(
         page,
         "Written by `cargo xtask redis-suite`; do not edit. It runs units of the test suite of {redis} (from Debian's source\n\
-         package, fetched when it runs) against a Torc cluster. What can't pass, and why, is kept in\n\
+         package, fetched when it runs) against Torc: `unit/…` in an available bucket, `consistent/…` in a consistent one,\n\
+         there with the suite's options `--ignore-encoding` and `--ignore-digest`. What can't pass, and why, is kept in\n\
          [redis-suite.toml](../xtask/redis-suite.toml). A test that can't pass says nothing about the commands it uses besides.\n"
     );
     push_units(&mut page, judged, units);
@@ -126,6 +127,9 @@ fn meaning(category: Category) -> &'static str {
         Category::Limit => "The test exceeds a limit that Torc sets on purpose.",
         Category::Persistence => "The test watches Redis's replication stream or append-only file.",
         Category::Cluster => "What the test expects holds in a single process and not on a cluster.",
+        Category::Different => {
+            "Torc does this in another way, on purpose: see [differences](redis.md#differences-from-redis)."
+        }
         Category::Missing => "These should pass and do not yet.",
     }
 }
