@@ -102,23 +102,45 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
     if !spec.takes(words) {
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }
-    let (first, last, step) = spec.keys;
-    if first == 0 {
+    let mut keys = fixed_keys(spec, words);
+    if let Some(at) = count_at(spec.name) {
+        let count = usize::try_from(call.args.integer(2 + at)?)
+            .ok()
+            .filter(|count| *count < words - at);
+        let count = count.ok_or_else(|| Refused::of("ERR Invalid arguments specified for command"))?;
+        keys.retain(|index| *index < at);
+        keys.extend(at + 1..=at + count);
+    } else if keys.is_empty() {
         return Err(Refused::of("ERR The command has no key arguments"));
     }
-    let last = if last < 0 {
-        words - usize::from(last.unsigned_abs())
-    } else {
-        usize::from(last.unsigned_abs())
-    };
-    let keys: Vec<usize> = (usize::from(first.unsigned_abs())..=last.min(words - 1))
-        .step_by(usize::from(step.unsigned_abs()))
-        .collect();
     call.reply.array(keys.len());
     for index in keys {
         call.reply.bulk(call.args.at(2 + index));
     }
     Ok(())
+}
+
+/// The places of the keys that the table knows, in a command of so many words.
+fn fixed_keys(spec: &CommandSpec, words: usize) -> Vec<usize> {
+    let [first, last, step] = <[i8; 3]>::from(spec.keys).map(|place| usize::from(place.unsigned_abs()));
+    if first == 0 {
+        return Vec::new();
+    }
+    let last = if spec.keys.1 < 0 {
+        words - last
+    } else {
+        last.min(words - 1)
+    };
+    (first..=last).step_by(step).collect()
+}
+
+/// The place of the word that says how many keys follow it.
+fn count_at(name: &str) -> Option<usize> {
+    match name {
+        "lmpop" | "sintercard" | "zdiff" | "zinter" | "zintercard" | "zmpop" | "zunion" => Some(1),
+        "blmpop" | "bzmpop" | "zdiffstore" | "zinterstore" | "zunionstore" => Some(2),
+        _ => (name.starts_with("eval") || name.starts_with("fcall")).then_some(2),
+    }
 }
 
 /// `INFO [section …]`. The number of keys is counted only where section `keyspace` is asked for by name: it takes a walk

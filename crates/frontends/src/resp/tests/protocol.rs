@@ -6,6 +6,7 @@ use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::id::BucketId;
 
 use crate::resp::session::TRANSACTION_BYTES_MAX;
+use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
 use crate::resp::tests::node::{Client, World, command};
 use crate::resp::{Connection, parser};
 
@@ -159,20 +160,22 @@ proptest! {
         (any::<prop::sample::Index>(), proptest::collection::vec(prop_oneof![
             Just("k"), Just("h"), Just("0"), Just("-1"), Just("9223372036854775807"), Just("EX"), Just("GET"), Just("MATCH"),
             Just("COUNT"), Just("WITHVALUES"), Just(""), Just("SET"), Just("*[")
-        ], 0..5)), 1..20), split in any::<prop::sample::Index>()) {
+        ], 0..5)), 1..20), split in any::<prop::sample::Index>(), database in 0..2) {
         let mut stream = Vec::new();
         let mut expected = 0;
+        // These wait for ever, or have no one reply in RESP2.
+        let is_left_out = |spec: &CommandSpec| spec.has(BLOCKING) || spec.has(NO_MULTI) || matches!(spec.name, "quit" | "hello");
+        let is_there = |spec: &CommandSpec| database == 1 || spec.handler.is_some();
+        let specs: Vec<_> = COMMANDS.iter().filter(|spec| is_there(spec) && !is_left_out(spec)).collect();
         for (index, words) in &commands {
-            let spec = &crate::resp::table::COMMANDS[index.index(crate::resp::table::COMMANDS.len())];
-            if matches!(spec.name, "quit" | "hello" | "exec") {
-                continue;
-            }
+            let spec = index.get(&specs);
             let words: Vec<&[u8]> = [spec.name].iter().chain(words).map(|word| word.as_bytes()).collect();
             stream.extend(command(&words));
             expected += 1;
         }
         let at = split.index(stream.len() + 1);
         let mut client = Client::new();
+        client.ask(&format!("SELECT {database}"));
         client.give(&stream[..at]);
         client.give(&stream[at..]);
         client.settle();
