@@ -22,6 +22,14 @@ pub fn new_id() -> u64 {
     LAST_ID.get()
 }
 
+/// Runs `action` with ids that follow `last_id`. Each script counts its own, so it learns nothing about other scripts.
+pub fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
+    let outer = LAST_ID.replace(*last_id);
+    let result = action();
+    *last_id = LAST_ID.replace(outer);
+    result
+}
+
 /// Drops the contents of an object with a bounded amount of stack.
 pub fn free(contents: impl Any) {
     let depth = DEPTH.get();

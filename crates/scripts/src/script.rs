@@ -13,7 +13,7 @@ use crate::cache::Cache;
 use crate::library::Libraries;
 use crate::limits::{MEMORY_BYTES_MAX, STACK_BYTES, STEPS_PER_US};
 use crate::vm::{Context, Fault, Fiber, Need, Resume};
-use crate::{meter, task};
+use crate::{heap, meter, task};
 
 thread_local! {
     static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
@@ -26,11 +26,25 @@ pub fn is_guarded() -> bool {
 }
 
 /// The interpreter of a node. It can run several scripts by turns.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Lua {
     libraries: Rc<Libraries>,
+    /// The ids of each script follow those of the libraries.
+    last_id: u64,
     cache: Rc<Cache>,
     spare_stack: Rc<Cell<Option<DefaultStack>>>,
+}
+
+impl Default for Lua {
+    fn default() -> Self {
+        let mut last_id = 0;
+        Self {
+            libraries: heap::numbering(&mut last_id, Rc::default),
+            last_id,
+            cache: Rc::default(),
+            spare_stack: Rc::default(),
+        }
+    }
 }
 
 struct Running {
@@ -38,6 +52,7 @@ struct Running {
     context: Rc<Context>,
     fiber: Fiber<End>,
     room: isize,
+    last_id: u64,
 }
 
 impl Interpreter for Lua {
@@ -52,10 +67,10 @@ impl Lua {
             .spare_stack
             .take()
             .or_else(|| DefaultStack::new(STACK_BYTES).ok())?;
-        let (context, cache) = (
-            Rc::new(Context::new(self.libraries.clone(), task.seed)),
-            self.cache.clone(),
-        );
+        let (mut last_id, cache) = (self.last_id, self.cache.clone());
+        let context = heap::numbering(&mut last_id, || {
+            Rc::new(Context::new(self.libraries.clone(), task.seed))
+        });
         let fiber = Fiber::new(context.clone(), stack, STACK_BYTES, move |vm, _| {
             task::perform(vm, &cache, &task)
         });
@@ -64,6 +79,7 @@ impl Lua {
             context,
             fiber,
             room: MEMORY_BYTES_MAX.cast_signed(),
+            last_id,
         })
     }
 }
@@ -84,7 +100,9 @@ impl Script for Running {
             },
         );
         IS_GUARDED.set(true);
-        let (stop, steps) = meter::measure(&mut self.room, || catch_unwind(resume));
+        let (stop, steps) = meter::measure(&mut self.room, || {
+            heap::numbering(&mut self.last_id, || catch_unwind(resume))
+        });
         IS_GUARDED.set(false);
         let stop = stop.unwrap_or_else(|panic| {
             let text = panic

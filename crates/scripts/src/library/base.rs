@@ -94,8 +94,9 @@ fn assert(call: &Call) -> Results {
     if call.any(1)?.is_true() {
         return Ok(call.arguments.to_vec());
     }
-    Err(call.error(
-        call.optional(2, Call::text)?
+    Err(call.error_of(
+        &call
+            .optional(2, Call::text)?
             .unwrap_or_else(|| Text::new("assertion failed!")),
     ))
 }

@@ -90,6 +90,11 @@ impl Call<'_> {
         self.vm.raise(format!("{}{what}", self.vm.position(1)))
     }
 
+    /// An error with a string of the script, which keeps all its bytes.
+    pub fn error_of(&self, text: &[u8]) -> Fault {
+        self.vm.raise([self.vm.position(1).as_bytes(), text].concat())
+    }
+
     pub fn bad(&self, index: usize, what: impl Display) -> Fault {
         self.error(match self.vm.callee(1) {
             Some(("method", name)) if index == 1 => format!("calling '{name}' on bad self ({what})"),

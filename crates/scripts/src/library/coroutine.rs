@@ -109,7 +109,7 @@ fn resume_wrapped(call: &Call) -> Results {
     thread(call, call.bound)?
         .resume(call.vm, call.arguments)
         .or_else(|fault| match fault.caught()? {
-            Value::Text(text) => Err(call.error(text)),
+            Value::Text(text) => Err(call.error_of(&text)),
             other => Err(call.vm.raise(other)),
         })
 }

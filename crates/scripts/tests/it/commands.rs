@@ -164,3 +164,11 @@ fn a_library_is_replaced_as_a_whole_and_keeps_no_state() {
     assert_eq!(restore(&dump, b"REPLACE"), "+OK");
     assert_eq!(bucket.run(&["FUNCTION", "LIST", "WITHCODE"]), listed);
 }
+
+#[test]
+fn errors_keep_their_bytes() {
+    for call in ["assert, false", "coroutine.wrap(function(text) error(text, 0) end)"] {
+        let script = format!(r"return select(2, pcall({call}, '\255'))");
+        assert_eq!(eval(&mut bucket(), &script), r"'\xff'", "{call}");
+    }
+}

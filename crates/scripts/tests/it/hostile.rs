@@ -205,3 +205,14 @@ fn scripts_that_run_by_turns_have_each_their_own_memory() {
         "{ends:?}"
     );
 }
+
+#[test]
+fn the_names_of_objects_do_not_depend_on_other_scripts() {
+    let script =
+        "local t = {} redis.call('get', 'k') assert(t ~= {}) return tostring(t) .. tostring(_G) .. tostring(type)";
+    let mut used = bucket();
+    let first = eval(&mut used, script);
+    assert!(first.starts_with("'table: "), "{first}");
+    assert_eq!(eval(&mut used, script), first);
+    assert_eq!(eval(&mut bucket(), script), first);
+}
