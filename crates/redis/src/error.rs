@@ -19,7 +19,7 @@ impl Error {
     pub const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
     pub const DAMAGED: Self = Self::fixed(
-        "ERR a record has a form that this version of Torc does not know, so nothing was written; check that all nodes \
+        "IOERR a record has a form that this version of Torc does not know, so nothing was written; check that all nodes \
          run the same version",
     );
 

@@ -6,6 +6,8 @@ pub const JOB_BYTES_MAX: usize = 16 << 20;
 pub const WORDS_MAX: usize = 1 << 20;
 /// A key is part of the names of its records, and the store limits names.
 pub const KEY_BYTES_MAX: usize = 2048;
+/// A field of a hash and its value together. An import must carry both in one job.
+pub const FIELD_BYTES_MAX: usize = 15 << 20;
 /// What a job may write and publish. The largest value that a job can carry fits, with the records around it.
 pub const WRITES_BYTES_MAX: usize = 20 << 20;
 /// The writes and the replies of a job together. They become one entry of the log, which holds 24 MiB.

@@ -20,6 +20,8 @@ pub mod names {
     pub static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
     /// `true` where stand-ins counted.
     pub static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");
+    /// An import did not use the record.
+    pub static TORC_SKIPPED: HeaderName = HeaderName::from_static("torc-skipped");
     /// When the value expires, RFC 3339.
     pub static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
     /// The client's id of a put or delete, answered back.

@@ -139,6 +139,14 @@ fn a_key_that_is_written_between_its_pieces_says_so() {
     assert_eq!(Vec::from_iter(changed.map(|[key, _]| key)), ["list", "list"]);
 }
 
+#[test]
+fn a_field_that_is_too_large_for_an_import_is_not_stored() {
+    let (mut memory, half) = (Memory::new(None), "x".repeat((8 << 20) - 100));
+    memory.moment.value_bytes_max = 8 << 20;
+    let reply = memory.run(&["HSET", "h", &half, &half]);
+    assert!(format!("{reply:?}").contains("bytes together"), "{reply:?}");
+}
+
 proptest! {
     #[test]
     fn a_forged_piece_is_refused_or_makes_a_sound_key(

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 
 use crate::collection::{Collection, Entry, Side};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::head::Kind;
-use crate::limits::ORDERED_MEMBERS_MAX;
+use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
 use crate::number;
 
 /// Where a member is, or where it would be inserted.
@@ -64,6 +64,11 @@ impl Collection<'_> {
 
     /// Sets a field of a hash. Returns whether it is new.
     pub async fn put(&mut self, field: &Bytes, value: &Bytes) -> Result<bool> {
+        if field.len() + value.len() > FIELD_BYTES_MAX {
+            return Err(Error::new(format!(
+                "ERR a field and its value may have {FIELD_BYTES_MAX} bytes together; use shorter ones"
+            )));
+        }
         let found = self.find(field).await?;
         let Some(old) = found.entry else {
             return self.insert(found, field, value).await.map(|()| true);

@@ -227,7 +227,7 @@ impl Tx {
             return Ok(());
         }
         Err(Error::new(format!(
-            "ERR string exceeds maximum allowed size: it has {bytes} bytes, and this bucket takes {limit}; split the value"
+            "ERR string exceeds maximum allowed size: it has {bytes} bytes, and this bucket takes {limit}; split the value, or raise the bucket's value_bytes_max"
         )))
     }
 

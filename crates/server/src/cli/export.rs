@@ -17,6 +17,7 @@ use torc_redis::Piece;
 use super::crew::Crew;
 use super::failure::{Failure, Intent};
 use super::output::Output;
+use super::pieces::Pieces;
 use super::progress::Progress;
 use super::{Session, percent, print_line};
 
@@ -95,35 +96,40 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         outputs[lines.bucket].write(&lines.text).map_err(unwritable)
     };
     for (bucket, name) in buckets.iter().enumerate() {
-        match session.group_of(name)? {
-            Some(group) if group["state"] == "unused" && !answers(name, session) => eprintln!(
-                "torc: bucket '{name}' does not answer, and was never used as far as this node knows: its export is empty"
-            ),
-            // The pieces of a key must keep their order.
-            Some(_) => each_page(name, session, |items| {
-                crew.ask(Part {
-                    bucket,
-                    items,
-                    is_consistent: true,
-                })?
-                .map_or(Ok(()), &mut write)?;
-                crew.take_all(&mut write)
-            })?,
-            None => {
-                let mut last_key = String::new();
-                each_page(name, session, |mut items| {
-                    // The head of a hash stands on each page that has fields of it.
-                    items.retain(|item| {
-                        std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
-                    });
-                    crew.ask(Part {
-                        bucket,
-                        items,
-                        is_consistent: false,
-                    })?
-                    .map_or(Ok(()), &mut write)
-                })?;
+        let is_consistent = session.group_of(name)?.is_some();
+        let (mut last_key, mut pieces) = (String::new(), Pieces::default());
+        each_page(name, session, |mut items| {
+            if is_consistent {
+                // Only the last key of a page can go on, and it does so at the start of the next page.
+                for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
+                    if let Some(piece) = STANDARD
+                        .decode(&item.record)
+                        .ok()
+                        .and_then(|stored| Piece::decode(&stored.into()))
+                    {
+                        pieces.note(&item.key, &piece);
+                    }
+                }
+            } else {
+                // The head of a hash stands on each page that has fields of it.
+                items.retain(|item| {
+                    std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
+                });
             }
+            let part = Part {
+                bucket,
+                items,
+                is_consistent,
+            };
+            crew.ask(part)?.map_or(Ok(()), &mut write)?;
+            // The pieces of a key must keep their order.
+            if is_consistent {
+                crew.take_all(&mut write)?;
+            }
+            Ok(())
+        })?;
+        for key in pieces.unfinished() {
+            eprintln!("torc: {name}/{key} went away while its pieces were read: an import will leave it out");
         }
     }
     crew.take_all(write)?;
@@ -164,11 +170,6 @@ fn each_page(
             return Ok(());
         }
     }
-}
-
-/// The node may not have heard of a bucket's first use yet, so an unused bucket is asked too.
-fn answers(bucket: &str, session: &mut Session) -> bool {
-    session.json_of(&format!("/v1/keys/{bucket}?limit=1")).is_ok()
 }
 
 fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {

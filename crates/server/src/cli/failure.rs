@@ -1,6 +1,7 @@
 //! How a command ends when it is not done: one clear line, or the error object, and an exit code that scripts can go by.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -10,6 +11,8 @@ use super::client::{Answer, CallError};
 pub const FAILED: u8 = 1;
 /// The write may or may not have been done.
 pub const UNKNOWN: u8 = 3;
+
+const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// Whether the request could have changed something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -112,5 +115,46 @@ impl Failure {
             eprintln!("torc: {}: {}", part("error"), part("message"));
         }
         ExitCode::from(self.code)
+    }
+}
+
+/// Repeats `work` while `goes_on` says so. An unknown outcome stands until a later attempt gets a real answer.
+pub fn retry<T>(
+    mut work: impl FnMut() -> Result<T, Failure>,
+    goes_on: impl Fn(&Failure) -> bool,
+) -> Result<T, Failure> {
+    let mut unknown = None;
+    loop {
+        let latest = match work() {
+            Ok(done) => return Ok(done),
+            Err(failure) => failure,
+        };
+        let is_last = !goes_on(&latest);
+        let says_nothing = latest.is_temporary() || latest.error["error"] == "unreachable";
+        let failure = unknown.filter(|_| says_nothing).unwrap_or(latest);
+        if is_last {
+            return Err(failure);
+        }
+        unknown = (failure.code == UNKNOWN).then_some(failure);
+        std::thread::sleep(TRY_AGAIN_AFTER);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_real_answer_settles_an_unknown_outcome() {
+        for (last, code) in [
+            ("not_enough_replicas", UNKNOWN),
+            ("unreachable", UNKNOWN),
+            ("lock_held", FAILED),
+        ] {
+            let mut first = Some(Failure::told(json!({"error": "deadline", "outcome": "unknown"})));
+            let work = || Err(first.take().unwrap_or_else(|| Failure::local(last, "")));
+            let result = retry::<()>(work, |failure| failure.error["error"] != last);
+            assert_eq!(result.map_err(|failure| failure.code), Err(code), "{last}");
+        }
     }
 }

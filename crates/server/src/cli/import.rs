@@ -10,10 +10,12 @@ use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::{Value, json};
+use torc_redis::Piece;
 
 use super::crew::Crew;
 use super::export::file_of;
 use super::failure::{Failure, Intent};
+use super::pieces::Pieces;
 use super::progress::Progress;
 use super::{Session, percent, print_line};
 
@@ -52,7 +54,17 @@ struct Lines {
 /// What was merged.
 struct Merged {
     records: u64,
+    /// Records that a consistent bucket did not use.
+    skipped: u64,
     bytes: u64,
+}
+
+/// What an import remembers between the pieces of large keys.
+#[derive(Default)]
+struct Large {
+    pieces: Pieces,
+    /// This key existed at its first piece, so its other pieces are not sent.
+    skipped: Option<String>,
 }
 
 /// Sends lines over several connections; the first that is not merged ends it and is named.
@@ -60,34 +72,55 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let sources = sources(args, session)?;
     let bytes = sources.iter().map(|source| source.2).sum();
     let mut progress = Progress::new("merged", bytes);
-    let mut crew = Crew::start(session, merge)?;
+    let mut crew = Crew::start(session, |session, lines| merge(session, lines, None))?;
+    let (mut skipped, mut unfinished) = (0, Vec::new());
+    let mut count = |merged: Merged| {
+        progress.add(merged.records, merged.bytes);
+        skipped += merged.skipped;
+    };
     for (bucket, mut reader, _) in sources {
         let w = percent::query(&[("w", args.w.clone())]).replace('?', "&");
         let bucket = percent::encode(bucket.as_bytes());
-        let mut number = 0;
+        let (mut number, mut large) = (0, Large::default());
         while let Some(lines) = next_lines(&mut reader, (&bucket, &w), &mut number)? {
             // The pieces of a large key must arrive in order, so this thread sends them all.
             let has_pieces = String::from_utf8_lossy(&lines.text).contains("\"piece\":");
-            let merged = if has_pieces {
-                Some(merge(session, lines)?)
+            let merged = if has_pieces || large.pieces.is_open() {
+                Some(merge(session, lines, Some(&mut large))?)
             } else {
                 crew.ask(lines)?
             };
             if let Some(merged) = merged {
-                progress.add(merged.records, merged.bytes);
+                count(merged);
             }
         }
+        unfinished.extend(large.pieces.unfinished().map(|key| format!("{bucket}/{key}")));
     }
     while let Some(merged) = crew.take()? {
-        progress.add(merged.records, merged.bytes);
+        count(merged);
     }
-    let records = progress.finish(session.json);
-    if session.json {
-        print_line(&json!({ "records": records }).to_string());
-    } else {
-        eprintln!("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately");
+    report(progress.finish(session.json), skipped, &unfinished, session.json)
+}
+
+fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> Result<(), Failure> {
+    match (as_json, skipped) {
+        (true, 0) => print_line(&json!({ "records": records }).to_string()),
+        (true, _) => print_line(&json!({ "records": records, "skipped": skipped }).to_string()),
+        (false, 0) => {
+            eprintln!("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately")
+        }
+        (false, _) => {
+            eprintln!("{skipped} records skipped: they have expired, or their keys exist and stay, even if older")
+        }
     }
-    Ok(())
+    if unfinished.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "all is imported except {}, whose last piece is missing: the file is cut short, or the key went away during the export",
+        unfinished.join(", ")
+    );
+    Err(Failure::local("bad_line", text))
 }
 
 type Source = (String, Box<dyn BufRead>, Option<u64>);
@@ -150,19 +183,23 @@ fn next_lines(
     Ok((lines.bytes > 0).then_some(lines))
 }
 
-fn merge(session: &mut Session, lines: Lines) -> Result<Merged, Failure> {
+fn merge(session: &mut Session, lines: Lines, mut large: Option<&mut Large>) -> Result<Merged, Failure> {
+    let mut records = 0;
     let texts = lines.text.split(|&byte| byte == b'\n');
     let texts = texts.filter(|text| !text.trim_ascii().is_empty());
     for (text, number) in texts.zip(&lines.numbers) {
-        merge_line(session, &lines, text).map_err(|failure| at_line(failure, *number))?;
+        let is_used = merge_line(session, &lines, text, large.as_deref_mut());
+        records += u64::from(is_used.map_err(|failure| at_line(failure, *number))?);
     }
     Ok(Merged {
-        records: lines.numbers.len() as u64,
+        records,
+        skipped: lines.numbers.len() as u64 - records,
         bytes: lines.bytes,
     })
 }
 
-fn merge_line(session: &mut Session, lines: &Lines, text: &[u8]) -> Result<(), Failure> {
+/// Returns whether the bucket used the record.
+fn merge_line(session: &mut Session, lines: &Lines, text: &[u8], large: Option<&mut Large>) -> Result<bool, Failure> {
     let bad = |what: &str| {
         let text = format!("{what}; `torc export` writes lines that can be imported");
         Failure::local("bad_line", text)
@@ -180,8 +217,21 @@ fn merge_line(session: &mut Session, lines: &Lines, text: &[u8]) -> Result<(), F
     let record = item["record"].as_str().and_then(|text| STANDARD.decode(text).ok());
     let record = Bytes::from(record.ok_or_else(|| bad("no `record` in base64"))?);
     let target = format!("/v1/records/{}/{key}?sort={sort}{}", lines.bucket, lines.w);
-    session.patiently(|session| session.call(Intent::Write, Method::PUT, &target, &[], record.clone(), &[204]))?;
-    Ok(())
+    let mut send = || {
+        let answer =
+            session.patiently(|session| session.call(Intent::Write, Method::PUT, &target, &[], record.clone(), &[204]));
+        answer.map(|answer| !answer.headers.contains_key("torc-skipped"))
+    };
+    let Some((large, piece)) = large.and_then(|large| Some((large, Piece::decode(&record)?))) else {
+        return send();
+    };
+    large.pieces.note(key, &piece);
+    if piece.number > 0 {
+        return Ok(large.skipped.as_deref() != Some(key) && send()?);
+    }
+    let is_used = send()?;
+    large.skipped = (!is_used).then(|| key.to_owned());
+    Ok(is_used)
 }
 
 /// Which line it was. Some after it may be merged, and some before it not.

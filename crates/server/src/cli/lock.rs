@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::failure::{Failure, Intent};
-use super::{Session, TRY_AGAIN_AFTER, percent, print_line};
+use super::failure::{Failure, Intent, UNKNOWN, retry};
+use super::{Session, percent, print_line};
 
 /// `torc lock`.
 #[derive(Debug, Subcommand)]
@@ -89,8 +89,8 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
             wait,
         } => {
             let random = || format!("torc-{:016x}", RandomState::new().hash_one(std::process::id()));
-            let pairs = [lease.pair(), ("owner", Some(owner.clone().unwrap_or_else(random)))];
-            return acquire(lock, &pairs, Duration::from_secs(*wait), session);
+            let owner = owner.clone().unwrap_or_else(random);
+            return acquire(lock, lease, &owner, Duration::from_secs(*wait), session);
         }
         LockCommand::Renew { lock, token, lease } => {
             lock.ask(Method::PUT, &[named(token), lease.pair()], session)?;
@@ -108,15 +108,18 @@ pub fn run(command: &LockCommand, session: &mut Session) -> Result<(), Failure> 
 }
 
 /// Asking again is safe after an unknown outcome too, because the owner is the same.
-fn acquire(lock: &Lock, pairs: &[Pair], patience: Duration, session: &mut Session) -> Result<(), Failure> {
+fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session: &mut Session) -> Result<(), Failure> {
     let began = Instant::now();
     let may_pass = |failure: &Failure| failure.is_temporary() || failure.error["error"] == "lock_held";
-    let granted = loop {
-        match lock.ask(Method::POST, pairs, session) {
-            Err(failure) if may_pass(&failure) && began.elapsed() < patience => std::thread::sleep(TRY_AGAIN_AFTER),
-            result => break result?,
-        }
-    };
+    let pairs = [lease.pair(), ("owner", Some(owner.to_owned()))];
+    let granted = retry(
+        || lock.ask(Method::POST, &pairs, session),
+        |failure| may_pass(failure) && began.elapsed() < patience,
+    );
+    let granted = granted.map_err(|failure| match failure.code {
+        UNKNOWN => failure.with_advice(&format!("you may hold the lock: ask again with --owner {owner}")),
+        _ => failure,
+    })?;
     session.tell(&granted, &granted["token"].to_string());
     Ok(())
 }

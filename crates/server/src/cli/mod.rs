@@ -17,6 +17,7 @@ mod list;
 mod lock;
 mod output;
 mod percent;
+mod pieces;
 mod progress;
 mod put;
 mod status;
@@ -35,7 +36,6 @@ use failure::{Failure, Intent};
 
 /// How long work of many requests goes on trying one that may succeed a moment later.
 const PATIENCE: Duration = Duration::from_secs(30);
-const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
 /// Which node, and how to answer.
 #[derive(Clone, Debug, Args)]
@@ -139,14 +139,10 @@ impl Session {
     /// Does something that does no harm when it is done twice, again while it fails for a moment's reason.
     pub fn patiently<T>(&mut self, mut work: impl FnMut(&mut Self) -> Result<T, Failure>) -> Result<T, Failure> {
         let began = Instant::now();
-        loop {
-            match work(self) {
-                Err(failure) if failure.is_temporary() && began.elapsed() < PATIENCE => {
-                    std::thread::sleep(TRY_AGAIN_AFTER);
-                }
-                result => return result,
-            }
-        }
+        failure::retry(
+            || work(self),
+            |failure| failure.is_temporary() && began.elapsed() < PATIENCE,
+        )
     }
 
     /// The names of all buckets.

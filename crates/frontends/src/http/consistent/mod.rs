@@ -121,7 +121,8 @@ pub(crate) fn plan(
         Endpoint::ListSortKeys => return Err(no_sort_keys(bucket)),
         Endpoint::ListKeys => page(b"TORC.KVKEYS", bucket, query, request)?,
         Endpoint::ExportRecords => page(b"TORC.EXPORT", bucket, query, request)?,
-        Endpoint::ImportRecord => (Job::of(&[b"TORC.IMPORT", &key, &request.body]), Awaited::Import),
+        Endpoint::ImportRecord if !query.sort.is_empty() => return Err(no_sort_keys(bucket)),
+        Endpoint::ImportRecord => import(&key, request)?,
         _ => return Ok(None),
     };
     Ok(Some(Planned {
@@ -160,6 +161,16 @@ fn lock(endpoint: Endpoint, access: &Access<'_>, query: &Query) -> Result<(Job, 
         Endpoint::RenewLock => (Job::of(&[b"TORC.RENEW", name, &token, &ttl_ms]), Awaited::Holder),
         _ => (Job::of(&[b"TORC.UNLOCK", name, &token]), Awaited::Holder),
     })
+}
+
+/// The key may be empty, as at the Redis port.
+fn import(key: &[u8], request: &Request<'_>) -> Result<(Job, Awaited), Problem> {
+    if Conditions::of(request.headers)? != Conditions::default() {
+        return Err(Problem::bad_request(
+            "an import takes no conditions: it never changes a key that exists",
+        ));
+    }
+    Ok((Job::of(&[b"TORC.IMPORT", key, &request.body]), Awaited::Import))
 }
 
 fn page(command: &[u8], bucket: &Bucket, query: &Query, request: &Request<'_>) -> Result<(Job, Awaited), Problem> {

@@ -76,6 +76,13 @@ impl Awaited {
                 Code::PreconditionFailed,
                 "this token does not hold the lock: it has expired, was released, or was replaced; acquire the lock again",
             ),
+            (Self::Import, Reply::Integer(0)) => {
+                let mut reply = HttpReply::empty(StatusCode::NO_CONTENT);
+                reply
+                    .headers
+                    .push((names::TORC_SKIPPED.clone(), HeaderValue::from_static("true")));
+                reply
+            }
             (Self::Holder | Self::Import, Reply::Integer(_)) => HttpReply::empty(StatusCode::NO_CONTENT),
             (Self::Page(seal), Reply::Array(parts)) => page(parts, seal)?,
             _ => return None,

@@ -235,6 +235,10 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
         ),
         ReplyHeader::ETag => ("ETag", "Consistent buckets: the key's revision, in quotes."),
         ReplyHeader::Sloppy => ("Torc-Sloppy", "`true` where stand-ins counted."),
+        ReplyHeader::Skipped => (
+            "Torc-Skipped",
+            "Only for imports into a consistent bucket: the key exists, or has expired.",
+        ),
         ReplyHeader::Expires => ("Torc-Expires", "When the value expires, RFC 3339."),
         ReplyHeader::RequestId => ("Torc-Request-Id", "The request's own."),
     };

@@ -203,6 +203,8 @@ pub enum ReplyHeader {
     Sloppy,
     /// When the value expires.
     Expires,
+    /// An import did not use the record.
+    Skipped,
     /// The request's id.
     RequestId,
 }

@@ -18,6 +18,7 @@ const WRITTEN: &[Answer] = &[Answer {
         ReplyHeader::ETag,
         ReplyHeader::Answered,
         ReplyHeader::Sloppy,
+        ReplyHeader::Skipped,
         ReplyHeader::RequestId,
     ],
     content: Content::Nothing,

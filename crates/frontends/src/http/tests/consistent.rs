@@ -147,6 +147,7 @@ fn what_a_consistent_bucket_cannot_honour_is_refused() {
         ("PUT", KEY, Some(("torc-context", "x")), "bad_context"),
         ("PUT", KEY, Some(("if-match", "")), "bad_request"),
         ("PUT", "/v1/records/strong/k", None, "bad_request"),
+        ("PUT", "/v1/records/strong/k?sort=x", None, "wrong_mode"),
         ("GET", &format!("{KEY}{}", "k".repeat(2_048)), None, "key_too_large"),
     ] {
         assert_eq!(

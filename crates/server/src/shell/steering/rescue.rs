@@ -8,6 +8,7 @@ use torc_core::cluster::Cluster;
 use torc_core::consistent::{NoRescue, Rescue};
 use torc_core::id::NodeId;
 use torc_core::node::Node;
+use torc_core::outcome::Certainty;
 use torc_frontends::http::{Problem, RescueView, RescueWish};
 
 use super::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
@@ -45,6 +46,7 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueWish) -> Result<Resc
     let (lost, plan) = plan(shell).await?;
     plan.confirm(&agreed.remove)?;
     let mut done = RescueView::of(shell.common.ring().cluster(), lost.as_deref().unwrap_or_default());
+    let has_removed = lost.is_some();
     if let Some(lost) = lost {
         tracing::warn!(removed = ?agreed.remove, "an operator rescues the cluster group");
         rescue_cluster_group(shell, lost).await?;
@@ -53,8 +55,19 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueWish) -> Result<Resc
         match verdict {
             Ok(rescue) if agreed.buckets.iter().any(|name| **name == *bucket) => {
                 tracing::warn!(%bucket, rescue.last, rescue.is_whole, "an operator rescues a bucket");
-                done.add(&bucket, Some(&rescue), shell.common.ring().cluster());
-                decide(shell, rescue.command).await?;
+                match decide(shell, rescue.command.clone()).await {
+                    Ok(_) => done.add(&bucket, Some(&rescue), shell.common.ring().cluster()),
+                    Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),
+                    // The operator must still learn what was done before.
+                    Err(mut problem) if problem.certainty == Certainty::Unknown => {
+                        let before = done.warnings.join(" ");
+                        problem.message = format!("bucket '{bucket}': {}. Done before it: {before}", problem.message);
+                        return Err(problem);
+                    }
+                    Err(Problem { message, .. }) => done
+                        .warnings
+                        .push(format!("Bucket '{bucket}' is not rescued: {message}.")),
+                }
             }
             Ok(_) => done
                 .warnings

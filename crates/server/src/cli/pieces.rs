@@ -1,0 +1,45 @@
+//! Follows the pieces of large keys through an export, and finds the keys that lack their last piece.
+
+use torc_redis::Piece;
+
+/// The pieces of one bucket, as far as they have come.
+#[derive(Default)]
+pub struct Pieces {
+    /// The key whose next piece is due.
+    open: Option<String>,
+    unfinished: Vec<String>,
+}
+
+impl Pieces {
+    /// Takes note of the next piece.
+    pub fn note(&mut self, key: &str, piece: &Piece) {
+        let before = std::mem::replace(&mut self.open, (!piece.is_last).then(|| key.to_owned()));
+        // A key that has changed its type begins again, and may still become whole.
+        self.unfinished.extend(before.filter(|before| before != key));
+    }
+
+    /// Whether a key waits for its next piece.
+    pub fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// The keys whose last piece has not come.
+    pub fn unfinished(self) -> impl Iterator<Item = String> {
+        self.unfinished.into_iter().chain(self.open)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_unfinished_if_another_key_or_the_end_comes_first() {
+        let (mut pieces, mut piece) = (Pieces::default(), Piece::default());
+        for (key, is_last) in [("a", false), ("a", true), ("b", false), ("c", true), ("d", false)] {
+            piece.is_last = is_last;
+            pieces.note(key, &piece);
+        }
+        assert_eq!(Vec::from_iter(pieces.unfinished()), ["b", "d"]);
+    }
+}
