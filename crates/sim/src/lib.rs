@@ -9,6 +9,7 @@ pub mod claims;
 pub mod clients;
 pub mod crowd;
 mod decisions;
+pub mod delays;
 pub mod faults;
 mod forgery;
 pub mod gossip;

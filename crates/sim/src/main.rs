@@ -195,6 +195,9 @@ fn cpu_seconds() -> f64 {
 fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
     let started = Instant::now();
     let hunts = torc_sim::mutants::hunt(first, seeds, names);
+    if let Err(error) = torc_sim::mutants::remember(&hunts) {
+        eprintln!("cannot note the seeds in mutant_seeds.txt, so the next hunt searches again: {error}");
+    }
     println!("{:<26} {:>6}  checker", "planted bug", "seed");
     for hunt in &hunts {
         let name = format!("{:?}", hunt.mutant);

@@ -1,5 +1,6 @@
 //! Planted bugs: each must be caught by some checker within a bounded number of seeds, or that checker proves nothing.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -9,8 +10,12 @@ use torc_core::mutants::{Mutant, plant};
 use crate::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
 use crate::checkers::Violation;
 use crate::claims;
+use crate::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::run::run;
 use crate::village_rules;
+
+/// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one run.
+const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt");
 
 /// What became of one planted bug.
 #[derive(Clone, Debug)]
@@ -26,6 +31,7 @@ pub struct Hunt {
 pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
     let is_wanted = |mutant: &Mutant| names.is_empty() || names.contains(&&*format!("{mutant:?}"));
     let wanted: Vec<Mutant> = Mutant::ALL.into_iter().filter(is_wanted).collect();
+    let known = remembered();
     let next = AtomicUsize::new(0);
     let hunts = Mutex::new(Vec::new());
     let workers = thread::available_parallelism().map_or(2, usize::from);
@@ -33,7 +39,8 @@ pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
         for _ in 0..workers {
             scope.spawn(|| {
                 while let Some(&mutant) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let caught = hunt_one(mutant, first, seeds);
+                    let last = known.get(&format!("{mutant:?}")).copied();
+                    let caught = hunt_one(mutant, last.into_iter().chain(first..first + seeds));
                     let mut hunts = hunts.lock().expect("no hunter panics: runs catch their panics");
                     hunts.push(Hunt { mutant, caught });
                 }
@@ -45,9 +52,29 @@ pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
     hunts
 }
 
+fn remembered() -> BTreeMap<String, u64> {
+    let text = std::fs::read_to_string(REMEMBERED).unwrap_or_default();
+    let pairs = text.lines().filter_map(|line| line.split_once(' '));
+    pairs
+        .filter_map(|(name, seed)| Some((name.to_owned(), seed.parse().ok()?)))
+        .collect()
+}
+
+/// Notes the seeds that caught something, for the next hunt.
+pub fn remember(hunts: &[Hunt]) -> std::io::Result<()> {
+    let mut seeds = remembered();
+    seeds.extend(
+        hunts
+            .iter()
+            .filter_map(|hunt| Some((format!("{:?}", hunt.mutant), hunt.caught?.0))),
+    );
+    let lines = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n"));
+    std::fs::write(REMEMBERED, lines.collect::<String>())
+}
+
 /// A seed counts only if nothing is broken without the bug.
-fn hunt_one(mutant: Mutant, first: u64, seeds: u64) -> Option<(u64, &'static str)> {
-    for seed in first..first + seeds {
+fn hunt_one(mutant: Mutant, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'static str)> {
+    for seed in seeds {
         plant(Some(mutant));
         let violation = judge(mutant, seed);
         plant(None);
@@ -67,11 +94,12 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => village_rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
+        Mutant::ServesWhileChanging => run(QUEUED_SEEDS.start + seed, 0).violation,
+        Mutant::ReapEarly => run(OVERTAKEN_SEEDS.start + seed, 0).violation,
         Mutant::StalePlanTaken
         | Mutant::EpochOfNode
         | Mutant::CheckedOnce
         | Mutant::ReadOfOldRing
-        | Mutant::ServesWhileChanging
         | Mutant::AloneWhileMoving
         | Mutant::OldSideAlone
         | Mutant::UnionCounts

@@ -94,6 +94,8 @@ pub struct DiskPlan {
     pub read_us_max: u64,
     /// Buffered commits are synced this often, in microseconds.
     pub interval_us: u64,
+    /// Longest pause of the writer between two batches, in microseconds. Reads don't see what waits for it.
+    pub queue_us_max: u64,
 }
 
 /// What the clients do.
@@ -237,6 +239,7 @@ impl Scenario {
                 sync_us: chance.pick(&[(50, 300), (200, 2_000), (1_000, 20_000)]),
                 read_us_max: chance.pick(&[0, 100, 3_000]),
                 interval_us: chance.pick(&[20_000, 100_000, 2_000_000]),
+                queue_us_max: 0,
             },
             skew_ms_max: if is_calm {
                 0
@@ -287,6 +290,7 @@ impl Scenario {
             scenario.forget_clocks();
         }
         scenario.change_ring();
+        scenario.delay_writes();
         scenario
     }
 

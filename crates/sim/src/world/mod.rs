@@ -429,7 +429,7 @@ impl World {
                 if self.is_boot(host, boot) {
                     let (answers, has_more) = self.hosts[host].disk.finish_sync();
                     if has_more {
-                        self.schedule(self.now_us, Event::Commit(host, boot));
+                        self.schedule_next_batch(host, boot);
                     }
                     self.answer(host, answers);
                 }

@@ -35,6 +35,14 @@ impl World {
         }
     }
 
+    pub(super) fn schedule_next_batch(&mut self, host: usize, boot: u32) {
+        let pause_us = match self.scenario.disk.queue_us_max {
+            0 => 0,
+            most => self.chance.log_between(100, most),
+        };
+        self.schedule(self.now_us + pause_us, Event::Commit(host, boot));
+    }
+
     fn note_asked(&mut self, op: &StoreOp) {
         for (key, record) in records_of(op) {
             if record.as_siblings().is_some() {

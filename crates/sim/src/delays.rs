@@ -1,0 +1,79 @@
+//! Two kinds of runs in which a write takes effect long after it was sent or taken. Other runs hardly ever get there.
+
+use std::ops::Range;
+
+use torc_core::bucket::{Durability, StorageClass};
+use torc_core::causality::ContextLimits;
+use torc_core::limits::RUNNING_MAX_DEFAULT;
+use torc_core::quorum::QuorumSize;
+
+use crate::changes::{CALM_SEEDS_FROM, Deed, REAPING_SEEDS, RingPlan};
+use crate::scenario::{ReapingPlan, Scenario};
+
+/// Partitions move while writes wait in the queues of the stores.
+pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..REAPING_SEEDS.start;
+/// Keys are deleted and forgotten while older writes are still in the network.
+pub const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
+
+impl Scenario {
+    /// Makes the run one of these, if its seed says so.
+    pub(crate) fn delay_writes(&mut self) {
+        if QUEUED_SEEDS.contains(&self.seed) {
+            self.queue_writes();
+        } else if OVERTAKEN_SEEDS.contains(&self.seed) {
+            self.overtake_writes();
+        }
+    }
+
+    /// No scan finds a write that is still queued. A giver must not acknowledge it after the taker's last look.
+    fn queue_writes(&mut self) {
+        self.leave_out_faults(4, 2, QuorumSize::All);
+        self.disk.queue_us_max = 200_000;
+        self.compares_late = true;
+        self.hostile_us = 40_000_000;
+        self.load.think_us_max = 20_000;
+        self.reaping = None;
+        self.ring = Some(RingPlan {
+            gap_us: (500_000, 2_000_000),
+            late_us_max: 1_000_000,
+            is_all: false,
+            deeds: vec![Deed::Move],
+            spares: 0,
+        });
+    }
+
+    /// A node agrees to forget nothing in its first 185 seconds, so clients must work for longer than that.
+    fn overtake_writes(&mut self) {
+        self.leave_out_faults(3, 3, QuorumSize::Quorum);
+        self.network.duplicates = 500;
+        self.network.tail = 50;
+        self.network.tail_us_max = 150_000_000;
+        self.hostile_us = 240_000_000;
+        self.load.think_us_max = 400_000;
+        self.load.request_ids = 0;
+        self.ring = None;
+        self.reaping = Some(ReapingPlan {
+            every_us: 2_000_000,
+            faulty_us: 0,
+            away: None,
+            hints_are_paused: false,
+            keys_live_on: false,
+        });
+    }
+
+    /// A fault would excuse a loss. With few keys, the next write would cover it up.
+    fn leave_out_faults(&mut self, nodes: usize, n: u8, w: QuorumSize) {
+        (self.nodes, self.restored, self.victim) = (nodes, 0, None);
+        self.faults.clear();
+        self.has_leavers = false;
+        self.contexts = ContextLimits::default();
+        self.running_max = RUNNING_MAX_DEFAULT;
+        (self.network.loss, self.network.tail, self.network.delay_us) = (0, 0, (50, 1_000));
+        (self.load.clients, self.load.keys) = (6, 24);
+        (self.load.strict, self.load.own_quorums, self.load.clears) = (100, 0, 0);
+        for bucket in &mut self.buckets {
+            (bucket.n, bucket.w) = (n, w);
+            (bucket.durability, bucket.storage) = (Durability::Synced, StorageClass::Disk);
+        }
+    }
+}
