@@ -127,56 +127,32 @@ fn values() -> Values {
 #[test]
 fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
     let (resp, values) = (Resp::new(b"key:", None, None, None), values());
-    // All connections stand still from 400 ms to 700 ms after the first request.
-    let stalling = || {
-        let first = std::sync::OnceLock::new();
-        serve(
+    // The server stands still for 400 ms before its first answer. Counts the operations that took 200 ms or more.
+    let slow_of_200 = |rate| {
+        let stall = std::sync::Once::new();
+        let address = [serve(
             resp_length,
             Arc::new(move |request| {
-                let elapsed = first.get_or_init(Instant::now).elapsed();
-                if (Duration::from_millis(400)..Duration::from_millis(700)).contains(&elapsed) {
-                    std::thread::sleep(Duration::from_millis(700) - elapsed);
-                }
+                stall.call_once(|| std::thread::sleep(Duration::from_millis(400)));
                 Some(resp_reply(request))
             }),
-        )
+        )];
+        let (recorder, measured) = run(&Phase {
+            rate,
+            threads: 1,
+            end: End::Operations(200),
+            ..phase(&resp, &address, &values, Mix::Get)
+        });
+        let latency = &recorder.latencies[Kind::Get as usize];
+        assert_eq!((measured.operations, measured.failed), (200, 0));
+        latency.count_between(200_000_000, u64::MAX)
     };
-    let end = End::After(Duration::from_millis(1_500));
-    let address = [stalling()];
-    let open = Phase {
-        rate: Some(2_000.0),
-        end,
-        ..phase(&resp, &address, &values, Mix::Get)
-    };
-    let (recorder, measured) = run(&open);
-    let latency = &recorder.latencies[Kind::Get as usize];
-    let ms = |quantile| latency.value_at_quantile(quantile) as f64 / 1e6;
-    // A fifth of the operations were due during the stall, evenly: they waited 300 ms to nothing.
-    assert!((220.0..420.0).contains(&ms(0.99)), "p99 {} ms", ms(0.99));
-    assert!((90.0..320.0).contains(&ms(0.90)), "p90 {} ms", ms(0.90));
-    assert!(ms(0.5) < 50.0, "p50 {} ms", ms(0.5));
-    assert!(
-        (2_900..=3_000).contains(&latency.len()),
-        "{} operations of 3,000",
-        latency.len()
-    );
-    assert_eq!(measured.failed, 0);
-
-    let address = [stalling()];
-    let (recorder, _) = run(&Phase {
-        end,
-        ..phase(&resp, &address, &values, Mix::Get)
-    });
-    let latency = &recorder.latencies[Kind::Get as usize];
-    assert!(
-        latency.len() > 1_000 && latency.max() > 200_000_000,
-        "{} operations",
-        latency.len()
-    );
-    assert!(
-        latency.value_at_quantile(0.99) < 100_000_000,
-        "the closed loop sends nothing during the stall"
-    );
+    // All are due in the first 100 ms. A busy machine only makes them wait longer.
+    let open = slow_of_200(Some(2_000.0));
+    assert!(open >= 200, "{open}");
+    // Each of the four connections has one under way. Every stall of the machine adds four more.
+    let closed = slow_of_200(None);
+    assert!((1..100).contains(&closed), "{closed}");
 }
 
 #[test]

@@ -15,7 +15,10 @@ const GROWTH_BYTES_MAX: u64 = 384 << 20;
 
 /// Each its own, and different for each byte that may go astray.
 fn value(key: usize, length: usize) -> Vec<u8> {
-    (0..length).map(|at| ((at + key * 7) % 251) as u8).collect()
+    let period: Vec<u8> = (0..251).map(|at| ((at + key * 7) % 251) as u8).collect();
+    let mut value = period.repeat(length.div_ceil(period.len()));
+    value.truncate(length);
+    value
 }
 
 fn get(key: usize) -> Vec<u8> {

@@ -10,7 +10,11 @@ fn how_often(words: &str, seed: u64) -> usize {
 
 #[test]
 fn some_runs_prune_contexts() {
-    assert!((10..23).map(|seed| how_often(": prunes ", seed)).sum::<usize>() > 100);
+    let mut prunings = 0;
+    assert!((10..23).any(|seed| {
+        prunings += how_often(": prunes ", seed);
+        prunings > 100
+    }));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Real processes for tests: `torc` nodes on ports of their own, small blocking clients, and an end to all of it even
 //! when a test panics or hangs.
 //!
-//! One test at a time holds the turn; a node reads its standard input and stops when the test's process is gone.
+//! A node reads its standard input and stops when the test's process is gone.
 
 mod cluster;
 mod command;
