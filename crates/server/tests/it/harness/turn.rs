@@ -1,6 +1,7 @@
 //! What a test that runs processes holds while it runs: a block of ports below the ephemeral range, and a hard time limit.
 //! Most of these tests wait for most of their time, so several run at once.
 
+use std::io::Write;
 use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,7 +31,11 @@ impl Turn {
             let give_up = Instant::now() + TEST_TIME_MAX;
             while !watched.load(Ordering::Relaxed) {
                 if Instant::now() > give_up {
-                    eprintln!("{name} took more than {TEST_TIME_MAX:?}: everything ends here");
+                    // The test runner would capture `eprintln!`, and lose it in the abort.
+                    let _ = writeln!(
+                        std::io::stderr(),
+                        "{name} took more than {TEST_TIME_MAX:?}: everything ends here"
+                    );
                     // The nodes' standard input closes with this process, and they stop.
                     std::process::abort();
                 }
