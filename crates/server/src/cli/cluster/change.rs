@@ -142,7 +142,7 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     )?;
     let news = items(&done["warnings"]).filter(|warning| !items(&plan["warnings"]).any(|known| known == *warning));
     let mut lines = Vec::from_iter(news.map(shown));
-    lines.push("The rescue is done. Start new nodes with --join in place of the lost ones.".into());
+    lines.push("The rescue has ended; `torc cluster status` shows what serves. Start new nodes with --join in place of the lost ones.".into());
     session.tell(&done, &lines.join("\n"));
     Ok(())
 }
