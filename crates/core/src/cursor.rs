@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 /// said about bytes that passed their checksum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the bytes are malformed")]
-pub(crate) struct Malformed;
+pub struct Malformed;
 
 /// A position in bytes.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,7 @@
 //! Planted bugs for the simulator to catch: a checker counts only once it has been seen to fail. Without the feature
-//! `mutants`, which only the simulator turns on, `active` is `false` and the bugs are not compiled.
+//! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not compiled.
 #![cfg_attr(
-    feature = "mutants",
+    any(test, feature = "mutants"),
     expect(
         clippy::disallowed_macros,
         reason = "each thread of the simulator has a planted bug of its own"
@@ -143,6 +143,108 @@ pub enum Mutant {
     LostLeaderNamed,
     /// A node that has cleared out merges the late answer of a comparison.
     FormerTakesWrites,
+    /// A vote is told before it is on disk.
+    VoteNotDurable,
+    /// A candidate asks for votes before its own is on disk.
+    AsksBeforeOwnVote,
+    /// A member votes twice in a term.
+    VotesTwice,
+    /// A member votes for a log that is behind its own.
+    ShortLogWins,
+    /// A follower acknowledges entries that are not on its disk.
+    AckNotDurable,
+    /// A leader counts itself before its disk is done.
+    CountsSelfEarly,
+    /// An entry of an earlier reign is committed by counting.
+    OldTermCounted,
+    /// The hint in a refusal counts as acknowledged.
+    HintAcknowledges,
+    /// A follower cuts its log where an entry does not differ.
+    LateAppendCuts,
+    /// A follower commits entries that it has not compared with the leader's.
+    CommitWithoutTerm,
+    /// A member without a vote counts for the majority.
+    LearnerCounts,
+    /// Voters change while the last change is not committed.
+    TwoChanges,
+    /// Voters change before an entry of the reign is committed.
+    ChangeBeforeOwnEntry,
+    /// The log is trimmed although a copy needs it.
+    TrimsWhileCopying,
+    /// A copy begins the log anew although it goes on.
+    CopiesNeedlessly,
+    /// A member that lacks records is taken for whole.
+    PromotedTooEarly,
+    /// A node that has lost or cleared its copy takes its old seat.
+    SeatReused,
+    /// A node on an older disk keeps its seat.
+    OldDiskKeepsSeat,
+    /// A node gives up its seat for a peer that remembers only boots from before that seat.
+    OldMemoryTakesSeat,
+    /// A call is sent again under a new number.
+    RunsAgain,
+    /// A leader does not find the answers of earlier reigns.
+    LeaderForgetsAnswers,
+    /// A node names its calls alike in every boot.
+    CallerReused,
+    /// A write without an answer is called not applied.
+    SilenceIsRefusal,
+    /// The answer of a write that changes nothing is not stored.
+    RefusalUnlogged,
+    /// A read that finds a key expired does not log its deletion.
+    ExpiryUnlogged,
+    /// The answer to an earlier call of a slot ends the present one.
+    EarlierCallCounts,
+    /// A leader runs jobs before its records show the earlier reigns.
+    ServesEarly,
+    /// A read waits for no majority.
+    ReadUnconfirmed,
+    /// A beat from before a read confirms it.
+    EarlierBeatConfirms,
+    /// A read is answered before what it shows is committed.
+    UncommittedShown,
+    /// A leader forgets what it has written before the store shows it.
+    LatestForgottenEarly,
+    /// A long wait ends with its first call.
+    WaitEndsEarly,
+    /// A follower never sets the group's time back.
+    HighestClockWins,
+    /// Each member counts the group's time for itself.
+    LogTimeIgnored,
+    /// Ttls end by the leader's calendar.
+    ByCalendar,
+    /// A new leader sets the group's time by its calendar.
+    CalendarAtReignStart,
+    /// The head of the log calls records stored that follow it.
+    MarkerBeforeRecords,
+    /// Entries are trimmed before their records are stored.
+    TrimsUnstored,
+    /// A copy leaves records that its page does not have.
+    NotEmptied,
+    /// A restart forgets that records are lacking.
+    LackNotDurable,
+    /// Entries are applied while a page is under way, and not again over it.
+    AppliesDuringPull,
+    /// A copy is whole before it has applied the entries that its pages show.
+    WholeAfterPages,
+    /// A page shows fewer entries than its asker has applied.
+    OldPageGiven,
+    /// The answer to an earlier pull is taken.
+    LatePageTaken,
+    /// A member gives pages of records that it lacks.
+    GivesWhatItLacks,
+    /// A leader runs jobs although it lacks records.
+    ServesWhileLacking,
+    /// A job takes a record that can't be read for absent.
+    UnreadIsNil,
+    /// A former home clears out before the leader has dismissed it.
+    LeavesUndismissed,
+    /// A restart does not go on clearing out.
+    ClearingForgotten,
+    /// A move does not wait for the group.
+    MovesWithoutGroup,
+    /// A second founding replaces the first.
+    FoundedTwice,
 }
 
 impl Mutant {
@@ -215,28 +317,76 @@ impl Mutant {
         Self::LostLeaderNamed,
         Self::FormerTakesWrites,
     ];
+
+    /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.
+    pub const CONSISTENT: &[Self] = &[
+        Self::VoteNotDurable,
+        Self::AsksBeforeOwnVote,
+        Self::VotesTwice,
+        Self::ShortLogWins,
+        Self::AckNotDurable,
+        Self::CountsSelfEarly,
+        Self::HintAcknowledges,
+        Self::CommitWithoutTerm,
+        Self::LearnerCounts,
+        Self::SeatReused,
+        Self::OldDiskKeepsSeat,
+        Self::OldMemoryTakesSeat,
+        Self::RunsAgain,
+        Self::LeaderForgetsAnswers,
+        Self::CallerReused,
+        Self::SilenceIsRefusal,
+        Self::RefusalUnlogged,
+        Self::ExpiryUnlogged,
+        Self::EarlierCallCounts,
+        Self::ServesEarly,
+        Self::ReadUnconfirmed,
+        Self::EarlierBeatConfirms,
+        Self::UncommittedShown,
+        Self::LatestForgottenEarly,
+        Self::WaitEndsEarly,
+        Self::HighestClockWins,
+        Self::LogTimeIgnored,
+        Self::ByCalendar,
+        Self::CalendarAtReignStart,
+        Self::MarkerBeforeRecords,
+        Self::TrimsUnstored,
+        Self::NotEmptied,
+        Self::LackNotDurable,
+        Self::AppliesDuringPull,
+        Self::WholeAfterPages,
+        Self::OldPageGiven,
+        Self::LatePageTaken,
+        Self::GivesWhatItLacks,
+        Self::ServesWhileLacking,
+        Self::UnreadIsNil,
+        Self::LeavesUndismissed,
+        Self::ClearingForgotten,
+        Self::MovesWithoutGroup,
+        Self::FoundedTwice,
+    ];
 }
 
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 thread_local! {
     static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
 /// Turns one bug on for this thread, or all off.
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 pub fn plant(mutant: Option<Mutant>) {
     ACTIVE.with(|active| active.set(mutant));
 }
 
 /// True if the bug is turned on.
-#[cfg(feature = "mutants")]
+#[cfg(any(test, feature = "mutants"))]
 #[must_use]
 pub fn active(mutant: Mutant) -> bool {
     ACTIVE.with(|active| active.get() == Some(mutant))
 }
 
 /// Always false: the bugs are not compiled.
-#[cfg(not(feature = "mutants"))]
+#[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
 #[must_use]
 pub const fn active(_: Mutant) -> bool {

@@ -103,6 +103,7 @@ impl Node {
         let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
         let hlc = boot.marker.map_or(crate::time::Hlc::ZERO, |marker| marker.hlc);
         let mut site = Site::new(id, ring, HlcClock::resume(hlc, now.wall), seed, now);
+        site.incarnation = boot.incarnation;
         let operations = Operations::new(&mut site.random);
         if boot.marker.is_some() {
             site.minter.await_resumption();

@@ -116,6 +116,8 @@ pub struct Site {
     pub health: StoreHealth,
     /// A commit failed: no write is taken until the node is restarted.
     pub out_of_service: bool,
+    /// The number of this boot.
+    pub incarnation: u64,
     /// How fast background work may go.
     pub background: Background,
     /// Digests of this node's records.
@@ -178,6 +180,7 @@ impl Site {
             room: Room::default(),
             health: StoreHealth::default(),
             out_of_service: false,
+            incarnation: 0,
             background: Background::default(),
             trees,
             dirty: Vec::new(),

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::interpreter::Interpreter;
 use crate::job::Job;
 use crate::limits::{DONE_BYTES_MAX, KEY_BYTES_MAX, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
 use crate::reply::Reply;
 use crate::root::Root;
@@ -166,6 +167,7 @@ async fn run(tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
             match Answer::decode(&record) {
                 Some(answer) if answer.number < call.number => {}
                 Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
+                Some(_) if active(Mutant::ForgottenRunsAgain) => {}
                 Some(_) | None => return Ok(Some(Ending::Stale)),
             }
         }

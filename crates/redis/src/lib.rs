@@ -18,6 +18,7 @@ pub mod interpreter;
 mod job;
 pub mod limits;
 mod memory;
+pub mod mutants;
 mod names;
 pub mod number;
 mod page;

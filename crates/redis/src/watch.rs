@@ -2,6 +2,7 @@
 //! knows when it last deleted a key with a similar hash. In doubt the transaction fails, and the client tries again.
 
 use crate::error::Result;
+use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
 /// 128 KiB for a bucket in which keys are deleted.
@@ -34,6 +35,7 @@ pub async fn is_unchanged(tx: &Tx, key: &[u8], revision: u64) -> Result<bool> {
     let state = tx.state();
     let changed = match head {
         Some(head) => head.renewal.unwrap_or(head.revision),
+        None if active(Mutant::WatchMissesDeletion) => 0,
         None => state.deletions.last(state.root.hash(key)),
     };
     // A rescue may have lost what the client has read.

@@ -15,7 +15,7 @@ use crate::scenario::{FaultKind, Scenario, draw_network};
 pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
 /// Those of them in which clients also delete their keys, and nodes forget them.
 pub const REAPING_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
-/// In all runs from this seed on, the ring changes and nothing else goes wrong.
+/// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.
 pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// Of its own, so that it moves nothing else.
 const RING_STREAM: u64 = 31;

@@ -121,6 +121,7 @@ impl Faults {
 
     /// Everything that lasts ends.
     pub fn stop(&mut self, world: &mut World) {
+        world.network.calm();
         for index in 0..self.ongoing.len() {
             self.mend(index, world);
         }
@@ -137,6 +138,14 @@ impl Faults {
             10_000_000
         };
         let down_us = self.chance.log_between(5_000, down_us_max);
+        if kind == FaultKind::BitFlip && !self.chance.percent(30) {
+            return self.flip(history, world);
+        }
+        self.inflict(kind, host, down_us, world);
+    }
+
+    /// A fault strikes a host. If it ends the host's process, that starts again after `down_us`.
+    pub fn inflict(&mut self, kind: FaultKind, host: usize, down_us: u64, world: &mut World) {
         match kind {
             FaultKind::Crash => {
                 let death = self.chance.pick(&[Death::Process, Death::Machine, Death::Machine]);
@@ -164,8 +173,7 @@ impl Faults {
             FaultKind::Wipe if world.is_ring_known_beside(host) => world.kill(host, Death::Wipe, down_us),
             FaultKind::Wipe => world.kill(host, Death::Machine, down_us),
             FaultKind::Restore => self.restore(down_us, world),
-            FaultKind::BitFlip if self.chance.percent(30) => self.spoil(host, world),
-            FaultKind::BitFlip => self.flip(history, world),
+            FaultKind::BitFlip => self.spoil(host, world),
             FaultKind::LyingSync => self.sync(host, SyncMode::Lying, world),
             FaultKind::FailingSync => self.sync(host, SyncMode::Failing, world),
             FaultKind::SlowSync => {

@@ -7,6 +7,7 @@ pub mod changes;
 pub mod checkers;
 pub mod claims;
 pub mod clients;
+pub mod consistent;
 pub mod crowd;
 mod decisions;
 pub mod delays;

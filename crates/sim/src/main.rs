@@ -200,7 +200,7 @@ fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
     }
     println!("{:<26} {:>6}  checker", "planted bug", "seed");
     for hunt in &hunts {
-        let name = format!("{:?}", hunt.mutant);
+        let name = hunt.mutant.name();
         match hunt.caught {
             Some((seed, checker)) => println!("{name:<26} {seed:>6}  {checker}"),
             None => println!("{name:<26}      –  NOT CAUGHT within {seeds} seeds"),

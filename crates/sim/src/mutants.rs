@@ -6,13 +6,60 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use torc_core::mutants::{Mutant, plant};
+use torc_redis::mutants as commands;
 
 use crate::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
 use crate::checkers::Violation;
-use crate::claims;
 use crate::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::run::run;
 use crate::village_rules;
+use crate::{claims, consistent};
+
+/// A planted bug, by where it is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Bug {
+    /// In available buckets, the ring or gossip.
+    Available(Mutant),
+    /// In the group of a consistent bucket.
+    Consistent(Mutant),
+    /// In the commands of a consistent bucket.
+    Command(commands::Mutant),
+}
+
+impl Bug {
+    fn all() -> impl Iterator<Item = Self> {
+        let consistent = Mutant::CONSISTENT.iter().copied().map(Self::Consistent);
+        Mutant::ALL
+            .into_iter()
+            .map(Self::Available)
+            .chain(consistent)
+            .chain(commands::Mutant::ALL.map(Self::Command))
+    }
+
+    /// As the command line names it.
+    #[must_use]
+    pub fn name(self) -> String {
+        match self {
+            Self::Available(mutant) | Self::Consistent(mutant) => format!("{mutant:?}"),
+            Self::Command(mutant) => format!("{mutant:?}"),
+        }
+    }
+
+    /// Runs a seed with the bug, or without it.
+    fn run(self, is_planted: bool, seed: u64) -> Option<Violation> {
+        let (in_core, in_commands) = match self {
+            _ if !is_planted => (None, None),
+            Self::Available(mutant) | Self::Consistent(mutant) => (Some(mutant), None),
+            Self::Command(mutant) => (None, Some(mutant)),
+        };
+        plant(in_core);
+        commands::ACTIVE.set(in_commands);
+        match self {
+            Self::Available(mutant) => judge(mutant, seed),
+            Self::Consistent(_) | Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
+        }
+    }
+}
 
 /// The seed that caught each bug last, as lines of `NAME SEED`. It is tried first; if it no longer does, that costs one run.
 const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt");
@@ -21,7 +68,7 @@ const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt"
 #[derive(Clone, Debug)]
 pub struct Hunt {
     /// Which.
-    pub mutant: Mutant,
+    pub mutant: Bug,
     /// The seed that caught it and what was broken; `None` if none did.
     pub caught: Option<(u64, &'static str)>,
 }
@@ -29,8 +76,8 @@ pub struct Hunt {
 /// Plants each bug in turn, or those of these names, and runs up to `seeds` seeds until one breaks something.
 #[must_use]
 pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
-    let is_wanted = |mutant: &Mutant| names.is_empty() || names.contains(&&*format!("{mutant:?}"));
-    let wanted: Vec<Mutant> = Mutant::ALL.into_iter().filter(is_wanted).collect();
+    let is_wanted = |mutant: &Bug| names.is_empty() || names.contains(&&*mutant.name());
+    let wanted: Vec<Bug> = Bug::all().filter(is_wanted).collect();
     let known = remembered();
     let next = AtomicUsize::new(0);
     let hunts = Mutex::new(Vec::new());
@@ -39,7 +86,7 @@ pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
         for _ in 0..workers {
             scope.spawn(|| {
                 while let Some(&mutant) = wanted.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let last = known.get(&format!("{mutant:?}")).copied();
+                    let last = known.get(&mutant.name()).copied();
                     let caught = hunt_one(mutant, last.into_iter().chain(first..first + seeds));
                     let mut hunts = hunts.lock().expect("no hunter panics: runs catch their panics");
                     hunts.push(Hunt { mutant, caught });
@@ -48,7 +95,7 @@ pub fn hunt(first: u64, seeds: u64, names: &[&str]) -> Vec<Hunt> {
         }
     });
     let mut hunts = hunts.into_inner().expect("no hunter panics");
-    hunts.sort_by_key(|hunt| Mutant::ALL.iter().position(|mutant| *mutant == hunt.mutant));
+    hunts.sort_by_key(|hunt| wanted.iter().position(|mutant| *mutant == hunt.mutant));
     hunts
 }
 
@@ -66,20 +113,17 @@ pub fn remember(hunts: &[Hunt]) -> std::io::Result<()> {
     seeds.extend(
         hunts
             .iter()
-            .filter_map(|hunt| Some((format!("{:?}", hunt.mutant), hunt.caught?.0))),
+            .filter_map(|hunt| Some((hunt.mutant.name(), hunt.caught?.0))),
     );
     let lines = seeds.iter().map(|(name, seed)| format!("{name} {seed}\n"));
     std::fs::write(REMEMBERED, lines.collect::<String>())
 }
 
 /// A seed counts only if nothing is broken without the bug.
-fn hunt_one(mutant: Mutant, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'static str)> {
+fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'static str)> {
     for seed in seeds {
-        plant(Some(mutant));
-        let violation = judge(mutant, seed);
-        plant(None);
-        if let Some(found) = violation
-            && judge(mutant, seed).is_none()
+        if let Some(found) = mutant.run(true, seed)
+            && mutant.run(false, seed).is_none()
         {
             return Some((seed, found.property));
         }

@@ -32,6 +32,8 @@ const RETURN_US: u64 = 10_000_000;
 /// See the module.
 #[derive(Debug)]
 pub struct Operator {
+    /// The cluster can bear the loss of a node now.
+    pub may_lose: bool,
     chance: Chance,
     /// By host.
     stewards: Vec<Steward>,
@@ -53,6 +55,7 @@ impl Operator {
             chance: Chance::new(world.scenario.seed, STREAM),
             stewards: world.hosts.iter().map(|_| Steward::default()).collect(),
             has_caught: false,
+            may_lose: true,
             idle_until_us: 0,
             until_us,
         }
@@ -98,17 +101,18 @@ impl Operator {
             Deed::Abort => return Some(Command::CallOff { expected }),
             Deed::Bucket => return Some(scratch::make_or_drop(&mut self.chance, world)),
             Deed::Resize => {
-                let bucket = world.scenario.buckets[self.chance.index(2)].id;
-                return world.ring.cluster().to_resize(
-                    bucket,
-                    Wanted::Copies(self.chance.between(1 + u64::from(has_damage(world)), 5) as u8),
-                );
+                let bucket = world.scenario.buckets[self.chance.index(world.scenario.buckets.len())].id;
+                return world
+                    .ring
+                    .cluster()
+                    .to_resize(bucket, Wanted::Copies(self.chance.between(copies_min(world), 5) as u8));
             }
             Deed::Join => {
                 let spare = world.standing(Standing::Spare).next()?;
                 world.add(spare);
             }
             Deed::Leave if self.may_go(host, world) => return Some(wish(vec![(world.hosts[host].id, 0)], world)),
+            Deed::Lose | Deed::GiveUp if !self.may_lose => {}
             Deed::Lose if self.may_go(host, world) => world.destroy(host),
             Deed::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
             Deed::Leave | Deed::Lose | Deed::GiveUp => {}
@@ -125,7 +129,7 @@ impl Operator {
                 .is_some_and(|member| member.capacity > 0)
         };
         let holders: Vec<usize> = world.standing(Standing::Wanted).filter(holds).collect();
-        let is_spared = holders.len() <= 3 && (self.chance.percent(85) || has_damage(world));
+        let is_spared = holders.len() <= 3 && (self.chance.percent(85) || copies_min(world) > 1);
         let others = holders
             .iter()
             .filter(|other| **other != host && world.hosts[**other].node.is_some());
@@ -292,8 +296,11 @@ fn wish(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
 }
 
 /// Nobody can mend the only copy of a record: where records are damaged, others stay.
-fn has_damage(world: &World) -> bool {
-    world.scenario.faults.contains(&FaultKind::BitFlip)
+fn copies_min(world: &World) -> u64 {
+    if world.scenario.keeps_three_voters() {
+        return 3;
+    }
+    1 + u64::from(world.scenario.faults.contains(&FaultKind::BitFlip))
 }
 
 fn leads(host: usize, world: &World) -> bool {

@@ -11,7 +11,6 @@ use torc_core::id::RequestId;
 use torc_core::key::RecordKey;
 use torc_core::node::Node;
 use torc_core::outcome::Outcome;
-use torc_core::storage::Room;
 
 use crate::chance::Chance;
 use crate::checkers::dots::Dots;
@@ -31,7 +30,7 @@ use crate::operator::Operator;
 use crate::redis::RedisClients;
 use crate::scenario::{ReapingPlan, Scenario};
 use crate::shown::Shown;
-use crate::world::disk::{Changed, SyncMode};
+use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
@@ -77,27 +76,31 @@ pub struct Report {
 #[must_use]
 pub fn run(seed: u64, steps_kept: usize) -> Report {
     let world = World::new(Scenario::draw(seed), steps_kept);
+    if let Some(plan) = world.scenario.group.clone() {
+        return crate::consistent::run(&plan, world, steps_kept > 0);
+    }
     let mut run = Run::new(world);
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
-    let violation = match ended {
-        Ok(result) => result.err(),
-        Err(panic) => Some(Violation::of_panic(&*panic)),
-    };
-    let trace = &run.world.trace;
-    Report {
-        seed,
-        hash: trace.hash(),
-        steps: trace.steps(),
-        violation,
-        stories: if steps_kept > 0 {
-            (0..run.history.keys.len())
-                .map(|key| run.history.story_of(key))
-                .collect()
-        } else {
-            Vec::new()
-        },
-        last_steps: (0..run.world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
-        befell: trace.befell().to_vec(),
+    let keys = if steps_kept > 0 { run.history.keys.len() } else { 0 };
+    Report::of(
+        &run.world,
+        ended,
+        (0..keys).map(|key| run.history.story_of(key)).collect(),
+    )
+}
+
+impl Report {
+    pub(crate) fn of(world: &World, ended: std::thread::Result<Result<(), Violation>>, stories: Vec<String>) -> Self {
+        let trace = &world.trace;
+        Self {
+            seed: world.scenario.seed,
+            hash: trace.hash(),
+            steps: trace.steps(),
+            violation: ended.map_or_else(|panic| Some(Violation::of_panic(&*panic)), Result::err),
+            stories,
+            last_steps: (0..world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
+            befell: trace.befell().to_vec(),
+        }
     }
 }
 
@@ -396,22 +399,8 @@ impl Run {
 
     /// Faults stop, everybody is started, the cluster comes to rest.
     fn calm(&mut self) -> Result<(), Violation> {
-        let world = &mut self.world;
-        world.network.calm();
-        self.faults.stop(world);
-        for host in 0..world.hosts.len() {
-            world.resume(host);
-            world.hosts[host].hears_late_us = 0;
-            world.hosts[host].clock.offset_ms = 0;
-            world.hosts[host].disk.mode = SyncMode::Honest;
-            world.hosts[host].disk.room = Room::Enough;
-            world.hosts[host].disk.is_full = false;
-            world.hosts[host].disk.failing_reads = 0;
-            if world.hosts[host].disk.is_out_of_service {
-                world.kill(host, Death::Process, 50_000);
-            }
-            world.tell_health(host);
-        }
+        self.faults.stop(&mut self.world);
+        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
         for host in 0..self.world.hosts.len() {
             self.world.pause_work(host, Work::Hints, false);
         }

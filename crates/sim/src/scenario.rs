@@ -9,6 +9,7 @@ use torc_core::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::changes::{REAPING_SEEDS, RingPlan};
+use crate::consistent::{self, plan::GroupPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -184,6 +185,8 @@ pub struct Scenario {
     pub reaping: Option<ReapingPlan>,
     /// Whether and how the ring changes.
     pub ring: Option<RingPlan>,
+    /// The run is about a consistent bucket.
+    pub group: Option<GroupPlan>,
     /// Anti-entropy is paused while clients work.
     pub compares_late: bool,
     /// What contexts may hold: in some runs so little that they are pruned and folded.
@@ -280,9 +283,14 @@ impl Scenario {
             rest_us: Chance::new(seed, REST_STREAM).pick(&[60, 60, 300, 1_200]) * 1_000_000,
             reaping,
             ring: None,
+            group: None,
             compares_late: false,
             contexts,
         };
+        if seed >= consistent::SEEDS_FROM {
+            scenario.make_consistent();
+            return scenario;
+        }
         if Chance::new(seed, 8).percent(RESTARTS_PERCENT) {
             scenario.restart_quickly();
         }

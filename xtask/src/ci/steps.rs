@@ -177,7 +177,9 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    Ok(format!(": {SEARCH_SEEDS} seeds"))
+    let consistent = ["--from", "3000000000", "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
+    simulator::run(root, Job::Sweep, &consistent, STEP_TIME_MAX)?;
+    Ok(format!(": {SEARCH_SEEDS} seeds, and as many about consistent buckets"))
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {

@@ -4,6 +4,7 @@ use crate::bucket::Mode;
 use crate::cluster::{Answer, Cluster, Place, Refusal};
 use crate::id::BucketId;
 use crate::limits::REPLICAS_MAX;
+use crate::mutants::{Mutant, active};
 use crate::raft::Seat;
 use crate::ring::{Partitions, placement_hash};
 
@@ -50,7 +51,7 @@ impl Cluster {
         after: u64,
         voters: Vec<Seat>,
     ) -> Result<Answer, Refusal> {
-        let before = self.charter(bucket);
+        let before = self.charter(bucket).filter(|_| !active(Mutant::FoundedTwice));
         if before.map_or(0, |charter| charter.era) != after {
             return Err(Refusal::Stale);
         }

@@ -14,6 +14,7 @@ use crate::coordinator::Origin;
 use crate::effect::Effect;
 use crate::id::{NodeId, RequestId};
 use crate::limits::{CALLS_MAX, WAITERS_MAX};
+use crate::mutants::{Mutant, active};
 use crate::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::site::Site;
 use crate::time::Time;
@@ -135,6 +136,10 @@ impl Calls {
                 continue;
             };
             pending.attempts += 1;
+            if active(Mutant::RunsAgain) {
+                self.last_number += 1;
+                pending.number = self.last_number;
+            }
             pending.again_at = Some(now.plus_ms(AGAIN_MS * pending.attempts.min(4)));
             let (caller, number) = (self.caller, pending.number);
             send(Ask {
@@ -150,12 +155,15 @@ impl Calls {
     /// The leader has answered.
     pub fn on_answer(&mut self, call: CallId, answer: Answer, answered: Answered, site: &mut Site) {
         let pending = self.slots.get(call.slot as usize).and_then(Option::as_ref);
-        let Some(pending) = pending.filter(|pending| pending.number == call.number && call.caller == self.caller)
-        else {
+        let Some(pending) = pending.filter(|pending| {
+            (pending.number == call.number || active(Mutant::EarlierCallCounts)) && call.caller == self.caller
+        }) else {
             return;
         };
         match answer {
-            Answer::TimedOut(_) if site.now.time < pending.waits_until => self.renew(call.slot, site.now.time),
+            Answer::TimedOut(_) if site.now.time < pending.waits_until && !active(Mutant::WaitEndsEarly) => {
+                self.renew(call.slot, site.now.time)
+            }
             Answer::Done(replies) | Answer::TimedOut(replies) => {
                 self.end(call.slot, Outcome::Replies(replies, answered), site);
             }
@@ -232,7 +240,7 @@ impl Pending {
     }
 
     fn certainty(&self) -> Certainty {
-        if self.attempts > 0 && self.job.may_write() {
+        if self.attempts > 0 && !active(Mutant::SilenceIsRefusal) && self.job.may_write() {
             Certainty::Unknown
         } else {
             Certainty::NotApplied

@@ -15,6 +15,7 @@ use crate::consistent::{records, say};
 use crate::id::{NodeId, Token};
 use crate::key::RecordKey;
 use crate::limits::STEP_RECORDS_MAX;
+use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::storage::{Page, Room, StoreReply};
 use crate::time::Time;
@@ -70,7 +71,7 @@ impl Copies {
         let Some(lack) = &journal.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
-                if journal.stored() >= lack.upto {
+                if journal.stored() >= lack.upto || active(Mutant::WholeAfterPages) {
                     journal.end_lack(site);
                 }
             }
@@ -121,7 +122,7 @@ impl Copies {
             Word::Pull(pull),
             site,
         );
-        (self.state, journal.is_paused) = (State::Asked { nonce, until }, true);
+        (self.state, journal.is_paused) = (State::Asked { nonce, until }, !active(Mutant::AppliesDuringPull));
     }
 
     fn retry(&mut self, journal: &mut Journal, site: &Site) {
@@ -132,7 +133,11 @@ impl Copies {
 
     /// Another member asks for a page. It gets none of what this one lacks.
     pub fn on_pull(&mut self, from: NodeId, mut pull: Pull, journal: &Journal, site: &mut Site) {
-        if let Some(lack) = journal.lack.as_ref().filter(|lack| pull.start < lack.end) {
+        if let Some(lack) = journal
+            .lack
+            .as_ref()
+            .filter(|lack| pull.start < lack.end && !active(Mutant::GivesWhatItLacks))
+        {
             pull.end = pull.end.min(lack.start.clone());
         }
         let (first, end) = records::bounds(journal.bucket);
@@ -151,7 +156,7 @@ impl Copies {
 
     fn give(&mut self, journal: &mut Journal, site: &mut Site) {
         for (pull, token) in self.giving.values_mut().filter(|giving| giving.1.is_none()) {
-            if journal.stored() >= pull.at_least {
+            if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 *token = Some(records::scan(journal.bucket, range, STEP_RECORDS_MAX, site));
             } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
@@ -166,7 +171,7 @@ impl Copies {
             return;
         };
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
-            _ if *nonce != answered => {}
+            _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(page) => self.state = State::Comparing { page, token: None },
             None => self.retry(journal, site),
         }
@@ -230,7 +235,7 @@ fn replace(own: Page, page: &Pulled, journal: &mut Journal, site: &mut Site) -> 
         changes.insert(records::key_of(journal.bucket, name), Some(value.clone()));
     }
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
-    for (key, record) in own.records {
+    for (key, record) in own.records.into_iter().filter(|_| !active(Mutant::NotEmptied)) {
         if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
             changes.remove(&key);
         }

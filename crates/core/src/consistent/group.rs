@@ -16,6 +16,7 @@ use crate::effect::Effect;
 use crate::id::{BucketId, NodeId, RequestId, Token};
 use crate::limits::RAFT_APPEND_BYTES_MAX;
 use crate::moves::{Role, role_of};
+use crate::mutants::{Mutant, active};
 use crate::outcome::Answered;
 use crate::raft::BEAT_MS;
 use crate::site::Site;
@@ -55,9 +56,14 @@ impl Group {
         let member = log.and_then(|log| Journal::open(bucket, log, site)).map(Member::new);
         let mut group = Self {
             bucket,
-            calls: Calls::new(site.random.next_u64()),
+            calls: Calls::new(if active(Mutant::CallerReused) {
+                site.id.0.into()
+            } else {
+                site.random.next_u64()
+            }),
             census: Census::default(),
-            clearing: (log.is_some() && member.is_none()).then(|| Clearing::begin(bucket, site)),
+            clearing: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
+                .then(|| Clearing::begin(bucket, site)),
             member,
             proposal: None,
             propose_at: Time(0),
@@ -99,7 +105,7 @@ impl Group {
                 None => self.take_seat(charter.era, site),
             }
         }
-        let is_empty = |member: &Member| member.journal.raft.last().index == 0;
+        let is_empty = |member: &Member| member.journal.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
         if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
             self.clear_out(site);
         }

@@ -15,6 +15,7 @@ use crate::cursor::{Cursor, Malformed};
 use crate::id::{BucketId, GroupId, Token};
 use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_LOG_DISK_BYTES_MAX};
 use crate::map::FastMap;
+use crate::mutants::{Mutant, active};
 use crate::packed::{self, Packed, structs};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
 use crate::site::Site;
@@ -48,6 +49,7 @@ pub struct Lack {
 #[derive(Debug)]
 struct Notes {
     head: Bytes,
+    seated_in: u64,
     era: u64,
     applied: u64,
     time_ms: u64,
@@ -56,7 +58,7 @@ struct Notes {
 
 structs! {
     Lack { start end next upto }
-    Notes { head era applied time_ms lack }
+    Notes { head seated_in era applied time_ms lack }
 }
 
 /// What follows when the store has answered.
@@ -73,6 +75,8 @@ pub struct Journal {
     pub bucket: BucketId,
     /// The charter under which the log is kept; 0 before there is one.
     pub era: u64,
+    /// No boot with a lower number has used the seat.
+    pub seated_in: u64,
     pub raft: Raft,
     pub lack: Option<Lack>,
     /// No entry is applied: a page of a copy is under way.
@@ -125,7 +129,8 @@ impl Journal {
         let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
         let mut journal = Self {
             era: notes.era,
-            lack: notes.lack,
+            seated_in: notes.seated_in.min(site.incarnation),
+            lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
             applied: notes.applied,
             stored: notes.applied,
             is_seated: true,
@@ -141,6 +146,7 @@ impl Journal {
         Some(Self {
             bucket,
             era: 0,
+            seated_in: site.incarnation,
             last: raft.last().index,
             raft,
             lack: None,
@@ -172,7 +178,7 @@ impl Journal {
 
     /// The disk may have forgotten a vote or an entry. Log and records stay, under a seat that has promised nothing.
     pub fn change_seat(&mut self, site: &mut Site) {
-        self.head.seat = draw_seat(site);
+        (self.head.seat, self.seated_in) = (draw_seat(site), site.incarnation);
         self.begin_anew(&[], site);
     }
 
@@ -244,7 +250,11 @@ impl Journal {
             } else {
                 self.time_ms(site.now.time)
             };
-            self.clock = (header.time_ms.min(latest), site.now.time);
+            let keeps_own = active(Mutant::LogTimeIgnored)
+                || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
+            if !keeps_own {
+                self.clock = (header.time_ms.min(latest), site.now.time);
+            }
             self.shared = header.shared;
             self.raft.on_held(header.held);
         }
@@ -260,6 +270,9 @@ impl Journal {
                 Effect::Send(message) => {
                     let (to, word) = (message.to.node, Word::Raft(self.header(site), message));
                     say(&[to], self.bucket, word, site);
+                }
+                Effect::Leader(_) if active(Mutant::CalendarAtReignStart) && self.is_leading() => {
+                    self.clock = (site.now.wall.0, site.now.time)
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}
                 Effect::Confirmed(_) | Effect::Behind | Effect::Replaced(_) => self.news.push(effect),
@@ -388,8 +401,13 @@ impl Journal {
         self.trim();
         let notes = Notes {
             head: self.head.to_bytes(),
+            seated_in: self.seated_in,
             era: self.era,
-            applied: self.applied,
+            applied: if active(Mutant::MarkerBeforeRecords) {
+                upto
+            } else {
+                self.applied
+            },
             time_ms: self.time_ms(now),
             lack: self.lack.clone(),
         };
@@ -439,7 +457,12 @@ impl Journal {
     fn trim(&mut self) {
         self.raft.on_held(self.raft.held());
         let shared = self.raft.shared().unwrap_or(self.shared);
-        let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(self.stored);
+        let stored = if active(Mutant::TrimsUnstored) {
+            self.head.committed
+        } else {
+            self.stored
+        };
+        let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(stored);
         let (in_memory, on_disk) = (upto(self.bytes_max), upto(self.bytes_max.min(GROUP_LOG_DISK_BYTES_MAX)));
         let on_disk = on_disk.min(self.raft.trimmable());
         if on_disk > self.head.start.at.index
@@ -478,6 +501,7 @@ impl Journal {
 /// A leader speaks to seat 0 of a node whose seat it does not know, so no member has that number.
 fn draw_seat(site: &mut Site) -> Seat {
     let (node, number) = (site.id, site.random.next_u64() | 1);
+    let number = if active(Mutant::SeatReused) { 1 } else { number };
     Seat { node, number }
 }
 

@@ -13,6 +13,7 @@ use crate::consistent::talk::{Header, Status, Word};
 use crate::consistent::{Settings, part_of, say};
 use crate::id::{NodeId, Token};
 use crate::moves::{Role, role_of};
+use crate::mutants::{Mutant, active};
 use crate::raft::{self, Effect, Goal, Seat};
 use crate::site::Site;
 use crate::storage::{Room, StoreReply};
@@ -77,7 +78,7 @@ impl Member {
         if term != self.election.0 {
             self.election = (term, site.now.time.plus_ms(ELECTION_MS));
         }
-        let serves = self.journal.is_leading() && self.journal.lack.is_none();
+        let serves = self.journal.is_leading() && (self.journal.lack.is_none() || active(Mutant::ServesWhileLacking));
         self.service.take_if(|service| !serves || service.term != term);
         if serves && self.service.is_none() {
             self.service = Some(Service::new(Database::new(settings.interpreter.clone()), &self.journal));
@@ -235,6 +236,7 @@ impl Member {
         let (raft, seat) = (&self.journal.raft, self.journal.seat());
         let is_whole = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
+            _ if active(Mutant::MovesWithoutGroup) => true,
             Role::Newcomer => is_whole,
             Role::Joining => is_whole && raft.settled_voters().is_some_and(|voters| voters.contains(&seat)),
             Role::Former => false,

@@ -15,7 +15,7 @@ mod journal;
 mod latest;
 mod member;
 mod queue;
-mod records;
+pub mod records;
 mod service;
 pub mod talk;
 mod view;
@@ -42,6 +42,7 @@ use crate::id::{BucketId, NodeId, Place, RequestId, Token};
 use crate::limits::GROUP_LOG_BYTES_MAX;
 use crate::message::Message;
 use crate::moves::{Role, role_of};
+use crate::mutants::{Mutant, active};
 use crate::outcome::Cause;
 use crate::ring::Ring;
 use crate::site::Site;
@@ -243,13 +244,18 @@ impl Groups {
         self.with_each(site, |group, site| group.look_at = site.now.time);
     }
 
-    /// This node's disk is older than what its peers remember.
-    pub fn forget(&mut self, site: &mut Site) {
+    /// A peer remembers boots up to number `seen` that this disk does not know. A seat that was drawn later has forgotten nothing.
+    /// It stays: a peer with an old memory could otherwise take the seats of a majority.
+    pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
-            group.member = group.member.take().map(|Member { mut journal, .. }| {
+            let is_doubtful = |member: &mut Member| {
+                (member.journal.seated_in <= seen || active(Mutant::OldMemoryTakesSeat))
+                    && !active(Mutant::OldDiskKeepsSeat)
+            };
+            if let Some(Member { mut journal, .. }) = group.member.take_if(is_doubtful) {
                 journal.change_seat(site);
-                Member::new(journal)
-            });
+                group.member = Some(Member::new(journal));
+            }
         });
     }
 

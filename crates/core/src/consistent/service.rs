@@ -17,6 +17,7 @@ use crate::consistent::talk::Answer;
 use crate::id::{BucketId, NodeId, Token};
 use crate::key::RecordKey;
 use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::storage::{Room, StoreError, StoreReply};
 use crate::time::Time;
@@ -143,7 +144,9 @@ impl Service {
     fn may_begin(&self, journal: &Journal) -> bool {
         let unstored = journal.raft.bytes_between(journal.stored(), journal.raft.last().index);
         let gathered = (self.latest.open_bytes() + self.gathering.bytes) as u64;
-        journal.stored() >= self.first && gathered < RAFT_APPEND_BYTES_MAX && unstored < RAFT_UNCOMMITTED_BYTES_MAX
+        (journal.stored() >= self.first || active(Mutant::ServesEarly))
+            && gathered < RAFT_APPEND_BYTES_MAX
+            && unstored < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
     fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
@@ -151,7 +154,11 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        self.latest.forget(journal.stored());
+        self.latest.forget(if active(Mutant::LatestForgottenEarly) {
+            journal.applied()
+        } else {
+            journal.stored()
+        });
         // Tidying gets one piece of each round, and all the time that clients leave.
         let tidies = self.is_untidy && !self.has_tidied;
         let task = if tidies { None } else { self.queue.pop(now) };
@@ -161,7 +168,11 @@ impl Service {
         let bucket = site.catalog.bucket(self.bucket)?;
         let charter = site.places.ring().cluster().charter(self.bucket)?;
         let moment = Moment {
-            time_ms: journal.time_ms(now),
+            time_ms: if active(Mutant::ByCalendar) {
+                site.now.wall.0
+            } else {
+                journal.time_ms(now)
+            },
             wall_ms: site.now.wall.0,
             seed: site.random.next_u64(),
             revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
@@ -171,6 +182,10 @@ impl Service {
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
         };
         match &task {
+            Some(task) if active(Mutant::LeaderForgetsAnswers) => {
+                let caller = task.call.caller ^ self.term;
+                self.database.begin(CallId { caller, ..task.call }, &task.job, moment);
+            }
             Some(task) => self.database.begin(task.call, &task.job, moment),
             None => self.database.begin_tidying(moment),
         }
@@ -218,6 +233,7 @@ impl Service {
                     .filter(|page| page.damaged.is_empty() || running.task.is_none());
                 page.map(|page| Given::Page(self.latest.over(records::named(&page), range)))
             }
+            (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
             (State::Getting(..) | State::Ready(_), _) => None,
         };
         if given.is_none() {
@@ -229,7 +245,11 @@ impl Service {
     }
 
     fn end(&mut self, task: Option<Task>, done: Done) {
-        self.latest.write(done.writes);
+        let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
+            || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
+        if !is_dropped {
+            self.latest.write(done.writes);
+        }
         self.gathering.bytes += done
             .published
             .iter()
@@ -275,6 +295,13 @@ impl Service {
         // Tidying goes before clients again once some of them have had their turn.
         self.has_tidied &= round.answers.is_empty();
         round.index = journal.raft.last().index;
+        if active(Mutant::ReadUnconfirmed) {
+            round.beat = 0;
+        } else if active(Mutant::EarlierBeatConfirms) {
+            round.beat = round.beat.saturating_sub(1);
+        } else if active(Mutant::UncommittedShown) && round.beat > 0 {
+            return self.rounds.push_front(Round { index: 0, ..round });
+        }
         self.rounds.push_back(round);
     }
 

@@ -104,7 +104,8 @@ impl Node {
                 if self.boots.on_reply(from, &reply, &mut self.site) == Verdict::Regressed {
                     self.rebuild_everything();
                     self.group.forget(&mut self.site);
-                    self.consistent.forget(&mut self.site);
+                    self.site.incarnation = self.boots.incarnation();
+                    self.consistent.forget(reply.highest_before, &mut self.site);
                     self.begin_settling();
                 }
             }

@@ -51,13 +51,16 @@ impl Raft {
 
     pub(super) fn on_ask(&mut self, from: Seat, election: Election, last: Position, out: &mut Vec<Effect>) {
         // What is committed is in the log of a majority. So one of any majority refuses a leader that lacks it.
-        if last < self.log.last() {
+        if last < self.log.last() && !active(Mutant::ShortLogWins) {
             return;
         }
         if election == Election::Trial {
             self.send(from, Talk::Yes { election }, out);
-        } else if self.ballot.vote.is_none() {
+        } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.seat)) {
             self.ballot.vote = Some(from);
+            if active(Mutant::VoteNotDurable) {
+                self.send(from, Talk::Yes { election }, out);
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::iter::once;
 
+use crate::mutants::{Mutant, active};
 use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, Position, Seat, Start, Talk};
 use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 use crate::time::Time;
@@ -54,6 +55,8 @@ impl Raft {
             self.take(previous.index, append.entries);
             following.matched = following.matched.max(upto);
             self.commit = self.commit.max(append.commit.min(upto));
+        } else if active(Mutant::CommitWithoutTerm) {
+            self.commit = self.commit.max(append.commit.min(self.log.last().index));
         }
         self.role = Role::Following(following);
         if !fits {
@@ -67,7 +70,7 @@ impl Raft {
     fn take(&mut self, previous: u64, entries: Vec<Entry>) {
         for (index, entry) in (previous + 1..).zip(entries) {
             let own = self.log.position(index).map(|position| position.term);
-            if index <= self.commit || own == Some(entry.term) {
+            if index <= self.commit || (own == Some(entry.term) && !active(Mutant::LateAppendCuts)) {
                 continue;
             }
             if own.is_some() {
@@ -95,8 +98,13 @@ impl Raft {
         if let Role::Following(following) = &self.role
             && let Some(leader) = following.leader
         {
+            let durable = if active(Mutant::AckNotDurable) {
+                u64::MAX
+            } else {
+                self.log.durable()
+            };
             let ack = Ack {
-                upto: following.matched.max(self.commit).min(self.log.durable()),
+                upto: following.matched.max(self.commit).min(durable),
                 beat: following.beat,
                 copying: self.copying,
             };
@@ -146,7 +154,7 @@ impl Raft {
         }
         self.copying = Some(start.at.index);
         // Pages show what is committed. Entries here that are not in that log never were.
-        let is_new = start.at.index > self.commit && !self.log.has(start.at);
+        let is_new = start.at.index > self.commit && (!self.log.has(start.at) || active(Mutant::CopiesNeedlessly));
         if is_new {
             self.commit = start.at.index;
             self.log.restart(start);
@@ -178,6 +186,7 @@ impl Raft {
     pub fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.seat);
         let kept = match &self.role {
+            _ if active(Mutant::TrimsWhileCopying) => u64::MAX,
             // Nobody counts on this log.
             Role::Following(following) if following.leader.is_none() && !is_voter => u64::MAX,
             Role::Following(following) => following.keep_after,

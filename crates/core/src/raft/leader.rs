@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_IN_FLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::mutants::{Mutant, active};
 use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Seat, Talk};
 use crate::raft::{ABANDONED_MS, BEAT_MS, Raft, Read, Refusal, Role, agreed};
@@ -15,7 +16,7 @@ use crate::time::Time;
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Reign {
     /// Its first entry. Before that is committed the leader does not know what the reigns before it have committed.
-    first: u64,
+    pub first: u64,
     began_at: Time,
     beat: u64,
     /// The last beat that a majority has answered.
@@ -294,6 +295,9 @@ impl Raft {
         if is_late {
             return;
         }
+        if active(Mutant::HintAcknowledges) {
+            peer.matched = common;
+        }
         peer.next = common.max(peer.matched) + 1;
         peer.answered_bytes = self.log.bytes_upto(peer.next - 1);
         peer.is_probed = true;
@@ -306,11 +310,17 @@ impl Raft {
         let Role::Leading(reign) = &self.role else { return };
         let matched = |seat| match reign.peer(seat) {
             Some(peer) => peer.matched,
+            None if active(Mutant::CountsSelfEarly) => self.log.last().index,
             None => self.log.durable(),
         };
-        let upto = agreed(self.log.voters(), matched);
+        let mut upto = agreed(self.log.voters(), matched);
+        if active(Mutant::LearnerCounts)
+            && let Some(learner) = reign.peers.iter().find(|peer| !self.log.voters().contains(&peer.seat))
+        {
+            upto = upto.max(learner.matched.min(self.log.durable()));
+        }
         // Of an earlier reign a majority may have an entry, and the next leader still lack it. Of this reign it can't.
-        if upto > self.commit && upto >= reign.first {
+        if upto > self.commit && (upto >= reign.first || active(Mutant::OldTermCounted)) {
             self.commit = upto;
         }
         self.confirm(out);

@@ -4,6 +4,7 @@
 //! itself. It hands over, and the next one does.
 
 use crate::limits::RAFT_VOTERS_MAX;
+use crate::mutants::{Mutant, active};
 use crate::raft::leader::{Heir, Reign};
 use crate::raft::message::{Content, Effect, Seat, Talk};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
@@ -22,7 +23,12 @@ impl Raft {
     pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &self.role else { return };
         let (voters, wanted) = (self.log.voters(), &self.goal.voters);
-        if wanted.is_empty() || self.log.changed_at() > self.commit {
+        let hurry = if self.commit < reign.first {
+            Mutant::ChangeBeforeOwnEntry
+        } else {
+            Mutant::TwoChanges
+        };
+        if wanted.is_empty() || (self.log.changed_at() > self.commit && !active(hurry)) {
             return;
         }
         // With a member that still lacks something a majority could be one in name only.
@@ -48,7 +54,7 @@ impl Raft {
     /// Whether a member has said in this reign that none of its records are being copied.
     fn has_records(&self, reign: &Reign, seat: Seat) -> bool {
         match reign.peer(seat) {
-            Some(peer) => peer.beat > 0 && peer.copying.is_none(),
+            Some(peer) => peer.beat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
             None => seat == self.seat && self.copying.is_none(),
         }
     }

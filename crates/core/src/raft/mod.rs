@@ -18,6 +18,7 @@ mod view;
 use smallvec::SmallVec;
 
 use crate::id::NodeId;
+use crate::mutants::{Mutant, active};
 pub use crate::raft::codec::Head;
 pub(crate) use crate::raft::codec::{push_seats, read_seat};
 use crate::raft::follower::Following;
@@ -338,6 +339,9 @@ impl Raft {
             if is_new_ballot {
                 self.asked.ballot = self.ballot;
                 self.asked.ballot_save = Some(number);
+                if active(Mutant::AsksBeforeOwnVote) && matches!(self.role, Role::Standing { .. }) {
+                    self.on_ballot_saved(self.deadline, out);
+                }
             }
             out.push(Effect::Save(self.log.save(number, self.ballot)));
         }

@@ -8,6 +8,7 @@ use crate::commands::strings;
 use crate::error::Result;
 use crate::flags::{FAST, GROWS, WRITE};
 use crate::head::{Expiry, Head, Kind};
+use crate::mutants::{Mutant, active};
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;
@@ -25,6 +26,12 @@ async fn lock(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (name, expiry, owner) = (&words[1], Some(expiry(tx, words, 2)?), &words[3]);
     if strings::read(tx, name).await?.is_some_and(|holder| holder != owner) {
         return Ok(Reply::Nil);
+    }
+    if active(Mutant::SameTokenAgain)
+        && let Some((head, expiry)) = tx.head(name).await?.zip(expiry)
+    {
+        tx.renew(name, &head, expiry);
+        return Ok(Reply::unsigned(head.revision));
     }
     tx.put_head(
         name,
@@ -58,7 +65,7 @@ async fn held(tx: &Tx, words: &[Bytes]) -> Result<Option<Head>> {
     Ok(tx
         .head_of(&words[1], Kind::String)
         .await?
-        .filter(|head| Ok(head.revision) == token))
+        .filter(|head| Ok(head.revision) == token || (active(Mutant::OldTokenUnlocks) && token != Ok(0))))
 }
 
 fn expiry(tx: &Tx, words: &[Bytes], at: usize) -> Result<Expiry> {

@@ -6,6 +6,7 @@
 //!                  (reads see it)       lie: believed, still only in the log
 //! ```
 
+mod contents;
 mod reads;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -101,6 +102,8 @@ pub struct Disk {
     pub is_out_of_service: bool,
     /// Reads that fail without proof of damage, in percent.
     pub failing_reads: u64,
+    /// A page of a scan ends after so many records, as if they were large.
+    pub page_records_max: u32,
     /// Something on it has ever been damaged.
     pub was_damaged: bool,
     /// It lied, and some of what it lied about is still not durable.
@@ -129,6 +132,7 @@ impl Default for Disk {
             is_full: false,
             is_out_of_service: false,
             failing_reads: 0,
+            page_records_max: u32::MAX,
             was_damaged: false,
             has_lied: false,
             damaged: BTreeSet::new(),

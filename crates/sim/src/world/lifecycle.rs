@@ -5,7 +5,7 @@ use torc_core::background::{PaceChange, Work};
 use torc_core::effect::{Input, Outbox};
 use torc_core::key::RecordKey;
 use torc_core::node::Node;
-use torc_core::storage::{BootState, Spoiled, StoreError, StoreHealth, StoreReply};
+use torc_core::storage::{BootState, Room, Spoiled, StoreError, StoreHealth, StoreReply};
 
 use crate::world::disk::SyncMode;
 use crate::world::image::{Hints, Image, Records};
@@ -63,6 +63,9 @@ impl World {
         });
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
+        if let Some(plan) = &self.scenario.group {
+            node.set_log_bytes_max(plan.log_bytes_max);
+        }
         let deadline = node.next_deadline();
         this.is_closed = node.ring().epoch().number < this.ring_awaited;
         this.node = Some(node);
@@ -267,6 +270,19 @@ impl World {
         while let Some(input) = self.hosts[host].inbox.pop_front() {
             self.step(host, input);
         }
+    }
+
+    /// A host's process, clock and disk work as they should from now on.
+    pub fn heal(&mut self, host: usize) {
+        self.resume(host);
+        let this = &mut self.hosts[host];
+        (this.hears_late_us, this.clock.offset_ms) = (0, 0);
+        (this.disk.mode, this.disk.room) = (SyncMode::Honest, Room::Enough);
+        (this.disk.is_full, this.disk.failing_reads) = (false, 0);
+        if this.disk.is_out_of_service {
+            self.kill(host, Death::Process, 50_000);
+        }
+        self.tell_health(host);
     }
 
     /// Tells a node how its store is.

@@ -226,6 +226,8 @@ pub struct World {
     next_request: u64,
     generation: u32,
     last_boot_us: Vec<u64>,
+    /// A bit for each host that has taken a step.
+    stepped: u64,
     /// A disk was lost, replaced by an older copy, or had lied when the power failed.
     pub has_lost_disk: bool,
 }
@@ -267,6 +269,7 @@ impl World {
             read_chance,
             next_request: 0,
             generation: 0,
+            stepped: 0,
             last_boot_us: vec![0; count],
             has_lost_disk: false,
         };
@@ -460,6 +463,13 @@ impl World {
         }
     }
 
+    /// A host that has taken a step since it was last handed out here.
+    pub fn take_stepped(&mut self) -> Option<usize> {
+        let host = self.stepped.checked_ilog2()?;
+        self.stepped ^= 1 << host;
+        Some(host as usize)
+    }
+
     fn is_boot(&self, host: usize, boot: u32) -> bool {
         self.hosts[host].boot == boot
     }
@@ -477,6 +487,7 @@ impl World {
         else {
             return;
         };
+        self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
         let mut out = Outbox::new();
         match input {
@@ -504,7 +515,12 @@ impl World {
         if at < *tick_at_us {
             *tick_at_us = at;
             let boot = *boot;
-            self.schedule(at, Event::Tick(host, boot));
+            let late_us = self
+                .scenario
+                .group
+                .as_ref()
+                .map_or(0, |plan| self.chance.below(plan.turn_us_max));
+            self.schedule(at + late_us, Event::Tick(host, boot));
         }
     }
 

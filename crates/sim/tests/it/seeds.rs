@@ -1,6 +1,7 @@
 //! Seeds that found something, each with its story; each was seen to fail without its fix. A change of the scenarios gives
 //! them other runs: then they are only seeds among others.
 
+use torc_sim::consistent::SEEDS_FROM;
 use torc_sim::run::run;
 
 fn is_clean(seed: u64) {
@@ -114,4 +115,9 @@ fn a_taker_may_begin_its_copy_anew() {
 #[test]
 fn a_put_that_reads_first_may_read_the_home_that_goes() {
     is_clean(1_000_003_180);
+}
+
+#[test]
+fn the_first_runs_about_a_consistent_bucket_are_clean() {
+    (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
 }

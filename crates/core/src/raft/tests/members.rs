@@ -48,7 +48,7 @@ fn a_learner_counts_for_no_majority() {
 
 /// Found in 2015 by the author of Raft: two leaders change the members, and neither knows of the other's change.
 #[test]
-fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
+pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
     world.talk(&[0, 1, 2, 3, 4]);
@@ -59,9 +59,9 @@ fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
     world.stand(1);
     world.talk_of(&[1, 2, 3], |message| !is_append(message));
     assert_eq!(world.leader(), Some(1));
-    let smaller = [seat(0), seat(1), seat(2)];
-    world.change(1, &smaller);
-    world.talk(&[1, 2]);
+    // Those who are to stay answer its beats, so nothing else holds the change back.
+    world.change(1, &[seat(1), seat(2)]);
+    world.pass_ms(600, &[1, 2]);
     assert_eq!(
         world.hosts[1].raft.voters().len(),
         4,
@@ -136,7 +136,7 @@ fn copying() -> (World, u64) {
 
 /// If a disk is lost meanwhile, the records that are being copied may be on one disk only. The log after them must not be.
 #[test]
-fn nobody_trims_what_a_copy_needs() {
+pub fn nobody_trims_what_a_copy_needs() {
     let (mut world, needed) = copying();
     let trim = |world: &mut World, node| world.act(node, |raft, _, _| raft.trim(u64::MAX).at.index);
     world.propose(0, "newer").expect("it leads");
@@ -176,7 +176,7 @@ fn nobody_trims_what_a_copy_needs() {
 }
 
 #[test]
-fn a_log_that_goes_on_is_kept_when_records_are_copied() {
+pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
     let mut world = settled();
     let start = world.hosts[0].raft.start_at(1).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
@@ -194,7 +194,7 @@ fn a_log_that_goes_on_is_kept_when_records_are_copied() {
 }
 
 #[test]
-fn who_lacks_records_neither_joins_nor_leads() {
+pub fn who_lacks_records_neither_joins_nor_leads() {
     let (mut world, _) = copying();
     // Node 2 leaves, and is to return before its copy is complete.
     world.change(0, &[seat(0), seat(1)]);
@@ -275,6 +275,16 @@ fn a_member_joins_once_the_log_is_on_its_disk() {
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     world.pass_ms(500, &[0, 1, 2, 3]);
     assert_eq!(world.hosts[0].raft.voters().len(), 4);
+}
+
+#[test]
+pub fn no_change_begins_before_the_last_one_is_committed() {
+    let mut world = World::new(3, 3);
+    world.stand(0);
+    world.talk(&ALL);
+    world.change(0, &[seat(0)]);
+    world.pass_ms(500, &[0]);
+    assert_eq!(world.hosts[0].raft.voters().len(), 2);
 }
 
 #[test]

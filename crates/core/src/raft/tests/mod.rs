@@ -4,6 +4,7 @@
 mod claims;
 mod explore;
 mod members;
+mod planted;
 mod random;
 mod traps;
 mod world;

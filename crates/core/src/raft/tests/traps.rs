@@ -31,7 +31,7 @@ pub fn is_append(message: &Message) -> bool {
 
 /// Figure 8 of the paper: an entry of an old reign is on a majority, and is cut off nevertheless.
 #[test]
-fn an_entry_of_an_old_reign_is_not_committed_by_counting() {
+pub fn an_entry_of_an_old_reign_is_not_committed_by_counting() {
     let mut world = World::new(5, 5);
     world.stand(0);
     world.talk(&[0, 1, 2, 3, 4]);
@@ -233,15 +233,14 @@ fn a_refusal_acknowledges_nothing() {
 }
 
 #[test]
-fn a_late_message_cuts_off_nothing() {
+pub fn a_late_message_cuts_off_nothing() {
     let mut world = settled();
     world.propose(0, "third").expect("it leads");
     let late = world.sent.clone();
-    world.talk(&ALL);
+    // Both are sent before the first is committed: followers skip what they know as committed.
     world.propose(0, "fourth").expect("it leads");
     world.talk(&ALL);
     late.into_iter().for_each(|message| world.deliver(message));
-    world.talk(&ALL);
     assert_eq!(world.hosts[1].raft.log.last().index, 4);
     assert_eq!(world.hosts[2].raft.log.last().index, 4);
 }

@@ -50,7 +50,7 @@ impl Disk {
             if name < &range.start[..] || key.bucket() != range.bucket {
                 continue;
             }
-            let is_full = page.records.len() >= records_max as usize || bytes >= bytes_max;
+            let is_full = page.records.len() >= records_max.min(self.page_records_max) as usize || bytes >= bytes_max;
             if is_full && !page.records.is_empty() {
                 page.next = Some(key.to_bytes());
                 break;

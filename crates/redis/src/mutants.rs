@@ -1,0 +1,44 @@
+//! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
+#![cfg_attr(
+    feature = "mutants",
+    allow(clippy::disallowed_macros, reason = "each thread has a planted bug of its own")
+)]
+
+/// One planted bug.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mutant {
+    /// A call runs again once a later call has replaced its answer.
+    ForgottenRunsAgain,
+    /// An earlier token frees or renews a lock.
+    OldTokenUnlocks,
+    /// An owner who locks again gets its old token.
+    SameTokenAgain,
+    /// WATCH misses that a key was deleted.
+    WatchMissesDeletion,
+}
+
+impl Mutant {
+    /// All of them.
+    pub const ALL: [Self; 4] = [
+        Self::ForgottenRunsAgain,
+        Self::OldTokenUnlocks,
+        Self::SameTokenAgain,
+        Self::WatchMissesDeletion,
+    ];
+}
+
+#[cfg(feature = "mutants")]
+thread_local! {
+    /// The bug that is turned on for this thread.
+    pub static ACTIVE: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+#[cfg(feature = "mutants")]
+pub(crate) fn active(mutant: Mutant) -> bool {
+    ACTIVE.get() == Some(mutant)
+}
+
+#[cfg(not(feature = "mutants"))]
+pub(crate) const fn active(_: Mutant) -> bool {
+    false
+}

@@ -1,0 +1,208 @@
+//! Clients of a consistent bucket. Each has one call under way, at any node, and leaves a node that keeps it waiting.
+
+use std::collections::BTreeMap;
+
+use torc_core::command::{self, Command, Options};
+use torc_core::effect::Input;
+use torc_core::id::RequestId;
+use torc_core::outcome::Outcome;
+
+use crate::chance::Chance;
+use crate::checkers::{Violation, bounds};
+use crate::consistent::BUCKET;
+use crate::consistent::call::{Call, Fate, Shape, Watch};
+use crate::consistent::model::{KINDS, LOCK, Order, RENEW, UNLOCK};
+use crate::consistent::plan::GroupPlan;
+use crate::scenario::FaultKind;
+use crate::world::{Alarm, Event, World};
+
+const STREAM: u64 = 41;
+const TIMEOUT_MS: u32 = 5_000;
+
+#[derive(Clone, Default)]
+struct Client {
+    /// Counts its alarms. Only the last one holds.
+    wait: u64,
+    request: Option<RequestId>,
+    watch: Option<Watch>,
+    /// Of the locks that it has held.
+    tokens: Vec<(String, i64)>,
+}
+
+/// See the module.
+pub struct Clients {
+    /// By number.
+    pub calls: Vec<Call>,
+    /// The numbers of calls without an answer.
+    pub open: BTreeMap<RequestId, usize>,
+    /// A leader that was struck. A write that it can't commit would keep it from answering stale reads.
+    pub only_reads_at: Option<usize>,
+    clients: Vec<Client>,
+    chance: Chance,
+    reads: u64,
+    last_value: i64,
+}
+
+impl Clients {
+    pub fn new(plan: &GroupPlan, world: &mut World) -> Self {
+        let count = world.scenario.load.clients;
+        (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
+        Self {
+            calls: Vec::new(),
+            open: BTreeMap::new(),
+            clients: vec![Client::default(); count],
+            chance: Chance::new(world.scenario.seed, STREAM),
+            reads: plan.reads,
+            last_value: 0,
+            only_reads_at: None,
+        }
+    }
+
+    /// A client makes its next call. The answer to its last one is still judged if it comes.
+    pub fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
+        if wait != self.clients[client].wait || world.now_us >= world.scenario.hostile_us {
+            return;
+        }
+        if let Some(request) = self.clients[client]
+            .request
+            .filter(|_| !world.scenario.is_calm() && self.chance.percent(50))
+            && let Some(number) = self.open.get(&request)
+        {
+            world.step(self.calls[*number].host, Input::Abandon(request));
+        }
+        let host = self.chance.index(world.hosts.len());
+        let (shape, orders) = self.draw(client, host, world);
+        self.clients[client].request = self.send(host, shape, orders, world);
+        let patience_us = self.clients[client]
+            .request
+            .map_or(10_000, |_| self.chance.between(200_000, 2_000_000));
+        self.wake(client, patience_us, world);
+    }
+
+    /// `None` if nobody listens at that host.
+    pub fn send(&mut self, host: usize, shape: Shape, orders: Vec<Order>, world: &mut World) -> Option<RequestId> {
+        let (number, began_us, wait_ms) = (self.calls.len(), world.now_us, wait_ms(&shape));
+        let call = Call {
+            number,
+            host,
+            shape,
+            orders,
+            began_us,
+            ended_us: u64::MAX,
+            fate: Fate::Unknown,
+        };
+        let options = Options {
+            timeout_ms: Some(TIMEOUT_MS),
+            ..Options::default()
+        };
+        let request = world.request(
+            host,
+            Command::Call(command::Call {
+                bucket: BUCKET,
+                job: call.job(),
+                wait_ms,
+                options,
+            }),
+        )?;
+        self.calls.push(call);
+        self.open.insert(request, number);
+        Some(request)
+    }
+
+    pub fn on_reply(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
+        let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
+        let error = call.end(outcome, world.now_us);
+        let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));
+        let is_early = call.fate == Fate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
+        let must_serve = world.scenario.is_calm() && !world.is_removed(call.host);
+        if is_unexplained || is_early || (must_serve && matches!(outcome, Outcome::Failed(_))) {
+            return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
+        }
+        bounds::check_time(
+            call.host,
+            call.began_us,
+            u64::from(TIMEOUT_MS) + wait_ms(&call.shape),
+            world,
+        )?;
+        if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
+            self.clients[client].learn(call);
+            let think_us = self.chance.log_between(10, world.scenario.load.think_us_max);
+            self.wake(client, think_us, world);
+        }
+        Ok(())
+    }
+
+    fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
+        self.clients[client].wait += 1;
+        let at_us = (world.now_us + after_us).next_multiple_of(world.scenario.load.beat_us);
+        world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
+    }
+
+    fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
+        // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
+        let may_be_full = world.scenario.faults.contains(&FaultKind::DiskFull);
+        let shape = match (self.clients[client].watch.take(), self.chance.below(100)) {
+            _ if self.only_reads_at == Some(host) => Shape::Read,
+            (Some(watch), _) => Shape::Transaction(Some(watch)),
+            _ if self.chance.percent(self.reads) => Shape::Read,
+            (_, 0..10) => Shape::Watch,
+            (_, 10) => return (Shape::Pop(12_000), Vec::new()),
+            (_, 10..25) => return (Shape::Pop(self.chance.pick(&[10, 250, 1_500])), Vec::new()),
+            (_, 45..) if !may_be_full => Shape::Pipeline,
+            _ => Shape::Transaction(None),
+        };
+        let is_read = matches!(shape, Shape::Read | Shape::Watch);
+        let orders = (0..self.chance.between(1, 4))
+            .map(|_| self.draw_order(client, is_read, world))
+            .collect();
+        (shape, orders)
+    }
+
+    fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
+        let (kind, read, writes) = self.chance.pick(&KINDS);
+        let key = format!("{kind}{}", self.chance.index(world.scenario.load.keys));
+        let form = if is_read || self.chance.percent(10) {
+            read
+        } else {
+            self.chance.pick(writes)
+        };
+        self.last_value -= 1;
+        let mut tokens = self.clients[client].tokens.iter().rev().filter(|held| held.0 == key);
+        let number = match (kind, form) {
+            (_, LOCK) => client as i64,
+            (_, RENEW | UNLOCK) => tokens.nth(self.chance.pick(&[0, 0, 0, 1])).map_or(0, |held| held.1),
+            ("set" | "sorted", _) => self.chance.below(8) as i64,
+            _ => self.last_value,
+        };
+        Order::new(form, &key, number, self.chance.log_between(5, 4_000) as i64)
+    }
+}
+
+impl Client {
+    fn learn(&mut self, call: &Call) {
+        let Fate::Ran(place, answers) = &call.fate else { return };
+        for (order, answer) in call.orders.iter().zip(answers).filter(|pair| pair.0.form == LOCK) {
+            self.tokens
+                .extend(answer.first().map(|token| (order.key.clone(), *token)));
+        }
+        self.watch = answers.get(call.orders.len()).map(|revision| Watch {
+            key: call.orders[0].key.clone(),
+            revision: revision[0] as u64,
+            place: *place,
+        });
+    }
+}
+
+fn wait_ms(shape: &Shape) -> u64 {
+    if let Shape::Pop(ms) = shape { *ms } else { 0 }
+}
+
+/// True if a fault of this run may end a job with this error.
+fn is_explained(error: &str, world: &World) -> bool {
+    world.scenario.faults.iter().any(|fault| match fault {
+        FaultKind::DiskFull => error.contains("DISKFULL"),
+        FaultKind::FailingReads | FaultKind::FailingSync => error.contains("IOERR"),
+        FaultKind::Pause => error.contains("was stopped after"),
+        _ => false,
+    })
+}

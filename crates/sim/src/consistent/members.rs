@@ -1,0 +1,213 @@
+//! What the members of the group must agree on after every step. A term has one leader. A committed entry is on a majority's
+//! disks, and is the same everywhere. The records of a whole member are what the committed entries make of an empty bucket.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_core::consistent::{CopyView, GroupView, records};
+use torc_core::id::NodeId;
+use torc_core::key::RecordKey;
+use torc_core::raft::{Content, Entry, Seat};
+use torc_redis::Memory;
+use twox_hash::XxHash3_64;
+
+use crate::checkers::Violation;
+use crate::consistent::{BUCKET, LOG, view};
+use crate::world::World;
+use crate::world::membership::Standing;
+
+/// See the module.
+pub struct Members {
+    /// The committed entries, each with the digest of all records after it.
+    pub log: Vec<(Entry, u64)>,
+    /// When the last one was committed.
+    pub committed_us: u64,
+    /// The records after the last one.
+    pub records: Memory,
+    /// The last committed entry that names voters, and their nodes in order.
+    pub voters: (u64, Vec<NodeId>),
+    /// By term: host and boot.
+    leaders: BTreeMap<u64, (usize, u32)>,
+    /// What each host has shown last, and in which boot.
+    seen: BTreeMap<usize, (u32, CopyView)>,
+    /// Hosts whose disks may have lost what they had acknowledged.
+    forgetful: Vec<usize>,
+    /// The seats of the voters.
+    seats: Vec<Seat>,
+    /// Seats that were on lost disks.
+    lost: Vec<Seat>,
+}
+
+impl Members {
+    pub fn new() -> Self {
+        Self {
+            log: Vec::new(),
+            committed_us: 0,
+            records: Memory::new(None),
+            voters: (0, Vec::new()),
+            leaders: BTreeMap::new(),
+            seen: BTreeMap::new(),
+            forgetful: Vec::new(),
+            seats: Vec::new(),
+            lost: Vec::new(),
+        }
+    }
+
+    /// A host has lost its disk, or has an older one.
+    pub fn on_loss(&mut self, host: usize, node: NodeId) {
+        self.forgetful.push(host);
+        self.lost.extend(self.seats.iter().filter(|seat| seat.node == node));
+    }
+
+    /// Judges a host after a step. If its copy has changed, says how it was and how it is.
+    pub fn check(&mut self, host: usize, world: &mut World) -> Result<Option<(CopyView, CopyView)>, Violation> {
+        let Some(GroupView {
+            copy: Some(copy),
+            voters,
+            ..
+        }) = view(host, world)
+        else {
+            let this = &world.hosts[host];
+            let is_excused = this.node.is_none() || this.disk.is_out_of_service || self.forgetful.contains(&host);
+            if self.voters.1.contains(&this.id) && !is_excused && !world.is_removed(host) {
+                return Violation::new("voters", format!("host {host} has a vote, and has given up its copy"));
+            }
+            return Ok(None);
+        };
+        let boot = world.hosts[host].boot;
+        let before = self
+            .seen
+            .insert(host, (boot, copy))
+            .filter(|seen| seen.0 == boot)
+            .map(|seen| seen.1);
+        if before == Some(copy) {
+            return Ok(None);
+        }
+        let standing = |copy: CopyView| (copy.term, copy.is_leading, copy.is_voter, copy.is_whole);
+        if before.map(standing) != Some(standing(copy)) {
+            world
+                .trace
+                .event(world.now_us, host, || format!("{copy:?} among {voters:?}"));
+        }
+        if copy.is_leading && *self.leaders.entry(copy.term).or_insert((host, boot)) != (host, boot) {
+            return Violation::new(
+                "leaders",
+                format!("host {host} is the second to lead in term {}", copy.term),
+            );
+        }
+        for index in before.map_or(0, |before| before.committed) + 1..=copy.committed {
+            self.check_entry(host, index, &voters, world)?;
+        }
+        let settled = |copy: CopyView| (copy.is_whole && copy.stored == copy.applied).then_some(copy.stored);
+        if settled(copy).is_some() && settled(copy) != before.and_then(settled) {
+            self.check_records(host, copy.stored, world)?;
+        }
+        Ok(before.map(|before| (before, copy)))
+    }
+
+    fn check_entry(&mut self, host: usize, index: u64, voters: &[NodeId], world: &World) -> Result<(), Violation> {
+        let bytes = world.hosts[host].disk.asked_entry(LOG, index);
+        let entry = match (self.log.get(index as usize - 1), bytes.and_then(Entry::from_bytes)) {
+            (None, Some(entry)) => entry,
+            (Some((known, _)), entry) if entry.as_ref().is_none_or(|entry| entry == known) => return Ok(()),
+            _ => return Violation::new("log", format!("host {host} takes another entry {index} for committed")),
+        };
+        let holds = |node: &&NodeId| {
+            let other = world.index_of(**node);
+            world.hosts[other].disk.durable_entry(LOG, index) == bytes
+                || self.forgetful.contains(&other)
+                || world.is_removed(other)
+        };
+        let is_held_by = |voters: &[NodeId]| 2 * voters.iter().filter(holds).count() > voters.len();
+        // The leader may have begun the next change of voters in the same step.
+        let later = (index..).map_while(|index| world.hosts[host].disk.asked_entry(LOG, index));
+        let mut named = later.filter_map(|bytes| voters_of(&Entry::from_bytes(bytes)?));
+        if !is_held_by(voters) && !is_held_by(&self.voters.1) && !named.any(|voters| is_held_by(&voters)) {
+            return Violation::new(
+                "acknowledged",
+                format!("host {host} commits entry {index}, which no majority has on disk"),
+            );
+        }
+        self.committed_us = world.now_us;
+        self.commit(entry);
+        Ok(())
+    }
+
+    fn commit(&mut self, entry: Entry) {
+        let mut sum = self.log.last().map_or(0, |last| last.1);
+        if let Content::Data(data) = &entry.content {
+            let read = records::read_entry(data, |name, value| {
+                let key = records::key_of(BUCKET, name);
+                let records = &mut self.records.records;
+                sum ^= records
+                    .remove(name)
+                    .iter()
+                    .chain(&value)
+                    .fold(0, |sum, value| sum ^ digest(&key, value));
+                records.extend(value.map(|value| (Bytes::copy_from_slice(name), value)));
+            });
+            assert!(read.is_ok(), "a committed entry can be read");
+        }
+        if let Some(voters) = voters_of(&entry) {
+            self.voters = (self.log.len() as u64 + 1, voters);
+        }
+        if let Content::Voters(seats) = &entry.content {
+            self.seats.clone_from(seats);
+        }
+        self.log.push((entry, sum));
+    }
+
+    pub fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
+        let held = world.hosts[host].disk.applied().iter();
+        let sum = held.fold(0, |sum, (key, record)| sum ^ digest(key, &records::value_of(record)));
+        if sum == self.log[..index as usize].last().map_or(0, |last| last.1) {
+            return Ok(());
+        }
+        Violation::new(
+            "records",
+            format!("host {host} is whole at entry {index}, with other records than the log gives"),
+        )
+    }
+
+    /// Why the group is not at its full strength: the voters are the homes, are whole, and know this entry as committed.
+    pub fn weakness(&self, index: u64, world: &World) -> Option<String> {
+        let cluster = world.ring.cluster();
+        let part = cluster.part(cluster.place_of_group(BUCKET)?)?;
+        // Its successor may vote already, but the operator can still call that off.
+        if let Some(home) = part.homes.iter().find(|home| cluster.was_removed(**home)) {
+            return Some(format!("{home:?} was removed, and is still a home"));
+        }
+        let mut homes = part.next_homes().to_vec();
+        homes.sort_unstable();
+        if homes != self.voters.1 {
+            return Some(format!("the voters are {:?}, the homes {homes:?}", self.voters.1));
+        }
+        if let Some(seat) = self.seats.iter().find(|seat| self.lost.contains(seat)) {
+            return Some(format!("{seat:?} was lost, and still votes"));
+        }
+        let is_sound = |copy: CopyView| copy.is_whole && copy.is_voter && copy.committed >= index.max(self.voters.0);
+        let is_weak = |host: &usize| {
+            let view = view(*host, world).filter(|view| view.voters.len() == homes.len());
+            world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)
+        };
+        let weak = homes.iter().map(|home| world.index_of(*home)).find(is_weak);
+        let damaged = world
+            .standing(Standing::Wanted)
+            .find(|host| world.hosts[*host].disk.has_damage());
+        weak.map(|host| format!("host {host} lags"))
+            .or(damaged.map(|host| format!("host {host} has damage")))
+    }
+}
+
+fn voters_of(entry: &Entry) -> Option<Vec<NodeId>> {
+    let Content::Voters(seats) = &entry.content else {
+        return None;
+    };
+    let mut nodes: Vec<NodeId> = seats.iter().map(|seat| seat.node).collect();
+    nodes.sort_unstable();
+    Some(nodes)
+}
+
+fn digest(key: &RecordKey, value: &[u8]) -> u64 {
+    XxHash3_64::oneshot(key.as_bytes()).wrapping_mul(XxHash3_64::oneshot(value) | 1)
+}

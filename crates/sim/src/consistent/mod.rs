@@ -1,0 +1,225 @@
+//! Runs about a consistent bucket. Clients call it at all nodes while faults strike and the ring changes. Then faults stop, the
+//! group must come to rest and serve again, and all answers are judged.
+
+mod call;
+mod clients;
+mod members;
+mod model;
+mod order;
+pub mod plan;
+mod replay;
+mod shown;
+mod strikes;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use torc_core::consistent::GroupView;
+use torc_core::id::{BucketId, GroupId};
+
+use crate::chance::Chance;
+use crate::checkers::{Violation, bounds, damage, moving};
+use crate::consistent::call::{Call, Fate, JOURNAL, Shape};
+use crate::consistent::clients::Clients;
+use crate::consistent::members::Members;
+use crate::consistent::model::{KINDS, Order};
+use crate::consistent::plan::GroupPlan;
+use crate::faults::Faults;
+use crate::operator::Operator;
+use crate::run::Report;
+use crate::world::membership::Standing;
+use crate::world::{Alarm, Happening, World};
+
+/// All runs from this seed on are about a consistent bucket.
+pub const SEEDS_FROM: u64 = 3_000_000_000;
+
+const BUCKET: BucketId = BucketId(1);
+const LOG: GroupId = GroupId(1);
+const STREAM: u64 = 42;
+/// The group has so long to come to rest after the last fault, in microseconds.
+const REST_US_MAX: u64 = 200_000_000;
+/// A run with more steps than this does not end.
+const STEPS_MAX: u64 = 1_000_000;
+
+/// A seed being run.
+struct Run {
+    world: World,
+    clients: Clients,
+    members: Members,
+    faults: Faults,
+    operator: Operator,
+    chance: Chance,
+    ambushes: Vec<strikes::Moment>,
+    /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
+    harmed_at: Option<u64>,
+}
+
+pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_story: bool) -> Report {
+    let until_us = world.scenario.hostile_us;
+    world
+        .hosts
+        .iter_mut()
+        .for_each(|host| host.disk.page_records_max = plan.page_records_max);
+    let mut run = Run {
+        clients: Clients::new(plan, &mut world),
+        members: Members::new(),
+        faults: Faults::new(&mut world, until_us),
+        operator: Operator::new(&mut world, until_us),
+        chance: Chance::new(world.scenario.seed, STREAM),
+        ambushes: Vec::new(),
+        harmed_at: Some(0),
+        world,
+    };
+    let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
+    let views = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", view(host, &run.world)));
+    let lines = run.clients.calls.iter().map(Call::to_string).chain(views);
+    let story = tells_story.then(|| lines.collect::<Vec<_>>().join("\n"));
+    Report::of(&run.world, ended, story.into_iter().collect())
+}
+
+/// The group as a running host sees it.
+fn view(host: usize, world: &World) -> Option<GroupView> {
+    world.hosts[host].node.as_ref()?.groups().pop()
+}
+
+impl Run {
+    fn play(&mut self) -> Result<(), Violation> {
+        self.go_on_for(self.world.scenario.hostile_us)?;
+        self.ambushes.clear();
+        self.faults.stop(&mut self.world);
+        (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
+        let give_up_us = self.world.now_us + REST_US_MAX;
+        loop {
+            self.go_on_for(1_000_000)?;
+            match self.judge() {
+                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
+                verdict => return verdict,
+            }
+        }
+    }
+
+    fn go_on_for(&mut self, us: u64) -> Result<(), Violation> {
+        let until_us = self.world.now_us + us;
+        self.look()?;
+        while let Some(alarm) = self.world.advance(until_us) {
+            match alarm {
+                Some(Alarm::Client(client, wait)) => self.clients.on_alarm(client, wait, &mut self.world),
+                Some(Alarm::Fault) => self.on_fault(),
+                Some(Alarm::Mend(index)) => self.faults.mend(index, &mut self.world),
+                Some(Alarm::Ring) => self.change_ring(),
+                Some(Alarm::Tend) => self.tend(),
+                Some(Alarm::Redis(..) | Alarm::Crowd(_) | Alarm::Leaver(..) | Alarm::Reap) | None => {}
+            }
+            self.look()?;
+            if self.world.trace.steps() > STEPS_MAX {
+                return Violation::new("bounds", format!("the run has taken {STEPS_MAX} steps and goes on"));
+            }
+        }
+        Ok(())
+    }
+
+    fn tend(&mut self) {
+        self.operator.tend(&mut self.world);
+        let (members, world) = (&self.members, &self.world);
+        let mut lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
+        if members.voters.1.len() >= 3 && lost.all(|host| world.is_removed(host)) {
+            self.harmed_at
+                .take_if(|index| members.weakness(*index + 1, world).is_none());
+        }
+    }
+
+    /// Looks at what the last event brought about.
+    fn look(&mut self) -> Result<(), Violation> {
+        while let Some(host) = self.world.take_stepped() {
+            if let Some((before, after)) = self.members.check(host, &mut self.world)? {
+                self.on_change(host, before, after);
+            }
+            self.interrupt_clearing(host);
+        }
+        for happening in std::mem::take(&mut self.world.happenings) {
+            match happening {
+                Happening::Replied(request, outcome) => {
+                    let number = self.clients.open[&request];
+                    self.clients.on_reply(request, &outcome, &mut self.world)?;
+                    shown::check(&self.clients.calls[number], &mut self.members, &self.world.scenario)?;
+                }
+                Happening::HungUp(request) => drop(self.clients.open.remove(&request)),
+                Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails with the property `rest` or `expiry` if it is too early.
+    fn judge(&mut self) -> Result<(), Violation> {
+        self.world.dial();
+        let hosts: Vec<usize> = self.world.standing(Standing::Wanted).collect();
+        for &host in &hosts {
+            if self.world.hosts[host].disk.has_damage() {
+                self.world.scrub(host);
+            }
+        }
+        if self.members.log.is_empty() {
+            self.ask(hosts[0], Shape::Read, Vec::new())?;
+        }
+        self.check_rest()?;
+        for &host in &hosts {
+            self.ask(host, Shape::Pipeline, Vec::new())?;
+        }
+        let reads = |number| KINDS.map(|(kind, read, _)| Order::new(read, &format!("{kind}{number}"), 0, 0));
+        self.ask(
+            hosts[0],
+            Shape::Read,
+            (0..self.world.scenario.load.keys).flat_map(reads).collect(),
+        )?;
+        let journal = self.ask(hosts[0], Shape::Read, vec![Order::new("LRANGE K 0 -1", JOURNAL, 0, 0)]);
+        self.clients
+            .calls
+            .iter_mut()
+            .for_each(|call| call.orders.retain(|order| order.key != JOURNAL));
+        replay::check(&self.clients.calls, &order::check(&self.clients.calls, &journal?[0])?)
+    }
+
+    fn check_rest(&self) -> Result<(), Violation> {
+        let (members, world) = (&self.members, &self.world);
+        let unrest = members
+            .weakness(members.log.len() as u64, world)
+            .or_else(|| moving::unrest(world));
+        if let Some(why) = unrest.or(bounds::check_rest(world).err().map(|found| found.what)) {
+            return Violation::new("rest", why);
+        }
+        for host in world.standing(Standing::Wanted) {
+            let (disk, is_voter) = (
+                &world.hosts[host].disk,
+                members.voters.1.contains(&world.hosts[host].id),
+            );
+            let has_log = disk
+                .durable()
+                .logs
+                .get(&LOG)
+                .is_some_and(|log| !log.head.is_empty() || !log.entries.is_empty());
+            match view(host, world).and_then(|view| view.copy) {
+                Some(copy) if is_voter && copy.stored == copy.last => {
+                    members.check_records(host, copy.stored, world)?
+                }
+                None if !has_log && disk.applied().is_empty() => {}
+                _ if is_voter => return Violation::new("rest", format!("host {host} has not applied its log")),
+                _ => return Violation::new("rest", format!("host {host} is no home, and keeps a log or records")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a call, and waits for its answers.
+    fn ask(&mut self, host: usize, shape: Shape, orders: Vec<Order>) -> Result<Vec<Vec<i64>>, Violation> {
+        let (number, count) = (self.clients.calls.len(), orders.len());
+        let request = self.clients.send(host, shape, orders, &mut self.world);
+        while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
+            self.go_on_for(10_000)?;
+        }
+        match self.clients.calls.get(number).map(|call| &call.fate) {
+            Some(Fate::Ran(_, answers)) if answers.len() == count => Ok(answers.clone()),
+            fate => Violation::new("rest", format!("host {host} does not serve: {fate:?}")),
+        }
+    }
+}

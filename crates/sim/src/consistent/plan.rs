@@ -1,0 +1,130 @@
+//! What a seed about a consistent bucket draws.
+
+use torc_core::bucket::Bucket;
+use torc_core::limits::GROUP_LOG_BYTES_MAX;
+
+use crate::chance::Chance;
+use crate::changes::{Deed, RingPlan};
+use crate::consistent::BUCKET;
+use crate::consistent::model::DRIFT_PPM_MAX;
+use crate::scenario::{FaultKind, Scenario, draw_network};
+
+const STREAM: u64 = 40;
+
+/// What only these runs have.
+#[derive(Clone, Debug)]
+pub struct GroupPlan {
+    /// What a member keeps for others that lag. If it is small, they copy.
+    pub log_bytes_max: u64,
+    /// A disk ends a page after so many records, so a copy takes many pages.
+    pub page_records_max: u32,
+    /// A node's turn ends up to so late, in microseconds. Work gathers meanwhile.
+    pub turn_us_max: u64,
+    /// Disks are lost or damaged. The group keeps three voters or more.
+    pub has_losses: bool,
+    /// Clients begin then, in microseconds. Their first call founds the group.
+    pub first_call_us: u64,
+    /// Calls that only read, in percent.
+    pub reads: u64,
+}
+
+impl Scenario {
+    /// Makes it a run with one bucket, which is consistent.
+    pub(crate) fn make_consistent(&mut self) {
+        let chance = &mut Chance::new(self.seed, STREAM);
+        let is_calm = chance.percent(5);
+        let has_losses = !is_calm && chance.percent(50);
+        let least = if has_losses { 3 } else { 1 };
+        self.nodes = chance.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 4, 5]).max(least);
+        let n = chance.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]).max(least as u8);
+        self.buckets = vec![Bucket {
+            n,
+            ..Bucket::consistent(BUCKET, "strong")
+        }];
+        (self.dcs, self.partitions, self.reaping, self.victim) = (1, chance.pick(&[1, 2]), None, None);
+        self.network = draw_network(chance, is_calm);
+        self.network.tail_us_max = self.network.tail_us_max.min(8_000_000);
+        self.drift_ppm_max = chance.pick(&[0, DRIFT_PPM_MAX]);
+        self.faults = if is_calm {
+            Vec::new()
+        } else {
+            draw_faults(has_losses, chance)
+        };
+        self.fault_gap_us = chance.pick(&[(20_000, 600_000), (200_000, 1_500_000), (500_000, 4_000_000)]);
+        self.hostile_us = chance.between(8, 24) * 1_000_000;
+        self.load.clients = chance.between(3, 8) as usize;
+        self.load.keys = chance.pick(&[1, 1, 2, 5]);
+        self.load.think_us_max = chance.pick(&[300_000, 1_000_000, 2_000_000]);
+        self.load.reads_first = 0;
+        self.ring = Some(draw_ring(has_losses, chance));
+        self.restored = chance.index(self.nodes);
+        self.group = Some(GroupPlan {
+            log_bytes_max: chance.pick(&[0, 500, 4_000, GROUP_LOG_BYTES_MAX]),
+            page_records_max: chance.pick(&[2, 7, u32::MAX]),
+            turn_us_max: chance.pick(&[0, 200, 5_000]),
+            has_losses,
+            first_call_us: chance.pick(&[0, 0, 1_000_000, 3_000_000]),
+            reads: chance.pick(&[20, 40, 80]),
+        });
+        if has_losses && chance.percent(10) {
+            self.lose_disk_after_disk(chance);
+        }
+    }
+
+    /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped ones.
+    fn lose_disk_after_disk(&mut self, chance: &mut Chance) {
+        self.faults = vec![
+            FaultKind::Wipe,
+            FaultKind::Restore,
+            FaultKind::Restore,
+            FaultKind::Crash,
+        ];
+        self.network = draw_network(chance, true);
+        (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), 24_000_000);
+    }
+
+    /// True if a consistent bucket must be able to bear the loss of a disk.
+    #[must_use]
+    pub fn keeps_three_voters(&self) -> bool {
+        self.group.as_ref().is_some_and(|plan| plan.has_losses)
+    }
+}
+
+fn draw_faults(has_losses: bool, chance: &mut Chance) -> Vec<FaultKind> {
+    use FaultKind as F;
+    let mut faults = vec![chance.pick(&[F::Crash, F::Cut, F::Disconnect])];
+    for (kinds, percent) in [
+        (&[F::Crash, F::Crash, F::Cut, F::Disconnect, F::Pause][..], 50),
+        (&[F::PowerLoss, F::CleanStop, F::ClockJump, F::SlowPeer], 30),
+        (&[F::SlowSync, F::FailingSync, F::FailingReads, F::DiskFull], 20),
+        (
+            &[F::Wipe, F::Restore, F::BitFlip, F::BitFlip],
+            if has_losses { 60 } else { 0 },
+        ),
+    ] {
+        faults.extend(kinds.iter().filter(|_| chance.percent(percent)));
+    }
+    faults
+}
+
+fn draw_ring(has_losses: bool, chance: &mut Chance) -> RingPlan {
+    use Deed as D;
+    let mut deeds = vec![D::Reorder];
+    let changes = chance.percent(60);
+    if changes {
+        deeds = vec![D::Join];
+        deeds.extend(
+            [D::Move, D::Move, D::Leave, D::Leave, D::Abort, D::Resize]
+                .iter()
+                .filter(|_| chance.percent(60)),
+        );
+        deeds.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && chance.percent(60)));
+    }
+    RingPlan {
+        gap_us: chance.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),
+        late_us_max: chance.pick(&[5_000, 100_000, 1_000_000]),
+        is_all: false,
+        deeds,
+        spares: if changes { chance.pick(&[1, 1, 2]) } else { 0 },
+    }
+}

@@ -1,0 +1,52 @@
+//! An answer rests on a majority, and shows only what is committed when it is given.
+//! Clients would notice a breach only if the leader fell just then.
+
+use torc_redis::{Memory, Reply};
+
+use crate::checkers::Violation;
+use crate::consistent::call::{Call, Fate, JOURNAL};
+use crate::consistent::members::Members;
+use crate::scenario::Scenario;
+
+/// Judges a call that has just ended.
+pub fn check(call: &Call, members: &mut Members, scenario: &Scenario) -> Result<(), Violation> {
+    if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
+        return Ok(());
+    }
+    if scenario.keeps_three_voters() && call.ended_us - call.began_us < 2 * scenario.network.delay_us.0 {
+        return Violation::new(
+            "acknowledged",
+            format!("no other voter can have been asked so quickly: {call}"),
+        );
+    }
+    if !call.is_read() && members.committed_us < call.began_us {
+        return Violation::new(
+            "acknowledged",
+            format!("its answer is in no entry, so a repeat would run: {call}"),
+        );
+    }
+    check_read(call, &mut members.records)
+}
+
+fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
+    let (Fate::Ran(place, answers), true) = (&call.fate, call.is_read()) else {
+        return Ok(());
+    };
+    committed.change_leader(None);
+    // No key has expired at this time.
+    committed.moment.time_ms = 0;
+    let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {
+        panic!("the journal is a list")
+    };
+    if *place > length as usize {
+        return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
+    }
+    let mut absent = call.orders.iter().zip(answers).filter(|pair| pair.1.is_empty());
+    if *place == length as usize && absent.any(|pair| committed.run(&["EXISTS", &pair.0.key]) != Reply::Integer(0)) {
+        return Violation::new(
+            "durable reads",
+            format!("a key is absent, and no deletion is committed: {call}"),
+        );
+    }
+    Ok(())
+}

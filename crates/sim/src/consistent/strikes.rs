@@ -1,0 +1,156 @@
+//! Whom a fault strikes, and when. Some strike the leader. Some lie in ambush for a moment at which a member is vulnerable.
+//!
+//! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any state by then.
+
+use torc_core::consistent::CopyView;
+
+use crate::consistent::{LOG, Run, view};
+use crate::scenario::FaultKind;
+use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
+use crate::world::{Alarm, Event};
+
+/// Tells such a moment by a member's copy before and after a step.
+pub type Moment = fn(CopyView, CopyView) -> bool;
+
+const MOMENTS: [Moment; 8] = [
+    |before, after| after.is_leading && after.last > before.last,
+    |before, after| after.is_leading && after.committed > before.committed,
+    |before, after| after.is_leading && !before.is_leading,
+    |before, after| after.term > before.term,
+    |before, after| after.applied > before.applied,
+    |before, after| after.is_voter != before.is_voter,
+    |before, after| after.is_whole != before.is_whole,
+    |_, after| !after.is_whole,
+];
+
+impl Run {
+    /// The time for the next fault has come.
+    pub(super) fn on_fault(&mut self) {
+        if self.world.now_us >= self.world.scenario.hostile_us {
+            return;
+        }
+        let (low, high) = self.world.scenario.fault_gap_us;
+        self.world.schedule(
+            self.world.now_us + self.chance.between(low, high),
+            Event::Outside(Alarm::Fault),
+        );
+        let anybody = self.chance.index(self.world.hosts.len());
+        match self.chance.below(5) {
+            0 | 1 => self.ambushes.push(self.chance.pick(&MOMENTS)),
+            2 => self.strike(self.leader().unwrap_or(anybody)),
+            _ => self.strike(anybody),
+        }
+    }
+
+    /// A member's copy has changed. An ambush strikes that member, or the leader on which it depends.
+    pub(super) fn on_change(&mut self, host: usize, before: CopyView, after: CopyView) {
+        if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
+            self.ambushes.swap_remove(at);
+            let victim = self.leader().filter(|_| self.chance.percent(30));
+            self.strike(victim.unwrap_or(host));
+        }
+    }
+
+    /// The operator does its next deed, which may be to lose a node.
+    pub(super) fn change_ring(&mut self) {
+        let wanted: Vec<usize> = self.world.standing(Standing::Wanted).collect();
+        self.operator.may_lose = self.harmed_at.is_none();
+        self.operator.change_ring(&mut self.world);
+        if let Some(host) = wanted
+            .into_iter()
+            .find(|host| self.world.hosts[*host].standing != Standing::Wanted)
+        {
+            self.note_loss(host);
+        }
+    }
+
+    /// A host that has dropped its log and still has records may crash.
+    pub(super) fn interrupt_clearing(&mut self, host: usize) {
+        let (scenario, disk) = (&self.world.scenario, &self.world.hosts[host].disk);
+        let is_clearing = disk.durable().logs.get(&LOG).is_some_and(|log| log.head.len() == 1);
+        if is_clearing && self.world.now_us < scenario.hostile_us && !scenario.is_calm() && self.chance.percent(3) {
+            self.world.kill(host, Death::Machine, 10_000);
+        }
+    }
+
+    fn leader(&self) -> Option<usize> {
+        let reign = |host| Some((view(host, &self.world)?.copy.filter(|copy| copy.is_leading)?.term, host));
+        (0..self.world.hosts.len()).filter_map(reign).max().map(|reign| reign.1)
+    }
+
+    fn strike(&mut self, host: usize) {
+        let (kind, down_us) = (
+            self.chance.pick(&self.world.scenario.faults),
+            self.chance.log_between(1_000, 6_000_000),
+        );
+        match kind {
+            FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.harmed_at.is_some() => {}
+            FaultKind::Wipe if self.world.hosts[host].node.is_some() && self.world.is_ring_known_beside(host) => {
+                self.world.kill(host, Death::Wipe, down_us);
+                self.note_loss(host);
+            }
+            FaultKind::Restore => self.restore(down_us),
+            FaultKind::BitFlip => self.damage(host),
+            // The group's time needs no clock to be right.
+            FaultKind::ClockJump => {
+                self.world.hosts[host].clock.offset_ms = self.chance.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000])
+            }
+            _ => {
+                if self.leader() == Some(host) {
+                    self.clients.only_reads_at = self.chance.percent(60).then_some(host);
+                }
+                self.world
+                    .trace
+                    .event(self.world.now_us, host, || format!("is struck by {kind:?}"));
+                self.faults.inflict(kind, host, down_us, &mut self.world);
+            }
+        }
+    }
+
+    /// Only peers that remember a later boot can tell a node that its disk is old.
+    fn restore(&mut self, down_us: u64) {
+        let (host, world) = (self.world.scenario.restored, &mut self.world);
+        let Some(copy) = &world.hosts[host].copy else {
+            world.hosts[host].copy = Some(world.hosts[host].disk.copy());
+            return world.kill(host, Death::Process, 10_000);
+        };
+        let remembers = |peer: usize| {
+            let memory = world.hosts[peer].disk.durable().peers.get(&world.hosts[host].id);
+            peer == host || memory.is_some_and(|memory| memory.incarnation > copy.incarnation)
+        };
+        let is_possible = world.hosts[host].node.is_some() && world.is_ring_known_beside(host);
+        if is_possible && world.standing(Standing::Wanted).all(remembers) {
+            world.restore(host, down_us);
+            self.note_loss(host);
+        }
+    }
+
+    /// Damages one record, or a file with many.
+    fn damage(&mut self, host: usize) {
+        let disk = &mut self.world.hosts[host].disk;
+        disk.sync_in_background();
+        let names = disk.all_names();
+        let from = &names[self.chance.index(names.len())..];
+        let Some(first) = from.first() else { return };
+        let last = self.chance.percent(40).then(|| &from[self.chance.index(from.len())]);
+        let is_done = match last {
+            Some(last) => disk.spoil(first, last),
+            None => disk.flip_bit(first),
+        };
+        if is_done {
+            self.world.trace.event(self.world.now_us, host, || {
+                format!("has damage from {first:?} to {last:?}")
+            });
+            self.harmed_at = Some(self.members.log.len() as u64);
+            if self.chance.percent(60) {
+                self.world.scrub(host);
+            }
+        }
+    }
+
+    fn note_loss(&mut self, host: usize) {
+        self.members.on_loss(host, self.world.hosts[host].id);
+        self.harmed_at = Some(self.members.log.len() as u64);
+    }
+}
