@@ -77,7 +77,7 @@ pub enum Input {
     },
     /// Somebody wants the cluster to be changed. It may get lost: the cluster shows what has become of it.
     Propose(Box<cluster::Command>),
-    /// The client of a blocking call has gone.
+    /// The client of a blocking call waits no longer. The outcome says whether the call had taken an element.
     Abandon(RequestId),
     /// A client publishes a message, which goes to all other nodes.
     Publish {

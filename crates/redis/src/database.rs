@@ -207,7 +207,7 @@ async fn pipeline(tx: &Tx, job: &Job) -> Result<()> {
     while let Some((place, words)) = commands.next() {
         tx.state().draft.is_single = place == 0 && commands.peek().is_none();
         tx.state().settle();
-        answer(tx, &tx.call(&words).await, 0)?;
+        answer(tx, job, &tx.call(&words).await, 0)?;
         let draft = &tx.state().draft;
         if draft.replies.bytes() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK {
             break;
@@ -220,7 +220,7 @@ async fn transaction(tx: &Tx, job: &Job) -> Result<()> {
     tx.state().settle();
     for (key, revision) in job.watched() {
         if !watch::is_unchanged(tx, &key, revision).await? {
-            return answer(tx, &Reply::NilArray, 0);
+            return answer(tx, job, &Reply::NilArray, 0);
         }
     }
     // A full disk refuses the whole. Otherwise a transaction that moves something would only take it away.
@@ -234,14 +234,18 @@ async fn transaction(tx: &Tx, job: &Job) -> Result<()> {
     }
     tx.state().draft.replies.begin_array(job.count());
     for words in job.commands() {
-        answer(tx, &tx.call(&words).await, 1)?;
+        answer(tx, job, &tx.call(&words).await, 1)?;
     }
     Ok(())
 }
 
-fn answer(tx: &Tx, reply: &Reply, depth: usize) -> Result<()> {
+fn answer(tx: &Tx, job: &Job, reply: &Reply, depth: usize) -> Result<()> {
     tx.check_writes()?;
     let draft = &mut tx.state().draft;
     let bytes_max = DONE_BYTES_MAX - draft.written_bytes();
-    draft.replies.push(reply, depth, bytes_max)
+    let pushed = draft.replies.push(reply, depth, bytes_max.min(job.room()));
+    if draft.replies.bytes() > job.room() && job.room() < bytes_max {
+        return Err(Error::NO_ROOM);
+    }
+    pushed
 }

@@ -5,7 +5,7 @@
 //! command:  count of words | word...
 //! ```
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
 use crate::codec::{Reader, put_bytes, put_number};
 use crate::limits::{JOB_BYTES_MAX, WORDS_MAX};
@@ -13,6 +13,9 @@ use crate::table::{Spec, find};
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
+/// The other bits of the flags limit the replies to 2^n bytes, unless they are 0.
+const ROOM_SHIFT: u32 = 2;
+const ROOM_BITS_MAX: u8 = 31;
 
 /// A pipeline or a transaction, encoded.
 ///
@@ -32,7 +35,7 @@ impl Job {
 
     /// Checks a job that another node has sent.
     pub fn from_bytes(bytes: Bytes) -> Option<Self> {
-        if bytes.len() > JOB_BYTES_MAX || *bytes.first()? > MAY_WRITE | TRANSACTION {
+        if bytes.len() > JOB_BYTES_MAX || bytes.first()? >> ROOM_SHIFT > ROOM_BITS_MAX {
             return None;
         }
         let job = Self(bytes);
@@ -51,6 +54,23 @@ impl Job {
     /// False if running the job twice does no harm. It may still delete expired keys.
     pub fn may_write(&self) -> bool {
         self.0[0] & MAY_WRITE != 0
+    }
+
+    /// Limits the replies to so many bytes, rounded down to a power of two. The command or transaction that exceeds
+    /// them is taken back, and the job ends before it. So this job may end without any reply.
+    pub fn set_room(&mut self, bytes: usize) {
+        let bits = (bytes.max(2).ilog2() as u8).min(ROOM_BITS_MAX);
+        let mut job = BytesMut::from(std::mem::take(&mut self.0));
+        job[0] = job[0] & (MAY_WRITE | TRANSACTION) | bits << ROOM_SHIFT;
+        self.0 = job.freeze();
+    }
+
+    /// The bytes of replies for which the caller has room.
+    pub fn room(&self) -> usize {
+        match self.0[0] >> ROOM_SHIFT {
+            0 => usize::MAX,
+            bits => 1 << bits,
+        }
     }
 
     /// True for MULTI and EXEC.

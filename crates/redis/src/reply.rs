@@ -166,6 +166,9 @@ impl Encoder {
     pub fn fail_at(&mut self, bytes: usize, error: Error) {
         self.out.truncate(bytes);
         self.out.shrink_to_fit();
+        if error == Error::NO_ROOM {
+            return;
+        }
         if let Reply::Error(text) = error.into() {
             self.text(b'-', &text);
         }

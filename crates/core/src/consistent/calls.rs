@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_redis::{CallId, Job};
+use torc_redis::{CallId, JOB_BYTES_MAX, Job};
 
 use crate::command::Call;
 use crate::consistent::talk::{Answer, Ask};
@@ -41,6 +41,8 @@ struct Pending {
     /// The answer may take so much longer, in milliseconds.
     timeout_ms: u64,
     attempts: u64,
+    /// The client waits no longer, and `job` is empty.
+    is_given_up: bool,
     /// When it is sent again; `None` if it is to be sent now.
     again_at: Option<Time>,
 }
@@ -75,6 +77,11 @@ impl Calls {
 
     /// A client asks.
     pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        if call.job.as_bytes().len() > JOB_BYTES_MAX {
+            // The leader would take it for a broken message.
+            let words = format!("a command in a consistent bucket may have {JOB_BYTES_MAX} bytes; split it");
+            return refuse(origin, Cause::BadRequest(words), site);
+        }
         let is_full = match call.wait_ms {
             0 => self.len() - self.blocking.len() >= CALLS_MAX,
             _ => self.blocking.len() >= WAITERS_MAX,
@@ -100,6 +107,7 @@ impl Calls {
             wait_ends: now,
             timeout_ms: now.ms_until(deadline),
             attempts: 0,
+            is_given_up: false,
             again_at: None,
         });
         self.renew(slot, now);
@@ -160,6 +168,9 @@ impl Calls {
         }) else {
             return;
         };
+        if pending.is_given_up && !matches!(&answer, Answer::Done(replies) if !replies.0.is_empty()) {
+            return self.end(call.slot, given_up(), site);
+        }
         match answer {
             Answer::TimedOut(_) if site.now.time < pending.waits_until && !active(Mutant::WaitEndsEarly) => {
                 self.renew(call.slot, site.now.time)
@@ -203,11 +214,22 @@ impl Calls {
         is_late
     }
 
-    /// The client of a blocking request has gone. Gives the call, and the node where it may wait.
+    /// The client of a blocking request waits no longer. Gives the call, and the node where it may wait.
+    ///
+    /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets the stored
+    /// answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
     pub fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
         let slot = *self.blocking.get(&request)?;
-        let (caller, number) = (self.caller, self.slots[slot as usize].as_ref()?.number);
-        self.fail(slot, Cause::Unavailable("the wait was given up".into()), site);
+        let pending = self.slots[slot as usize].as_mut()?;
+        let (caller, number) = (self.caller, pending.number);
+        if pending.certainty() == Certainty::NotApplied {
+            self.end(slot, given_up(), site);
+        } else {
+            pending.job = pending.job.after(pending.job.count());
+            pending.wait_ends = pending.wait_ends.min(site.now.time);
+            (pending.is_given_up, pending.again_at) = (true, None);
+            self.unsent.push(slot);
+        }
         Some((self.sent_to?.2, CallId { caller, slot, number }))
     }
 
@@ -246,6 +268,10 @@ impl Pending {
             Certainty::NotApplied
         }
     }
+}
+
+fn given_up() -> Outcome {
+    Outcome::Failed(Failure::refused(Cause::Unavailable("the wait was given up".into())))
 }
 
 /// Ends a call of which nothing was done.

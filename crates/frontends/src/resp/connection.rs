@@ -46,6 +46,11 @@ pub struct Connection {
     slots: Slots,
     reply_size: ReplySize,
     gathered: Option<Gathered>,
+    /// How long the replies of its jobs were of late.
+    job_size: ReplySize,
+    /// Taken for the replies of the job under way.
+    reserved_bytes: usize,
+    has_given_up: bool,
     backlog: Backlog,
     output: BytesMut,
     /// Replies on their way into a slot.
@@ -78,6 +83,9 @@ impl Connection {
             slots: Slots::default(),
             reply_size: ReplySize::default(),
             gathered: None,
+            job_size: ReplySize::NOTHING,
+            reserved_bytes: 0,
+            has_given_up: false,
             backlog: Backlog::default(),
             output: BytesMut::new(),
             scratch: BytesMut::new(),

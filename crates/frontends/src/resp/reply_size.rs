@@ -19,6 +19,9 @@ impl Default for ReplySize {
 }
 
 impl ReplySize {
+    /// Expects nothing until a reply has come.
+    pub const NOTHING: Self = Self { bytes: 0 };
+
     /// The length to expect.
     pub fn bytes(self) -> usize {
         self.bytes

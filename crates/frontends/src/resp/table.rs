@@ -158,7 +158,7 @@ static OWN: &[CommandSpec] = &[
     spec("torc.quorum", 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
     spec("torc.use", 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
     spec("publish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish, "Sends a message to the subscribers at all nodes"),
-    spec("spublish", 3, FAST | IN_TURN, NONE, "pubsub", messages::publish, "PUBLISH to a shard channel"),
+    spec("spublish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish, "PUBLISH to a shard channel"),
     spec("pubsub", -2, 0, NONE, "pubsub", messages::pubsub, "About the subscriptions at this node"),
     spec("subscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to channels"),
     spec("psubscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to patterns"),

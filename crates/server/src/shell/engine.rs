@@ -30,6 +30,7 @@ use super::hot_keys::HotKeys;
 use super::links::{Links, Postponed, Resumed};
 use super::measures::{Measures, Operation};
 use super::notices;
+use super::published::Published;
 use super::steering::Decisions;
 use super::waiters::{Slots, Subject, Waiter, Waiting, may_block};
 
@@ -46,6 +47,8 @@ pub struct Engine {
     pub hot_keys: HotKeys,
     /// What requests wait for of the cluster group.
     pub decisions: Decisions,
+    /// Messages for this node's subscribers.
+    pub published: Rc<Published>,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Messages that found too long a queue, for whoever waits for them.
@@ -74,6 +77,7 @@ impl Engine {
             measures: Measures::default(),
             hot_keys: HotKeys::default(),
             decisions: Decisions::default(),
+            published: Rc::new(Published::new(Arc::clone(&common.clients.channels))),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),
@@ -94,6 +98,7 @@ impl Engine {
     /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
+        self.published.begin_turn();
         self.share.holds(self.node.room_taken());
         self.node.set_room(self.share.may_hold());
     }
@@ -357,9 +362,7 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
-                    Effect::Published { channel, message } => {
-                        self.common.clients.channels.deliver(&channel, &message);
-                    }
+                    Effect::Published { channel, message } => self.published.put(&channel, &message),
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }

@@ -22,6 +22,7 @@ mod metrics;
 mod notices;
 mod outgoing;
 mod peers;
+mod published;
 mod resp;
 mod scaling;
 mod shards;
@@ -172,6 +173,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let Ports { peers, http, redis } = ports;
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
+    tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(keep_time(Rc::clone(shell)));
     steering::start(shell);
     let membership = Membership::start(shell, peers);

@@ -109,12 +109,9 @@ impl Talk {
         }
         self.connection.may_hold(self.client.may_hold());
         let polled = self.talk(context);
-        // A blocked client that must go gets no error: workers end on an unknown error, but connect again after a close.
-        if self.connection.is_blocked() && !self.client.has_outcomes() {
-            let must_go = self.client.ending() != Ending::Never && self.connection.output().is_empty();
-            if must_go || self.has_hung_up(context) {
-                return Poll::Ready(Ok(()));
-            }
+        if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
+            self.connection.give_up_wait();
+            self.shard.abandon(&self.client);
         }
         self.give_back_buffers();
         for _ in 0..self.connection.take_without_room() {
@@ -192,7 +189,8 @@ impl Talk {
             }
             self.looks = 0;
             match self.read(context, room)? {
-                Poll::Ready(0) => return Poll::Ready(Ok(())),
+                // The client may have closed only its own direction, and still read.
+                Poll::Ready(0) => self.client.end(),
                 Poll::Ready(_) => {}
                 Poll::Pending => return Poll::Pending,
             }

@@ -1,5 +1,7 @@
 //! Redis clients that wait for other clients: blocking commands and subscriptions, across shards and nodes.
 
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
@@ -27,6 +29,23 @@ fn blocked(node: &Node, commands: &str) -> Resp {
 
 fn words(line: &str) -> Reply {
     Reply::Array(line.split(' ').map(Reply::bulk).collect())
+}
+
+/// Each of them lost the element whose pop was being committed.
+fn stop_under_busy_workers(node: &mut Node, producer: &mut Resp) {
+    const ELEMENTS: i64 = 5_000;
+    producer.call(&format!("RPUSH busy{}", " x".repeat(ELEMENTS as usize)));
+    let work = |mut worker: Resp| {
+        let popped = std::iter::from_fn(move || worker.try_call(&[b"BRPOP", b"busy", b"0"]).ok());
+        std::thread::spawn(|| popped.inspect(|reply| assert_eq!(*reply, words("busy x"))).count() as i64)
+    };
+    let workers = [(); 8].map(|()| work(strong(node)));
+    eventually("work has begun", Duration::from_secs(20), || {
+        producer.call("LLEN busy") != Reply::Integer(ELEMENTS)
+    });
+    node.stop();
+    let popped: i64 = workers.map(|worker| worker.join().expect("only elements")).iter().sum();
+    assert_eq!(producer.call("LLEN busy"), Reply::Integer(ELEMENTS - popped));
 }
 
 #[test]
@@ -65,7 +84,7 @@ fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
     }
 
     let mut worker = blocked(&cluster[1], "BLPOP jobs 0");
-    cluster[1].stop();
+    stop_under_busy_workers(&mut cluster[1], &mut producer);
     assert!(cluster[1].log().contains("stopped cleanly"));
     assert!(worker.reply().is_err(), "the connection ends without a reply");
 }
@@ -90,4 +109,31 @@ fn waiting_is_not_idling_but_a_subscriber_must_read() {
     let mut publish = || producer.try_call(&[b"PUBLISH", b"news", &message]).expect("a reply");
     assert_eq!(publish(), Reply::Integer(1));
     assert!((0..100).any(|_| publish() == Reply::Integer(0)));
+}
+
+#[test]
+fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let mut listener = cluster[0].resp();
+    let (pattern, channel) = ("*".repeat(1_000), "c".repeat(1_000));
+    listener.call(&format!("PSUBSCRIBE {pattern}"));
+    // Two of these are a turn's work.
+    let messages = [0, 1, 2, 3, 4]
+        .map(|number| format!("PUBLISH {channel} {number}\r\n"))
+        .concat();
+    let mut stream = TcpStream::connect(cluster[0].resp_address()).expect("connected");
+    write!(stream, "SELECT 1\r\nMULTI\r\n{messages}EXEC\r\nINCRBY n 7\r\n").expect("sent");
+    stream.shutdown(Shutdown::Write).expect("half closed");
+    let mut replies = String::new();
+    stream.read_to_string(&mut replies).expect("read");
+    assert!(replies.ends_with(":7\r\n"), "{replies}");
+    for number in 0..5 {
+        assert_eq!(
+            listener.reply().expect("a message"),
+            words(&format!("pmessage {pattern} {channel} {number}"))
+        );
+    }
 }

@@ -16,6 +16,8 @@ pub struct Run {
     pub job: Job,
     /// How long its one command may block; 0 for all other jobs.
     pub wait_ms: u64,
+    /// The least room that its replies need, as far as earlier attempts have shown.
+    pub room_min: usize,
     /// What becomes of the replies.
     pub purpose: Purpose,
 }
@@ -42,6 +44,7 @@ impl Run {
             bucket,
             job,
             wait_ms: 0,
+            room_min: 0,
             purpose,
         }
     }

@@ -90,7 +90,8 @@ impl Channels {
     }
 
     /// The most steps that it takes to match a channel against all patterns.
-    pub(super) fn match_steps(&self, channel: &[u8]) -> usize {
+    #[must_use]
+    pub fn match_steps(&self, channel: &[u8]) -> usize {
         self.table().patterns_weight * (channel.len() + 1)
     }
 
@@ -120,7 +121,7 @@ impl Channels {
         if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
             if table.patterns_weight + weight(name) > PATTERNS_WEIGHT_MAX {
                 return Err(Refused::of(format!(
-                    "BUSY the patterns at this node may have {PATTERNS_WEIGHT_MAX} bytes from their first * on; use fewer, or SUBSCRIBE"
+                    "BUSY the patterns at this node may have {PATTERNS_WEIGHT_MAX} bytes from their first * or [ on; use fewer, or SUBSCRIBE"
                 )));
             }
             table.patterns_weight += weight(name);
@@ -154,7 +155,8 @@ fn held_by(name: &[u8]) -> usize {
     SUBSCRIPTION_BYTES + name.len()
 }
 
-/// The most steps that matching takes for each byte of a name: only what follows a star is tried again and again.
+/// The most steps that matching takes for each byte of a name: what follows a star is tried again and again, and a class is
+/// read whole.
 pub fn weight(pattern: &[u8]) -> usize {
-    memchr::memchr(b'*', pattern).map_or(1, |star| pattern.len() - star)
+    memchr::memchr2(b'*', b'[', pattern).map_or(1, |star| pattern.len() - star)
 }

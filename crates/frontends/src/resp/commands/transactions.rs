@@ -55,6 +55,9 @@ pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, catalog:
     {
         let owned = args.to_owned();
         transaction.bytes += owned.weight();
+        if bucket.is_some() && transaction.bytes > JOB_BYTES_MAX {
+            return Err(Refused::job_too_large("transaction"));
+        }
         if transaction.bytes > TRANSACTION_BYTES_MAX {
             return Err(Refused::of(format!(
                 "ERR a transaction may have {TRANSACTION_BYTES_MAX} bytes"

@@ -8,7 +8,7 @@ use crate::resp::call::Call;
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
 use crate::resp::refused::Refused;
-use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, SUBSCRIBED};
+use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::writer::Writer;
 
 impl Connection {
@@ -75,7 +75,10 @@ impl Connection {
         };
         match handler(&mut call) {
             Ok(plan) => {
-                self.find_room(is_front, length, false);
+                // Subscriptions have changed, and the client must learn it.
+                if !spec.has(NO_MULTI) {
+                    self.find_room(is_front, length, false);
+                }
                 self.place(plan, bytes, host);
             }
             Err(refused) => {

@@ -17,7 +17,7 @@ const AWAITED_MAX: usize = 64;
 /// connection takes no more input. It is less while all connections together hold much.
 const HELD_BYTES_MAX: usize = 16 << 20;
 /// A reply of so many bytes is sent whatever the others hold.
-const SHORT_REPLY_BYTES: usize = 16 << 10;
+pub(super) const SHORT_REPLY_BYTES: usize = 16 << 10;
 
 impl Connection {
     /// How much the connection may hold from now on. It starts less at a time if that is little, and long replies must fit.
@@ -44,7 +44,10 @@ impl Connection {
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let commands = self.slots.bytes() + self.gathered_bytes() + self.queued_bytes() + self.parser.held_bytes();
-        commands + self.output.len() + self.session.subscriber.as_ref().map_or(0, Subscriber::bytes)
+        commands
+            + self.reserved_bytes
+            + self.output.len()
+            + self.session.subscriber.as_ref().map_or(0, Subscriber::bytes)
     }
 
     /// How many replies have found no room since this was asked last.

@@ -1,19 +1,23 @@
 //! Commands for consistent buckets. A connection has one job under way at most, and commands that come meanwhile gather into
 //! the next. Each job is a barrier among the connection's slots, so its replies go straight to the output.
+//!
+//! The reply to a committed write is never dropped. So a job takes room for its replies before it starts, and the leader takes
+//! back a command whose reply needs more. That command is submitted again with more room, or refused if there is none.
 
 use bytes::Bytes;
 use torc_core::command::Command;
 use torc_core::id::BucketId;
-use torc_core::outcome::Outcome;
+use torc_core::outcome::{Cause, Failure, Outcome};
 use torc_redis::{JOB_BYTES_MAX, JobBuilder, Reply};
 
 use super::Connection;
-use super::backlog::Step;
+use super::backlog::{Backlog, Step};
+use super::held::SHORT_REPLY_BYTES;
 use crate::resp::answer::{Answer, Purpose, Run, keyspace_line};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::refused::{Refused, of_failure};
-use crate::resp::slots::{Order, ReplyLength, State};
+use crate::resp::slots::{Order, ReplyLength, Slots, State};
 use crate::resp::table::{BLOCKING, CommandSpec};
 use crate::resp::writer::{Protocol, Writer};
 
@@ -22,6 +26,8 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
+/// The room that a job asks for after a smaller one was not enough. The last holds any reply.
+const ROOMS: [usize; 4] = [256 << 10, 2 << 20, 8 << 20, 32 << 20];
 const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
 /// The next job. It stands behind all slots.
@@ -38,6 +44,12 @@ impl Connection {
         matches!(self.front_job(), Some((State::Running, run)) if run.wait_ms > 0)
     }
 
+    /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply: workers
+    /// end on an error that they don't know, but connect again after a close.
+    pub fn give_up_wait(&mut self) {
+        self.has_given_up = true;
+    }
+
     /// True if a job has waited for the client to read, and may start now.
     pub(super) fn has_job_to_start(&self) -> bool {
         matches!(self.front_job(), Some((State::Waiting(_), _))) && self.output.len() <= UNREAD_BYTES_MAX
@@ -51,10 +63,28 @@ impl Connection {
 
     /// Submits the job at the front, if it may start.
     pub(super) fn start_job(&mut self, host: &mut dyn Host) {
-        if let Some((_, run)) = self.front_job().filter(|_| self.has_job_to_start()) {
-            host.submit(Ticket(self.slots.ticket_of(0)), Command::Call(run.call()));
-            self.slots.slot(0).state = State::Running;
+        if !self.has_job_to_start() {
+            return;
         }
+        let (ticket, left) = (Ticket(self.slots.ticket_of(0)), self.bytes_left());
+        let slot = self.slots.slot(0);
+        let Answer::Job(run) = &mut slot.answer else { return };
+        // A pop may wait for ever, so it takes no room in advance. Each element goes to one client only.
+        let is_pop = run.wait_ms > 0 && run.job.may_write();
+        let expected = if run.wait_ms > 0 {
+            0
+        } else {
+            self.job_size.bytes().next_power_of_two()
+        };
+        let wanted = if is_pop { left } else { expected.max(run.room_min) };
+        run.job.set_room(wanted.min(left).max(SHORT_REPLY_BYTES));
+        self.reserved_bytes = if is_pop { 0 } else { run.job.room() - SHORT_REPLY_BYTES };
+        slot.state = State::Running;
+        host.submit(ticket, Command::Call(run.call()));
+    }
+
+    fn bytes_left(&self) -> usize {
+        self.held_bytes_max.saturating_sub(self.held_bytes())
     }
 
     /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
@@ -108,10 +138,21 @@ impl Connection {
 
     /// Takes the outcome of the job at the front.
     pub(super) fn settle_job(&mut self, run: Run, outcome: Outcome, host: &mut dyn Host) {
+        self.reserved_bytes = 0;
+        if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
+            (self.slots, self.gathered, self.backlog) = (Slots::default(), None, Backlog::default());
+            self.is_closing = true;
+            return;
+        }
         let protocol = self.slots.slot(0).protocol;
         self.slots.hold(0, run.held_bytes(), 0);
         let replies = self.replies_of(outcome, &run);
-        if let Some(rest) = self.on_replies(run, &replies, protocol) {
+        let rest = if replies.is_empty() {
+            self.on_too_little_room(run, protocol)
+        } else {
+            self.on_replies(run, &replies, protocol)
+        };
+        if let Some(rest) = rest {
             self.slots.hold(0, 0, rest.held_bytes());
             let slot = self.slots.slot(0);
             (slot.state, slot.answer) = (State::Waiting(None), Answer::Job(rest));
@@ -122,18 +163,33 @@ impl Connection {
         self.release(true, host);
     }
 
-    /// At least one reply, and no more than are due. A failure answers every command of the job.
+    /// The reply to the first command did not fit, and nothing was done.
+    fn on_too_little_room(&mut self, run: Run, protocol: Protocol) -> Option<Run> {
+        let (had, left) = (run.job.room(), self.bytes_left().saturating_sub(run.held_bytes()));
+        if let Some(room_min) = ROOMS.into_iter().find(|room| *room > had && left / 2 >= had) {
+            return Some(Run { room_min, ..run });
+        }
+        self.without_room += 1;
+        self.on_replies(
+            run,
+            &[Reply::error(of_failure(&Failure::refused(Cause::NoRoom)))],
+            protocol,
+        )
+    }
+
+    /// No more replies than are due. A failure answers every command of the job.
     fn replies_of(&mut self, outcome: Outcome, run: &Run) -> Vec<Reply> {
         let due = run.replies_due();
         if let Outcome::Failed(failure) = &outcome {
             return vec![Reply::error(of_failure(failure)); due];
         }
-        if let Outcome::Replies(replies, answered) = outcome
-            && let Some(replies) = replies.decode().filter(|replies| (1..=due).contains(&replies.len()))
+        if let Outcome::Replies(encoded, answered) = outcome
+            && let Some(replies) = encoded.decode().filter(|replies| replies.len() <= due)
         {
             if run.job.may_write() {
                 self.session.last_written_at = answered.answered;
             }
+            self.job_size.note(encoded.0.len());
             return replies;
         }
         vec![Reply::error(MISFIT); due]
@@ -141,15 +197,17 @@ impl Connection {
 
     /// Writes what the client gets. Answers the job that must follow in the same slot.
     fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol) -> Option<Run> {
-        let has_changed = run.job.may_write();
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
             (Purpose::Pipeline(due), _) => {
                 for reply in replies {
-                    self.write_reply(reply, protocol, has_changed);
+                    Writer { out, protocol }.reply(reply);
                 }
                 let left = due - replies.len();
-                return (left > 0).then(|| Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left)));
+                return (left > 0).then(|| Run {
+                    room_min: ROOMS[0],
+                    ..Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left))
+                });
             }
             (Purpose::Watch(keys), Reply::Integer(revision)) => {
                 self.session
@@ -173,16 +231,9 @@ impl Connection {
                 Writer { out, protocol }.verbatim(&(text + &line));
             }
             (Purpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
-            (_, reply) => self.write_reply(reply, protocol, has_changed),
+            (_, reply) => Writer { out, protocol }.reply(reply),
         }
         None
-    }
-
-    fn write_reply(&mut self, reply: &Reply, protocol: Protocol, has_changed: bool) {
-        let out = &mut self.output;
-        let start = out.len();
-        Writer { out, protocol }.reply(reply);
-        self.find_room(true, start, has_changed);
     }
 
     /// A transaction is committed. The connection's own commands in it run now, between the replies of the others.

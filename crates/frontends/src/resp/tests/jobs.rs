@@ -2,9 +2,10 @@
 
 use torc_core::command::{Call, Command};
 use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use torc_redis::{Replies, Reply};
+use torc_redis::{JOB_BYTES_MAX, Job, Replies, Reply};
 
 use super::node::{Client, command};
+use crate::resp::{Host, Ticket};
 
 fn client() -> Client {
     let mut client = Client::new();
@@ -74,12 +75,51 @@ fn the_rest_of_a_job_waits_until_the_client_has_read() {
     let mut counts = String::new();
     while client.connection.in_flight() > 0 {
         client.settle();
-        assert!(client.connection.held_bytes() < 2 << 20);
+        assert!(client.connection.held_bytes() < 4 << 20);
         counts.extend(client.taken().lines().filter(|line| line.starts_with(':')));
         assert_eq!(client.connection.can_go_on(), client.connection.in_flight() > 0);
         client.give(b"");
     }
     assert_eq!(counts, ":1:2:3:4:5:6:7:8");
+}
+
+/// A pop was committed, its reply found no room, and the elements were gone.
+#[test]
+fn a_command_whose_reply_finds_no_room_is_refused_and_has_done_nothing() {
+    let mut client = client();
+    pipeline(&mut client, &format!("RPUSH q {}", "x".repeat(300_000)));
+    client.connection.may_hold(100_000);
+    for pop in ["LPOP q", "BLPOP q 0", "MULTI; PING; LPOP q; EXEC"] {
+        let answers = pipeline(&mut client, &format!("{pop}; LLEN q"));
+        assert!(
+            answers.contains("-BUSY ") && answers.ends_with("|:1|"),
+            "{pop}: {answers:.200}"
+        );
+    }
+    client.connection.may_hold(usize::MAX);
+    client.give(b"INCR n\r\nLPOP q\r\n");
+    client.settle_nth(0);
+    assert!(
+        client.connection.held_bytes() > 200_000,
+        "room is taken before the reply comes"
+    );
+    client.settle();
+    assert!(client.taken().starts_with(":1\r\n$300000\r\n"));
+    client.story("INCR n => :2\nLLEN q => :0");
+}
+
+/// The leader took such a job for a broken message, and closed the link again and again.
+#[test]
+fn the_core_refuses_a_job_above_the_limit() {
+    let mut client = client();
+    client.story("GET k => $-1");
+    let job = Job::of(&[b"ECHO", &vec![0; JOB_BYTES_MAX]]);
+    let call = Call {
+        job,
+        ..calls(&client)[0].clone()
+    };
+    client.world.submit(Ticket(0), Command::Call(call));
+    assert!(matches!(client.world.run_one(), Some((_, Outcome::Failed(_)))));
 }
 
 #[test]
@@ -89,7 +129,6 @@ fn a_job_that_fails_answers_each_of_its_commands() {
     for (outcome, prefix) in [
         (late(Certainty::NotApplied), "-NOREPLICAS"),
         (late(Certainty::Unknown), "-UNKNOWN"),
-        (misfit(0), "-UNKNOWN"),
         (misfit(3), "-UNKNOWN"),
     ] {
         client.give(b"INCR a\r\nINCR b\r\nPING\r\n");

@@ -75,6 +75,7 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
     let (_, [mut costly, mut speaker]) = two_clients(usize::MAX);
     let refused = (0..20).find(|number| costly.ask(&format!("PSUBSCRIBE *{number:01000}")).starts_with("-BUSY "));
     assert_eq!(refused, Some(16));
+    assert!(costly.ask(&format!("PSUBSCRIBE [{:01000}]", 0)).starts_with("-BUSY "));
 
     // Each of these messages may take long, so other clients have their turn in between.
     speaker.give(format!("PUBLISH {:0100} m\r\n", 0).repeat(2).as_bytes());
@@ -83,6 +84,19 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
         assert_eq!(speaker.connection.can_go_on(), goes_on);
         speaker.give(b"");
     }
+}
+
+#[test]
+fn subscriptions_are_confirmed_while_room_is_short() {
+    let mut client = Client::new();
+    client.connection.may_hold(1_000);
+    assert_eq!(
+        client
+            .ask(&format!("SUBSCRIBE{}", " c".repeat(900)))
+            .matches(":1")
+            .count(),
+        900
+    );
 }
 
 #[test]

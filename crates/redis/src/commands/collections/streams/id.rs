@@ -30,7 +30,7 @@ impl Id {
 
     /// Reads one of the two numbers.
     pub fn half(digits: &[u8]) -> Result<u64> {
-        number::cursor(digits).filter(|_| !digits.is_empty()).ok_or(INVALID)
+        number::cursor(digits).ok_or(INVALID)
     }
 
     pub fn of(entry: &Entry) -> Result<Id> {

@@ -28,6 +28,7 @@ pub const SPECS: &[Spec] = &[
     spec!("xrevrange", -4, READ, ONE, "stream", read::xrange, "XRANGE, the newest first", End::High),
     spec!("xread", -4, READ, NONE, "stream", read::xread, "Reads the entries after an id, or waits for one")
         .blocking(read::wait_of),
+    spec!("torc.xlast", 2, READ | FAST, ONE, "torc", read::last_id, "The id of a stream's newest entry, or 0"),
     refused("xgroup"), refused("xreadgroup"), refused("xack"), refused("xpending"), refused("xclaim"),
     refused("xautoclaim"), refused("xinfo"), refused("xsetid"),
 ];

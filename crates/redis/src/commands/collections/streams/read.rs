@@ -66,6 +66,14 @@ pub async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
+pub async fn last_id(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    match stream.len().checked_sub(1) {
+        Some(last) => Ok(Id::of(&stream.sequence.at(last).await?)?.reply()),
+        None => Ok(Reply::bulk("0")),
+    }
+}
+
 pub fn wait_of(words: &[Bytes]) -> Option<u64> {
     Request::parse(words).ok()?.wait_ms
 }
@@ -78,7 +86,7 @@ pub fn pin_job(words: &[Bytes]) -> Option<Job> {
     let request = Request::parse(words).ok().filter(|request| request.wait_ms.is_some())?;
     let mut job = JobBuilder::transaction(&[]);
     for (key, _) in request.keys.iter().zip(request.ids).filter(|(_, id)| id.is("$")) {
-        job.push([b"xrevrange", &key[..], b"+", b"-", b"count", b"1"]);
+        job.push([b"torc.xlast", &key[..]]);
     }
     (job.commands() > 0).then(|| job.finish())
 }
@@ -91,8 +99,8 @@ pub fn pinned(words: &[Bytes], reply: &Reply) -> Vec<Bytes> {
     let ids_at = words.len() - Request::parse(words).map_or(0, |request| request.ids.len());
     let mut words = words.to_vec();
     for (word, newest) in words[ids_at..].iter_mut().filter(|id| id.is("$")).zip(items(reply)) {
-        *word = match items(newest).first().map(items) {
-            Some([Reply::Bulk(id), _]) => id.clone(),
+        *word = match newest {
+            Reply::Bulk(id) => id.clone(),
             _ => Bytes::from_static(b"0"),
         };
     }
