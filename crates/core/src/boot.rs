@@ -150,11 +150,7 @@ impl Boots {
         let memory = remember(known, boot);
         let reply = BootReply {
             nonce: boot.nonce,
-            highest_before: if known.nonce == boot.nonce {
-                known.before
-            } else {
-                known.incarnation
-            },
+            highest_before: highest_before(&known, boot),
             regressed: !boot.settled && (is_foreign(&known, boot) || is_behind),
             reaped: boot.must_learn.then(|| Generations {
                 known: numbers(site, |generation| generation.pinned),
@@ -297,12 +293,22 @@ fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
     {
         *free = boot.nonce;
     }
-    let is_new = known.nonce != boot.nonce;
     PeerMemory {
         incarnation: boot.incarnation,
         nonce: boot.nonce,
-        before: if is_new { known.incarnation } else { known.before },
+        before: highest_before(&known, boot),
         heard,
+    }
+}
+
+/// The highest number of the peer's earlier boots. While its disk lacks some of them, later ones that it knows don't count: the
+/// peer learns from the number what it may have forgotten, even if it restarts before it has settled.
+fn highest_before(known: &PeerMemory, boot: &Boot) -> u64 {
+    let follows_last = boot.incarnation > known.incarnation && boot.lineage.contains(&known.nonce);
+    if known.nonce == boot.nonce || (follows_last && is_foreign(known, boot)) {
+        known.before
+    } else {
+        known.incarnation
     }
 }
 
@@ -386,6 +392,14 @@ mod tests {
         ]);
         assert_eq!((known.incarnation, known.before, known.nonce), (5, 2, 15));
         assert_eq!(known.heard, [15, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_restart_does_not_make_a_forgotten_boot_more_recent() {
+        // This peer missed that the disk was replaced. It named boot 5, and the node gave up the sound seat of that boot.
+        let known = after(&[(boot(1, &[11], false), false), (boot(5, &[21, 25], false), true)]);
+        assert_eq!(highest_before(&known, &boot(6, &[21, 25, 26], false)), 1);
+        assert_eq!(highest_before(&known, &boot(6, &[21, 36], false)), 5);
     }
 
     #[test]
