@@ -1,10 +1,11 @@
 //! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long searches, which
 //! must pass before an issue is called resolved.
 //!
-//! Two things run at a time: process tests mostly wait, and lints need no more than the processor. A failed step does not
+//! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
 
 mod clients;
+mod programs;
 mod steps;
 mod test_count;
 

@@ -1,11 +1,13 @@
 //! The steps of `cargo xtask ci`, and what runs beside what.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 
+use super::programs::{Kind, Program};
 use super::test_count::TestCount;
 use super::{Round, clients};
 use crate::simulator::Job;
@@ -50,15 +52,9 @@ pub const PLAN: &[Round] = &[
                 step("clippy", &[], clippy),
                 step("docs", &[], docs),
                 step("deny", &[], deny),
+                step("sweep", &["build"], sweep),
             ],
         ],
-        is_long: false,
-    },
-    Round {
-        lanes: &[&[
-            step("simulator", &["build"], simulator_tests),
-            step("sweep", &["build"], sweep),
-        ]],
         is_long: false,
     },
     Round {
@@ -71,8 +67,7 @@ pub const PLAN: &[Round] = &[
     },
 ];
 
-/// All tests but the simulator's, which need an optimised build as its sweep does.
-const TESTS: &[&str] = &["test", "--workspace", "--exclude", "torc-sim", "--locked"];
+const TESTS: &[&str] = &["test", "--workspace", "--locked"];
 
 fn cargo(root: &Path) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -82,14 +77,33 @@ fn cargo(root: &Path) -> Command {
 
 /// Runs cargo beside another step: its words would be mixed with the other's.
 fn cargo_aside(root: &Path, name: &str, command: &mut Command) -> anyhow::Result<()> {
+    children::run_aside(command, &output_file(root, name)?, STEP_TIME_MAX)
+}
+
+fn output_file(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let folder = root.join("target/ci");
     std::fs::create_dir_all(&folder)?;
-    children::run_aside(command, &folder.join(name).with_extension("txt"), STEP_TIME_MAX)
+    Ok(folder.join(name).with_extension("txt"))
 }
 
 fn build(root: &Path) -> anyhow::Result<String> {
-    children::run(cargo(root).args(TESTS).arg("--no-run"), STEP_TIME_MAX)?;
-    Ok(String::new())
+    Ok(format!(": {} programs", built(root)?.len()))
+}
+
+/// Builds the tests and the simulator, once for all steps.
+fn built(root: &Path) -> anyhow::Result<&'static [Program]> {
+    static BUILT: OnceLock<Vec<Program>> = OnceLock::new();
+    if let Some(programs) = BUILT.get() {
+        return Ok(programs);
+    }
+    let messages = output_file(root, "build")?;
+    let mut command = cargo(root);
+    command
+        .args(TESTS)
+        .args(["--no-run", "--message-format", "json-render-diagnostics"]);
+    children::run(command.stdout(std::fs::File::create(&messages)?), STEP_TIME_MAX)?;
+    let messages = std::fs::read_to_string(messages)?;
+    Ok(BUILT.get_or_init(|| messages.lines().filter_map(Program::read).collect()))
 }
 
 fn fmt(root: &Path) -> anyhow::Result<String> {
@@ -103,13 +117,41 @@ fn tidy_step(root: &Path) -> anyhow::Result<String> {
 }
 
 fn tests(root: &Path) -> anyhow::Result<String> {
-    let mut command = cargo(root);
-    command.args(TESTS).arg("--no-fail-fast");
-    let (output, ended) = children::run_and_read(&mut command, STEP_TIME_MAX)?;
+    let programs = built(root)?;
+    let run_all = |kind: Kind| -> anyhow::Result<Vec<_>> {
+        let of_kind = programs.iter().filter(|program| program.kind == kind);
+        of_kind.map(run_tests).collect()
+    };
+    let (waiting, computing) = std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| run_all(Kind::ProcessTests));
+        let computing = run_all(Kind::Tests);
+        (waiting.join().expect("it returns its errors"), computing)
+    });
+    let (output, endings): (String, Vec<_>) = waiting?.into_iter().chain(computing?).unzip();
     let count = TestCount::read(&output);
-    ended.with_context(|| format!("{} tests failed", count.failed))?;
+    let errors: Vec<String> = endings
+        .into_iter()
+        .filter_map(|ended| Some(format!("{:#}", ended.err()?)))
+        .collect();
+    ensure!(
+        errors.is_empty(),
+        "{} tests failed: {}",
+        count.failed,
+        errors.join("; ")
+    );
     count.check(&root.join("xtask/tests_minimum.txt"))?;
     Ok(format!(": {} tests passed, {} ignored", count.passed, count.ignored))
+}
+
+/// What the tests of one program said, and how it ended.
+fn run_tests(program: &Program) -> anyhow::Result<(String, anyhow::Result<()>)> {
+    let mut command = program.command();
+    if program.kind == Kind::Tests {
+        // More threads than processors would only starve the nodes of the process tests.
+        command.env_remove("RUST_TEST_THREADS");
+    }
+    let (output, ended) = children::run_and_read(&mut command, STEP_TIME_MAX)?;
+    Ok((output, ended.with_context(|| program.package.display().to_string())))
 }
 
 fn clippy(root: &Path) -> anyhow::Result<String> {
@@ -141,6 +183,7 @@ fn docs(root: &Path) -> anyhow::Result<String> {
         "--locked",
     ]);
     cargo_aside(root, "docs", command.env("RUSTDOCFLAGS", "-D warnings"))?;
+    cargo_aside(root, "doc-tests", cargo(root).args(TESTS).arg("--doc"))?;
     Ok(String::new())
 }
 
@@ -163,15 +206,12 @@ fn deny(root: &Path) -> anyhow::Result<String> {
     Ok(String::new())
 }
 
-fn simulator_tests(root: &Path) -> anyhow::Result<String> {
-    let mut command = cargo(root);
-    command.args(["test", "--profile", "fast", "--package", "torc-sim", "--locked"]);
-    children::run(&mut command, STEP_TIME_MAX)?;
-    Ok(String::new())
-}
-
+/// The build of the tests is quick enough for a few seeds.
 fn sweep(root: &Path) -> anyhow::Result<String> {
-    simulate(root, Job::Sweep, SWEEP_SEEDS)?;
+    let simulator = built(root)?.iter().find(|program| program.kind == Kind::Simulator);
+    let simulator = simulator.context("the build of the tests has not made `torc-sim`")?;
+    let words = ["sweep", "--seeds", &SWEEP_SEEDS.to_string()];
+    children::run(simulator.command().args(words), STEP_TIME_MAX)?;
     Ok(format!(": {SWEEP_SEEDS} seeds"))
 }
 

@@ -1,0 +1,53 @@
+//! The programs that the build of the tests makes. They are started without cargo: it would run one after another, and would
+//! wait for the lints, which hold its lock.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+
+/// What a program is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kind {
+    /// Tests that start real nodes, and mostly wait for them.
+    ProcessTests,
+    /// Any other tests.
+    Tests,
+    /// `torc-sim`.
+    Simulator,
+}
+
+/// See the module.
+pub struct Program {
+    pub kind: Kind,
+    pub path: PathBuf,
+    /// The folder of its package.
+    pub package: PathBuf,
+}
+
+impl Program {
+    /// The program that a line of cargo's `--message-format json` names, if it is of one of the kinds.
+    pub fn read(line: &str) -> Option<Self> {
+        let message: Value = serde_json::from_str(line).ok()?;
+        let path = message["executable"].as_str()?.into();
+        let mut package = PathBuf::from(message["manifest_path"].as_str()?);
+        package.pop();
+        let target = &message["target"];
+        let kind = match message["profile"]["test"].as_bool()? {
+            true if target["kind"][0] == "test" && package.ends_with("server") => Kind::ProcessTests,
+            true => Kind::Tests,
+            false if target["name"] == "torc-sim" => Kind::Simulator,
+            false => return None,
+        };
+        Some(Self { kind, path, package })
+    }
+
+    /// Runs it in the folder where cargo would.
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.path);
+        command
+            .current_dir(&self.package)
+            .env("CARGO_MANIFEST_DIR", &self.package);
+        command
+    }
+}
