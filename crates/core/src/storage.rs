@@ -63,6 +63,8 @@ pub enum StoreOp {
         writes: Vec<Write>,
         /// When to answer.
         durability: Durability,
+        /// Nobody is expected to read these records here, so a cache need not keep them.
+        is_cold: bool,
     },
     /// Keep a small fact about this node durably (answered once durable).
     PutMeta(Meta),

@@ -184,7 +184,11 @@ impl Store {
                 }
                 self.scan(token, range, records_max, bytes_max, may_wait)
             }
-            StoreOp::Commit { writes, durability } => self.commit(token, &writes, durability),
+            StoreOp::Commit {
+                writes,
+                durability,
+                is_cold,
+            } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
                 let fact = meta::stored(&meta);
                 let written = self.shared.queue.push(token, true, |batch| fact.write(batch));
@@ -266,7 +270,7 @@ impl Store {
 
     /// Writes to memory at once, and to the log what is to be on disk. The core asks for no record with a commit on the way, and
     /// after a failed commit for none at all, so the cache may know the new record already now.
-    fn commit(&mut self, token: Token, writes: &[Write], durability: Durability) -> Option<StoreReply> {
+    fn commit(&mut self, token: Token, writes: &[Write], durability: Durability, is_cold: bool) -> Option<StoreReply> {
         let are_in = |class| writes.iter().filter(move |write| write.class == class);
         if are_in(StorageClass::Memory).next().is_some() {
             self.write_memory(are_in(StorageClass::Memory));
@@ -287,7 +291,11 @@ impl Store {
         // Nobody else holds the cache's record then, and its memory is used again.
         self.shown = None;
         for write in are_in(StorageClass::Disk) {
-            self.cache.put(&write.key, write.record.as_deref());
+            if is_cold {
+                self.cache.forget(&write.key);
+            } else {
+                self.cache.put(&write.key, write.record.as_deref());
+            }
             self.loads.written(&write.key);
             self.records_written += 1;
         }

@@ -60,7 +60,7 @@ impl Clearing {
             self.go_on(site);
         } else if let Some(page) = records::page_in(reply, site) {
             let keys = page.records.into_iter().map(|record| record.0).chain(page.damaged);
-            self.token = Some(records::commit(keys.map(|key| (key, None)), site));
+            self.token = Some(records::commit(keys.map(|key| (key, None)), true, site));
             self.next = page.next;
         }
         false

@@ -244,7 +244,7 @@ fn replace(own: Page, page: &Pulled, journal: &mut Journal, site: &mut Site) -> 
     site.stats.copied_bytes += bytes;
     let pause_us = site.background.pace(Work::Transfers).microseconds_for(bytes);
     State::Writing(
-        records::commit(changes, site),
+        records::commit(changes, true, site),
         Time(site.now.time.0 + pause_us.min(LOST_MS * 1_000)),
     )
 }

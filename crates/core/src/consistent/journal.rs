@@ -448,7 +448,8 @@ impl Journal {
         let changes = changes
             .into_iter()
             .map(|(name, value)| (records::key_of(self.bucket, name), value));
-        self.commits.push_back((Some(records::commit(changes, site)), upto));
+        self.commits
+            .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
         self.applied = upto;
     }
 

@@ -109,8 +109,9 @@ pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
     Some(page)
 }
 
-/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.
-pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, site: &mut Site) -> Token {
+/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable. Only a
+/// leader reads records, so those of all others are cold.
+pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_cold: bool, site: &mut Site) -> Token {
     let record = |data| {
         Arc::new(Record::Lww(LwwRecord {
             payload: Payload::Value(Value::plain(data)),
@@ -125,6 +126,7 @@ pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, sit
     site.ask_store(StoreOp::Commit {
         writes: changes.into_iter().map(write).collect(),
         durability: Durability::Buffered,
+        is_cold,
     })
 }
 

@@ -430,7 +430,11 @@ impl Replica {
     ) {
         self.last_commit += 1;
         self.unanswered.insert(self.last_commit);
-        let token = site.ask_store(StoreOp::Commit { writes, durability });
+        let token = site.ask_store(StoreOp::Commit {
+            writes,
+            durability,
+            is_cold: false,
+        });
         self.awaited.insert(token, Awaited::Commit(self.last_commit, committer));
         site.stats.commits += 1;
     }

@@ -151,7 +151,7 @@ impl Disk {
     /// Queues a commit; true if the writer must be woken.
     pub fn ask(&mut self, token: Token, op: StoreOp) -> bool {
         let (entry, must_sync) = match op {
-            StoreOp::Commit { writes, durability } => {
+            StoreOp::Commit { writes, durability, .. } => {
                 let on_disk = writes.iter().any(|write| write.class == StorageClass::Disk);
                 (Entry::Writes(writes), on_disk && durability == Durability::Synced)
             }

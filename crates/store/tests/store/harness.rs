@@ -153,7 +153,14 @@ impl Tested {
 
     /// Commits these together.
     pub fn write(&mut self, writes: Vec<Write>, durability: Durability) {
-        assert_eq!(self.ask(StoreOp::Commit { writes, durability }), StoreReply::Done);
+        assert_eq!(
+            self.ask(StoreOp::Commit {
+                writes,
+                durability,
+                is_cold: false
+            }),
+            StoreReply::Done
+        );
     }
 
     /// Writes many records, many in each commit.
@@ -210,7 +217,11 @@ pub fn write(key: &RecordKey, record: Option<Arc<Record>>, class: StorageClass) 
 pub fn commit(writes: &[(&RecordKey, &[u8])], durability: Durability) -> StoreOp {
     let write = |(key, value): &(&RecordKey, &[u8])| write(key, Some(record(value)), StorageClass::Disk);
     let writes = writes.iter().map(write).collect();
-    StoreOp::Commit { writes, durability }
+    StoreOp::Commit {
+        writes,
+        durability,
+        is_cold: false,
+    }
 }
 
 pub fn get(key: &RecordKey) -> StoreOp {

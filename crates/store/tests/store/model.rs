@@ -86,7 +86,7 @@ proptest! {
                     });
                     let writes = writes.collect();
                     let durability = if sync { Durability::Synced } else { Durability::Buffered };
-                    waiting.push(tested.submit(StoreOp::Commit { writes, durability }));
+                    waiting.push(tested.submit(StoreOp::Commit { writes, durability, is_cold: waiting.len() % 2 == 1 }));
                 }
                 Step::Get(bucket, number) => {
                     let key = key_in(BucketId(bucket), number);
