@@ -1,6 +1,9 @@
 //! Every distributed decision of Torc, as state machines without IO: inputs in, effects out (`effect.rs`). No clock,
 //! thread, socket, file, async, global randomness or unordered map lives here; time and randomness are handed in.
 
+// Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
+#![cfg_attr(any(test, feature = "mutants"), allow(clippy::disallowed_macros))]
+
 pub mod admission;
 pub mod background;
 pub mod boot;

@@ -1,12 +1,5 @@
 //! Planted bugs for the simulator to catch: a checker counts only once it has been seen to fail. Without the feature
 //! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not compiled.
-#![cfg_attr(
-    any(test, feature = "mutants"),
-    expect(
-        clippy::disallowed_macros,
-        reason = "each thread of the simulator has a planted bug of its own"
-    )
-)]
 
 /// One planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

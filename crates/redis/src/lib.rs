@@ -4,6 +4,9 @@
 //! step, and ends with the replies and the records to write. It has no IO, no clock and no chance of its own.
 //! Commands are `async fn`s that serve as coroutines, without a runtime. `docs/consistent-records.md` shows the records.
 
+// Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
+#![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
+
 mod answers;
 mod backup;
 mod codec;

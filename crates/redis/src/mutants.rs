@@ -1,8 +1,4 @@
 //! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
-#![cfg_attr(
-    feature = "mutants",
-    allow(clippy::disallowed_macros, reason = "each thread has a planted bug of its own")
-)]
 
 /// One planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
