@@ -45,8 +45,15 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     if options.steps.is_empty() {
         for round in PLAN.iter().filter(|round| options.all || !round.is_long) {
             std::thread::scope(|scope| {
-                for lane in round.lanes {
-                    scope.spawn(|| lane.iter().for_each(|step| run.step(step)));
+                for (number, lane) in round.lanes.iter().enumerate() {
+                    let run = &run;
+                    scope.spawn(move || {
+                        if number > 0 {
+                            // Lints must not starve the nodes of tests. On Linux this concerns this thread and what it starts.
+                            let _ = rustix::process::nice(10);
+                        }
+                        lane.iter().for_each(|step| run.step(step));
+                    });
                 }
             });
             run.look_for_survivors();

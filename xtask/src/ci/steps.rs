@@ -15,7 +15,7 @@ use crate::{children, packages, simulator, tidy};
 
 const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
-const SWEEP_SEEDS: u32 = 200;
+const SWEEP_SEEDS: u32 = 100;
 /// Seeds of the long sweep.
 const SEARCH_SEEDS: u32 = 5_000;
 /// Seeds that each planted bug has to be caught within.

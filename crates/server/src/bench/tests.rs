@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::http::Http;
 use super::keys::{Distribution, KeyChooser};
@@ -220,7 +220,10 @@ fn a_connection_that_a_node_breaks_goes_on_at_the_next() {
     let (resp, values) = (Resp::new(b"key:", None, None, None), values());
     let alive = serve(resp_length, Arc::new(|request| Some(resp_reply(request))));
     let dead = serve(resp_length, Arc::new(|_| None));
-    let (_, measured) = run(&phase(&resp, &[dead, alive], &values, Mix::Get));
+    let (_, measured) = run(&Phase {
+        end: End::Operations(1_000),
+        ..phase(&resp, &[dead, alive], &values, Mix::Get)
+    });
     assert_eq!(
         measured.failed, 2,
         "one request of each connection that began at the dead node"
