@@ -21,6 +21,10 @@ use crate::time::Time;
 
 /// A call without an answer is sent again after so long, in milliseconds: a message may be lost.
 const AGAIN_MS: u64 = 500;
+/// Each pause is longer than the one before, up to this.
+const AGAIN_MS_MAX: u64 = 2_000;
+/// So a node that says nothing for this long has no call that it waits for.
+pub const SILENT_MS: u64 = AGAIN_MS_MAX + AGAIN_MS;
 /// A job waits at the leader for at most so long, in milliseconds; then a new call takes its place. So no leader keeps a waiter
 /// for long whose node has forgotten it.
 pub const WAIT_MS_MAX: u64 = 10_000;
@@ -148,7 +152,7 @@ impl Calls {
                 self.last_number += 1;
                 pending.number = self.last_number;
             }
-            pending.again_at = Some(now.plus_ms(AGAIN_MS * pending.attempts.min(4)));
+            pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * pending.attempts)));
             let (caller, number) = (self.caller, pending.number);
             send(Ask {
                 call: CallId { caller, slot, number },

@@ -367,7 +367,7 @@ impl Group {
             member.journal.raft.on_broken(now, node);
         }
         if let Some(service) = self.service() {
-            service.queue.on_broken(node);
+            service.queue.drop_calls_of(|from| from == node);
         }
     }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use torc_redis::Database;
 
+use crate::consistent::calls::SILENT_MS;
 use crate::consistent::copies::Copies;
 use crate::consistent::journal::Journal;
 use crate::consistent::service::Service;
@@ -114,6 +115,9 @@ impl Member {
         }
         if let Some(service) = &mut self.service {
             service.is_untidy = true;
+            service
+                .queue
+                .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
         }
         self.choose_members(site);
         if !self.journal.is_fit {

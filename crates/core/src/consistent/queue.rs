@@ -154,10 +154,10 @@ impl Queue {
         }
     }
 
-    /// A node may be dead, so its clients must take no elements. If it lives, it asks again.
-    pub fn on_broken(&mut self, node: NodeId) {
+    /// Some nodes may be dead, so their clients must take no elements. One that lives asks again.
+    pub fn drop_calls_of(&mut self, is_away: impl Fn(NodeId) -> bool) {
         let tasks = self.waiters.values().map(|waiter| &waiter.0).chain(&self.ready);
-        let calls: Vec<CallId> = tasks.filter(|task| task.from == node).map(|task| task.call).collect();
+        let calls: Vec<CallId> = tasks.filter(|task| is_away(task.from)).map(|task| task.call).collect();
         calls.into_iter().for_each(|call| self.close(call));
     }
 

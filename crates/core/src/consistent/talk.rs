@@ -192,3 +192,47 @@ impl Packed for Start {
         Self::from_bytes(&Bytes::unpack(from)?).ok_or(Malformed)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::packed::{from_bytes, to_bytes};
+
+    #[test]
+    fn words_come_back_from_their_bytes_and_no_damage_panics() {
+        let call = CallId::default();
+        let ask = Ask {
+            call,
+            job: Job::of(&[b"INCR", b"a"]),
+            left_ms: 300,
+            wait_ms: 2,
+            waited_ms: 1,
+        };
+        let status = Status {
+            start: Some(Start::default()),
+            ..Status::default()
+        };
+        let page = Pulled {
+            records: vec![("name".into(), "value".into())],
+            end: "end".into(),
+            at_most: 9,
+        };
+        let answers = vec![(call, Answer::Done(Replies("x".into())))];
+        for word in [
+            Word::Asks(vec![ask]),
+            Word::Answers(answers),
+            Word::Here(status),
+            Word::Pulled(7, Some(page)),
+        ] {
+            let talk = Talk::Group(BucketId(3), Box::new(word));
+            let bytes = to_bytes(1, &talk);
+            assert_eq!(from_bytes(1, &bytes), Some(talk));
+            for at in 0..bytes.len() {
+                assert_eq!(from_bytes::<Talk>(1, &bytes[..at]), None);
+                for byte in 0..=u8::MAX {
+                    from_bytes::<Talk>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+                }
+            }
+        }
+    }
+}

@@ -257,3 +257,15 @@ fn a_damaged_record_in_the_only_copy_does_not_keep_the_others_from_being_copied(
     assert_eq!(cluster.call(second, "INCR b"), Ok(Reply::Integer(2)));
     assert_eq!(cluster.nodes[&first].stats().lost_records, 1);
 }
+
+/// Its connection stood, so the leader kept its wait for ten seconds and gave it the next job of a queue.
+#[test]
+fn a_waiter_at_a_node_that_hangs_takes_nothing() {
+    let (mut cluster, [leader, hung, _]) = Cluster::counting();
+    cluster.begin(hung, call("BLPOP q 0"));
+    cluster.run_until(|cluster| cluster.view(leader).waiters == 1);
+    cluster.down.push(hung);
+    cluster.run_for_ms(3_000);
+    assert_eq!(cluster.call(leader, "RPUSH q x"), Ok(Reply::Integer(1)));
+    assert_eq!(cluster.call(leader, "LLEN q"), Ok(Reply::Integer(1)));
+}

@@ -96,6 +96,10 @@ fn words(cause: &Cause) -> Cow<'static, str> {
             format!("too many requests are in flight; try again after {retry_after_ms} ms").into()
         }
         Cause::NoRoom => NO_ROOM.into(),
+        Cause::NotEnoughReplicas { needed, answered: 0, n } => format!(
+            "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy"
+        )
+        .into(),
         Cause::NotEnoughReplicas { needed, answered, n } => {
             format!("{needed} of {n} replicas are needed and {answered} can answer").into()
         }

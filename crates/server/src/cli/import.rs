@@ -134,6 +134,7 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
     };
     if let Some(dir) = &args.all {
         let buckets = session.buckets()?;
+        check_all_have_buckets(dir, &buckets)?;
         let files = buckets.iter().map(|bucket| (bucket, file_of(dir, bucket)));
         let there: Vec<_> = files.filter(|(_, path)| path.exists()).collect();
         if there.is_empty() {
@@ -150,6 +151,22 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
         Some(path) => open(bucket, path)?,
         None => (bucket.to_owned(), Box::new(BufReader::new(std::io::stdin())), None),
     }])
+}
+
+/// A restore must not look whole if it has left a bucket out.
+fn check_all_have_buckets(dir: &Path, buckets: &[String]) -> Result<(), Failure> {
+    let entries = std::fs::read_dir(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
+    for path in entries.flatten().map(|entry| entry.path()) {
+        let bucket = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        if path == file_of(dir, &bucket) && !buckets.contains(&bucket) {
+            let text = format!(
+                "there is no bucket '{bucket}' for {}, so nothing was imported; create the bucket, or move the file away",
+                path.display()
+            );
+            return Err(Failure::local("no_such_bucket", text));
+        }
+    }
+    Ok(())
 }
 
 /// The next lines for one connection; `None` at the end.

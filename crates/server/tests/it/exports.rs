@@ -234,6 +234,10 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
     assert_eq!(told, "{\"records\":6301}\n");
     assert_eq!(cluster[0].resp().call("HLEN hash"), Reply::Integer(6_000));
     cluster[0].get("/v1/kv/default/key299").expect(200);
+
+    std::fs::write(Path::new(dir).join("jobs.jsonl"), "").expect("writable");
+    let refused = torc(&cluster, &["import", "--all", dir]);
+    assert!(!refused.status.success() && err(&refused).contains("no bucket 'jobs'"));
 }
 
 /// Every record was taken and none was to be seen: what had cleared the bucket stood above them all.
