@@ -141,12 +141,14 @@ impl Boots {
         if boot.asks && site.peers.set_accepting(from, false) {
             self.say(from, site);
         }
-        let is_behind = is_behind(from, boot, site);
+        let known = self.peers.get(&from).copied().unwrap_or_default();
+        // This boot has been judged. A late copy of its words lacks the promises that it has given since.
+        let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
+        let is_behind = !is_judged && is_behind(from, boot, site);
         // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
         if is_behind && site.peers.ring_number_of(from) > site.places.ring_epoch().number {
             return;
         }
-        let known = self.peers.get(&from).copied().unwrap_or_default();
         let memory = remember(known, boot);
         let reply = BootReply {
             nonce: boot.nonce,

@@ -22,6 +22,8 @@ const PATIENCE_US: u64 = 2_000_000;
 const REST_US_MAX: u64 = 2_000_000;
 /// The same while the ring changes.
 const SHORT_REST_US_MAX: u64 = 100_000;
+/// The nodes of a new cluster have met by then.
+const MEETING_US: u64 = 2_000_000;
 /// Bytes of what one appends: so the length that it is answered says where it stands.
 const TOKEN_BYTES: usize = 6;
 /// A field that all of them write.
@@ -76,6 +78,12 @@ pub struct Crowd {
     fields: BTreeSet<String>,
 }
 
+/// Updates take turns only if every node can reach the key's first home.
+fn have_all_met(world: &World) -> bool {
+    let mut nodes = world.hosts.iter().filter_map(|host| host.node.as_ref());
+    nodes.all(|node| world.ring.members().iter().all(|member| node.is_reachable(member.id)))
+}
+
 impl Crowd {
     /// A crowd that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket meets each
     /// write and nobody clears it.
@@ -128,6 +136,8 @@ impl Crowd {
             self.look_at_it(world);
         } else if !self.asks.is_empty() {
             self.look_at_it(world);
+        } else if world.scenario.is_about_the_ring() && world.now_us < MEETING_US && !have_all_met(world) {
+            self.look_later(world);
         } else if world.now_us < self.until_us {
             self.burst(world);
         }

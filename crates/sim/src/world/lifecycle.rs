@@ -98,7 +98,9 @@ impl World {
 
     /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
     pub fn restore(&mut self, host: usize, down_us: u64) {
-        if self.scenario.ring.is_none() || self.is_ring_known_beside(host) {
+        // A copy of a wiped disk knows no ring at all.
+        let is_empty = self.hosts[host].copy.as_ref().is_some_and(|copy| copy.logs.is_empty());
+        if (self.scenario.ring.is_none() && !is_empty) || self.is_ring_known_beside(host) {
             self.hosts[host].ring_awaited = self.scenario.ring.as_ref().map_or(0, |_| self.ring.epoch().number);
             self.kill(host, Death::Restore, down_us);
         }

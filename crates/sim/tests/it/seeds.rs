@@ -117,6 +117,24 @@ fn a_put_that_reads_first_may_read_the_home_that_goes() {
     is_clean(1_000_003_180);
 }
 
+/// A greeting came 70 s late. It lacked a promise that its sender had given since, so the sender was told that its disk was an old one.
+#[test]
+fn a_late_greeting_makes_no_disk_an_old_one() {
+    is_clean(2_171);
+}
+
+/// One of two disks was wiped, and the other replaced by a copy of an empty one. No disk knew the cluster, which nothing can bear.
+#[test]
+fn an_empty_copy_does_not_replace_the_last_disk() {
+    is_clean(3_250);
+}
+
+/// A run without faults expects all updates at one home. But it began before a node had met that home, and the node chose another.
+#[test]
+fn a_crowd_begins_when_the_nodes_have_met() {
+    is_clean(3_500);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
