@@ -161,6 +161,18 @@ impl Store {
 
     /// Performs an operation. `Some`: its answer. `None`: the answer comes through [`Completions::stored`].
     pub fn submit(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
+        let reply = self.gather(token, op);
+        self.write_out();
+        reply
+    }
+
+    /// Writes the commits that have gathered, with one sync.
+    pub fn write_out(&self) {
+        self.shared.queue.write_out();
+    }
+
+    /// As [`Self::submit`], but a commit waits for [`Self::write_out`].
+    pub fn gather(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let class = StorageClass::Memory;
         let is_in_memory =
             matches!(&op, StoreOp::Get { class: of, .. } | StoreOp::Scan { class: of, .. } if *of == class);

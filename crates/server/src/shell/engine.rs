@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::sync::Notify;
 use torc_core::admission::AdmissionLimits;
 use torc_core::background::{PaceChange, Work};
 use torc_core::cluster::{self, Page};
@@ -23,6 +22,7 @@ use torc_core::time::{Now, Time};
 use torc_store::Store;
 
 use super::TURN_INPUTS_MAX;
+use super::bursts::Burst;
 use super::clients::Share;
 use super::clock::Clock;
 use super::common::Common;
@@ -59,8 +59,8 @@ pub struct Engine {
     slow_us: u64,
     /// What reads have taken of the memory that clients may hold together.
     share: Share,
-    armed: Time,
-    rearm: Rc<Notify>,
+    /// The inputs whose messages and commits have not left yet.
+    pub burst: Rc<Burst>,
     health: StoreHealth,
 }
 
@@ -86,8 +86,7 @@ impl Engine {
             now: clock.now(),
             slow_us: common.config.slow_ms.saturating_mul(1_000),
             share: Share::new(Arc::clone(&common.clients)),
-            armed: Time::NEVER,
-            rearm: Rc::default(),
+            burst: Rc::default(),
             health: StoreHealth::default(),
         };
         engine.on_ring(common.ring());
@@ -98,6 +97,10 @@ impl Engine {
     /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first input.
     pub fn begin_turn(&mut self) {
         self.now = self.clock.now();
+        // Many tasks may run before the one that ends the burst. The disk need not wait for them.
+        if self.burst.is_long(self.now.time) {
+            self.store.write_out();
+        }
         self.published.begin_turn();
         self.share.holds(self.node.room_taken());
         self.node.set_room(self.share.may_hold());
@@ -165,7 +168,7 @@ impl Engine {
         let id = RequestId(u64::from(id));
         let request = Request { id, command };
         self.node.request(self.now, request, &mut self.store, &mut self.out);
-        self.stepped();
+        self.run_effects();
     }
 
     /// Nobody waits for the blocking command of this number any more.
@@ -292,17 +295,15 @@ impl Engine {
         }
     }
 
-    /// Lets time pass, if something is due.
-    pub fn tick(&mut self) {
+    /// Does what is due, and lets all go that has gathered. Says when something is due next.
+    pub fn end_burst(&mut self) -> Time {
+        self.begin_turn();
         if self.now.time >= self.node.next_deadline() {
             self.step(Input::Tick);
         }
-    }
-
-    /// When `tick` is due next. The timer that waits for it is woken if an earlier deadline comes up meanwhile.
-    pub fn arm(&mut self) -> (std::time::Instant, Rc<Notify>) {
-        self.armed = self.node.next_deadline();
-        (self.clock.instant(self.armed), Rc::clone(&self.rearm))
+        self.store.write_out();
+        self.links.write_out();
+        self.node.next_deadline()
     }
 
     /// The core.
@@ -338,23 +339,16 @@ impl Engine {
 
     fn step(&mut self, input: Input) {
         self.node.step(self.now, input, &mut self.out);
-        self.stepped();
-    }
-
-    fn stepped(&mut self) {
         self.run_effects();
-        if self.node.next_deadline() < self.armed {
-            self.armed = Time(0);
-            self.rearm.notify_one();
-        }
     }
 
     fn run_effects(&mut self) {
+        self.burst.note_input(self.now.time);
         loop {
             while let Some(effect) = self.out.pop() {
                 match effect {
                     Effect::Store { token, op } => {
-                        if let Some(reply) = self.store.submit(token, op) {
+                        if let Some(reply) = self.store.gather(token, op) {
                             self.answered_at_once.push_back((token, reply));
                         }
                     }

@@ -3,6 +3,7 @@
 //! writes all answers of a turn with one call; the core is stepped for each input.
 
 mod answers;
+mod bursts;
 mod clients;
 mod clock;
 mod common;
@@ -174,7 +175,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
-    tokio::task::spawn_local(keep_time(Rc::clone(shell)));
+    tokio::task::spawn_local(bursts::end_each(Rc::clone(shell)));
     steering::start(shell);
     let membership = Membership::start(shell, peers);
     let accepting = tokio::task::spawn_local(farewell::accept_clients(
@@ -200,25 +201,6 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     membership
         .departure()
         .map_or(Ok(code), |departure| departure.tell(config))
-}
-
-/// Gives the core its time.
-async fn keep_time(shell: Rc<Shell>) {
-    loop {
-        let (due, rearm) = shell.engine.borrow_mut().arm();
-        if due <= std::time::Instant::now() {
-            // A timer would wait for the next millisecond.
-            tokio::task::yield_now().await;
-        } else {
-            tokio::select! {
-                () = tokio::time::sleep_until(due.into()) => {}
-                () = rearm.notified() => {}
-            }
-        }
-        let mut engine = shell.engine.borrow_mut();
-        engine.begin_turn();
-        engine.tick();
-    }
 }
 
 fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {

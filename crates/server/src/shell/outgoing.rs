@@ -32,7 +32,7 @@ enum End {
     GivenUp,
 }
 
-/// See the module. A turn's messages pile up here and leave in one write, the urgent ones first.
+/// See the module. A burst's messages pile up here and leave in one write, the urgent ones first.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     lanes: RefCell<[Lane; Urgency::COUNT]>,
@@ -139,12 +139,12 @@ impl Outgoing {
             tokio::time::sleep(delay).await;
             outgoing.delayed.update(|delayed| delayed - 1);
             outgoing.push(&frame, urgency);
+            outgoing.write_out();
         });
     }
 
-    /// Queues a frame; gives the bytes that wait then.
+    /// Queues a frame for [`Self::write_out`]; gives the bytes that wait then.
     pub fn push(&self, frame: &[u8], urgency: Urgency) -> usize {
-        let was_empty = self.len() == 0;
         let mut lanes = self.lanes.borrow_mut();
         let lane = &mut lanes[urgency as usize];
         match lane.segments.back_mut() {
@@ -157,10 +157,12 @@ impl Outgoing {
         }
         lane.bytes += frame.len();
         drop(lanes);
-        if was_empty {
-            self.written.notify_one();
-        }
         self.len()
+    }
+
+    /// Wakes the writer.
+    pub fn write_out(&self) {
+        self.written.notify_one();
     }
 }
 

@@ -2,8 +2,8 @@
 //! as a whole. The lock is held for the encoding of one commit, or for a swap.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::Duration;
 
 use torc_core::id::Token;
 use torc_core::storage::StoreReply;
@@ -71,8 +71,8 @@ struct State {
     /// The open batch is to be the last one of its segment.
     ends_segment: bool,
     is_closed: bool,
-    /// The writer sleeps until so many commits wait.
-    wake_at: Option<usize>,
+    /// The writer is to take what waits.
+    is_due: bool,
 }
 
 impl State {
@@ -98,17 +98,6 @@ pub(crate) struct Queue {
     arrived: Condvar,
 }
 
-/// What the writer found.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Taken {
-    /// A batch with commits.
-    Commits,
-    /// Nothing came until the deadline: a batch without commits.
-    Nothing,
-    /// Nothing, and nothing will come any more.
-    Closed,
-}
-
 impl Queue {
     /// A queue whose first batch will stand at `at`.
     pub fn new(at: Position) -> Self {
@@ -120,7 +109,7 @@ impl Queue {
         }
     }
 
-    /// Adds a commit, which `encode` writes into the batch, and wakes the writer if that is what it sleeps for.
+    /// Adds a commit, which `encode` writes into the batch. It waits for [`Self::write_out`].
     pub fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut Batch) -> T) -> T {
         let mut state = lock(&self.state);
         let encoded = encode(&mut state.open);
@@ -130,15 +119,17 @@ impl Queue {
             let batch = state.close_batch(Batch::default());
             state.full.push_back(batch);
         }
-        let must_wake = state.wake_at.is_some_and(|wake_at| state.waiting() >= wake_at);
-        if must_wake {
-            state.wake_at = None;
-        }
-        drop(state);
-        if must_wake {
+        encoded
+    }
+
+    /// The writer takes what waits as soon as it is free.
+    pub fn write_out(&self) {
+        let mut state = lock(&self.state);
+        if !state.is_due && state.waiting() > 0 {
+            state.is_due = true;
+            drop(state);
             self.arrived.notify_one();
         }
-        encoded
     }
 
     /// The open batch is the last one of its segment, if that is `number` still: its names take as much memory as they may.
@@ -162,47 +153,19 @@ impl Queue {
         lock(&self.state).waiting()
     }
 
-    /// Swaps the next batch into `batch`, whose buffers are used again. Sleeps until something comes, or until `deadline`; then
-    /// waits for `expected` commits as long as its `patience` lasts.
-    pub(super) fn take(
-        &self,
-        batch: &mut Batch,
-        deadline: Option<Instant>,
-        expected: usize,
-        patience: Duration,
-    ) -> Taken {
-        let mut state = lock(&self.state);
-        while state.waiting() == 0 && !state.is_closed {
-            let wait = deadline.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
-            if wait.is_zero() {
-                break;
-            }
-            state = self.sleep(state, 1, wait);
+    /// Sleeps until commits are due, but no longer than `patience`. Then swaps the next batch into `batch`, whose buffers are used
+    /// again. False if the queue is closed and empty.
+    pub(super) fn take(&self, batch: &mut Batch, patience: Duration) -> bool {
+        let is_idle = |state: &mut State| !state.is_due && !state.is_closed;
+        let waited = self.arrived.wait_timeout_while(lock(&self.state), patience, is_idle);
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        if state.is_closed && state.waiting() == 0 {
+            return false;
         }
-        let until = Instant::now() + patience;
-        while (1..expected).contains(&state.waiting()) && state.full.is_empty() && !state.is_closed {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                break;
-            }
-            state = self.sleep(state, expected, left);
-        }
-        let taken = match (state.waiting(), state.is_closed) {
-            (0, true) => return Taken::Closed,
-            (0, false) => Taken::Nothing,
-            _ => Taken::Commits,
-        };
         let full = state.full.pop_front();
         *batch = full.unwrap_or_else(|| state.close_batch(std::mem::take(batch)));
-        taken
-    }
-
-    fn sleep<'a>(&self, mut state: MutexGuard<'a, State>, wake_at: usize, wait: Duration) -> MutexGuard<'a, State> {
-        state.wake_at = Some(wake_at);
-        let waited = self.arrived.wait_timeout(state, wait);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        state.wake_at = None;
-        state
+        state.is_due = state.waiting() > 0;
+        true
     }
 }
 
@@ -210,60 +173,22 @@ impl Queue {
 mod tests {
     use super::*;
 
-    const LONG: Duration = Duration::from_secs(20);
-
-    fn queue() -> Queue {
-        Queue::new(Position::first_of(1))
-    }
-
-    fn push(queue: &Queue, token: u64, bytes: usize) -> Place {
-        queue.push(Token(token), true, |batch| {
-            batch.store(b"name", |stored| stored.resize(stored.len() + bytes, 1))
-        })
-    }
-
-    fn tokens(batch: &Batch) -> Vec<u64> {
-        batch.answers.iter().map(|answer| answer.0.0).collect()
-    }
-
     #[test]
-    fn what_is_gathered_is_awaited_and_comes_in_order() {
-        let queue = queue();
-        let mut batch = Batch::default();
-        push(&queue, 1, 1);
+    fn commits_gather_until_they_are_written_out_or_the_queue_is_closed() {
+        let (queue, mut batch) = (Queue::new(Position::first_of(1)), Batch::default());
+        let push = |token| queue.push(Token(token), true, |batch| batch.remove(b"name"));
+        let mut take = || queue.take(&mut batch, Duration::MAX).then_some(batch.answers.len());
         std::thread::scope(|scope| {
-            scope.spawn(|| {
-                for token in 2..=4 {
-                    std::thread::sleep(Duration::from_millis(5));
-                    push(&queue, token, 1);
-                }
-            });
-            let begun = Instant::now();
-            assert_eq!(queue.take(&mut batch, None, 4, LONG), Taken::Commits);
-            assert!(begun.elapsed() < LONG / 2, "it does not wait for more");
+            let taken = scope.spawn(&mut take);
+            for token in 1..=3 {
+                push(token);
+                std::thread::sleep(Duration::from_millis(5));
+            }
+            queue.write_out();
+            assert_eq!(taken.join().expect("no panic"), Some(3));
         });
-        assert_eq!(tokens(&batch), [1, 2, 3, 4]);
-    }
-
-    #[test]
-    fn gathering_ends_with_its_patience_and_takes_what_has_come() {
-        let queue = queue();
-        let mut batch = Batch::default();
-        push(&queue, 1, 1);
-        let patience = Duration::from_millis(5);
-        let begun = Instant::now();
-        assert_eq!(queue.take(&mut batch, None, 10, patience), Taken::Commits);
-        assert!(begun.elapsed() >= patience);
-        assert_eq!(tokens(&batch), [1]);
-    }
-
-    #[test]
-    fn what_waits_is_taken_after_the_end_and_nothing_is_waited_for() {
-        let queue = queue();
-        let mut batch = Batch::default();
-        push(&queue, 1, 1);
+        push(4);
         queue.close();
-        assert_eq!(queue.take(&mut batch, None, 9, LONG), Taken::Commits);
-        assert_eq!(queue.take(&mut batch, None, 9, LONG), Taken::Closed);
+        assert_eq!([take(), take()], [Some(1), None]);
     }
 }

@@ -11,15 +11,12 @@ use torc_core::id::Token;
 use torc_core::storage::{StoreError, StoreReply};
 
 use super::format::{self, Position};
-use super::queue::{Batch, Taken};
+use super::queue::Batch;
 use super::{SEGMENT_BYTES, Segment};
 use crate::error::is_for_want_of_room;
 use crate::options::FsyncFault;
 use crate::shared::{Shared, lock};
 
-/// A batch waits for more commits for at most this part of a sync.
-const GATHER_PART: u32 = 3;
-const GATHER_MAX: Duration = Duration::from_micros(100);
 /// An alarm is due above this.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
 /// So long after the last commit the log says that it is on the disk: damage of it is then told from a torn tail.
@@ -45,9 +42,6 @@ pub(crate) struct Writer {
     written: Position,
     /// All below is on the disk.
     durable: Position,
-    /// How many commits the last batch had.
-    expected: usize,
-    last_sync: Duration,
     /// When the first commit that is not synced yet was written.
     unsynced_since: Option<Instant>,
     /// When the last commit was written, if no later batch says that it is durable.
@@ -70,8 +64,6 @@ impl Writer {
             segment,
             written: begin,
             durable: begin,
-            expected: 0,
-            last_sync: Duration::ZERO,
             unsynced_since: None,
             unmarked_since: None,
             held_back: Vec::new(),
@@ -86,7 +78,7 @@ impl Writer {
     pub fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<T> {
         let encoded = self.shared.queue.push(Token(0), true, encode);
         let mut batch = Batch::default();
-        self.shared.queue.take(&mut batch, None, 0, Duration::ZERO);
+        self.shared.queue.take(&mut batch, Duration::ZERO);
         self.try_to(|writer| writer.write(&mut batch)).map(|()| encoded)
     }
 
@@ -94,15 +86,7 @@ impl Writer {
     pub fn run(mut self) -> Self {
         self.may_wait = true;
         let mut batch = Batch::default();
-        loop {
-            let patience = (self.last_sync / GATHER_PART).min(GATHER_MAX);
-            let taken = self
-                .shared
-                .queue
-                .take(&mut batch, self.deadline(), self.expected, patience);
-            if taken == Taken::Closed {
-                break;
-            }
+        while self.shared.queue.take(&mut batch, self.patience()) {
             self.commit(&mut batch);
         }
         if self.unsynced_since.is_some() {
@@ -112,18 +96,16 @@ impl Writer {
         self
     }
 
-    /// When something is to be written, whether a commit comes or not.
-    fn deadline(&self) -> Option<Instant> {
-        if self.shared.is_out_of_service() {
-            return None;
-        }
+    /// How long until something is to be written, whether a commit comes or not.
+    fn patience(&self) -> Duration {
         let sync_at = self.unsynced_since.map(|since| since + self.sync_interval);
-        sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER))
+        let at = sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER));
+        let at = at.filter(|_| !self.shared.is_out_of_service());
+        at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }
 
     /// Writes a batch, durably if one of its commits asks for it, and answers them.
     fn commit(&mut self, batch: &mut Batch) {
-        self.expected = batch.answers.len();
         // A wait counts as part of the batch for the store's health: nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
         self.wait_for_flushes();
@@ -195,7 +177,6 @@ impl Writer {
         let is_due = |since: Instant| since.elapsed() >= self.sync_interval;
         if batch.must_sync || batch.ends_segment || self.unsynced_since.is_some_and(is_due) {
             self.sync()?;
-            self.last_sync = begun.elapsed();
         }
         Ok(())
     }
@@ -311,6 +292,7 @@ mod tests {
     fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Place) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();
+        shared.queue.write_out();
         let writer = std::thread::spawn(|| writer.run());
         while lock(&shared.stats).commits == 0 && !shared.is_out_of_service() {
             std::thread::yield_now();

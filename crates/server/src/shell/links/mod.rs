@@ -67,6 +67,8 @@ struct Link {
 pub struct Links {
     links: BTreeMap<NodeId, Link>,
     queue_bytes_max: usize,
+    /// Connections whose writers may sleep while messages wait.
+    gathered: Vec<Rc<Outgoing>>,
     scratch: BytesMut,
     faults: LinkFaults,
     random: Random,
@@ -81,6 +83,7 @@ impl Links {
         Self {
             links: BTreeMap::new(),
             queue_bytes_max,
+            gathered: Vec::new(),
             scratch: BytesMut::new(),
             faults: LinkFaults::default(),
             random: Random::new(seed),
@@ -188,6 +191,9 @@ impl Links {
                 refused.push(*node);
                 continue;
             }
+            if queued == 0 {
+                self.gathered.push(Rc::clone(outgoing));
+            }
             link.stats.messages += 1;
             link.stats.bytes += self.scratch.len() as u64;
             if let Some((least, most)) = self.faults.delay_ms {
@@ -204,6 +210,11 @@ impl Links {
             }
         }
         refused
+    }
+
+    /// Lets the queued messages leave.
+    pub fn write_out(&mut self) {
+        self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());
     }
 
     /// Keeps a peer's message for later if it is a read and earlier answers have not left, so that a client that asks for more than the
