@@ -254,7 +254,7 @@ impl Outbox {
 
     /// The next effect.
     pub fn pop(&mut self) -> Option<Effect> {
-        self.effects.pop_front()
+        crate::map::pop_front(&mut self.effects)
     }
 
     /// True if nothing is left.

@@ -2,11 +2,24 @@
 //! from a bounded set of requests in flight, so a crafted collision costs a bounded scan.
 #![expect(clippy::disallowed_types, reason = "the alias below has a fixed hasher")]
 
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
+use std::collections::{HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 /// A map with a deterministic hasher.
 pub type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FoldHasher>>;
+
+/// Gives back the room that a rush has left. Few entries in a wide table are never in the processor's cache.
+pub fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
+    map.shrink_to(2 * map.len());
+}
+
+/// The front of a queue. An empty queue begins again at the start of its memory, which is in the processor's cache.
+pub fn pop_front<T>(queue: &mut VecDeque<T>) -> Option<T> {
+    if queue.is_empty() {
+        queue.clear();
+    }
+    queue.pop_front()
+}
 
 /// Folds eight bytes at a time with one widening multiply.
 #[derive(Clone, Default)]

@@ -85,8 +85,8 @@ pub struct Node {
     usage: Option<Usage>,
     /// Peers that may not know it yet.
     uninformed: Vec<NodeId>,
-    /// What waits for time was looked after at this moment.
-    timed_at: Time,
+    /// From then on an input also looks after what waits for time.
+    time_due: Time,
     housekeeping_at: Time,
     pulse_at: Time,
 }
@@ -136,7 +136,7 @@ impl Node {
             is_leaving: false,
             usage: None,
             uninformed: Vec::new(),
-            timed_at: Time(0),
+            time_due: Time(0),
             housekeeping_at: now.time,
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
@@ -168,7 +168,7 @@ impl Node {
             Input::Rescue(lost) => self.group.rescue(&lost, &mut self.site),
             Input::Control { work, change } => {
                 self.site.background.change(work, change);
-                self.timed_at = Time(0);
+                self.time_due = Time(0);
             }
             Input::Propose(command) => self.group.propose(&command, &mut self.site),
             Input::Leave => self.on_leave(),
@@ -176,7 +176,7 @@ impl Node {
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
             Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
             Input::Tick => {
-                self.timed_at = Time(0);
+                self.time_due = Time(0);
                 self.consistent.end_turn(&mut self.site);
             }
         }
@@ -190,8 +190,9 @@ impl Node {
     }
 
     fn leave(&mut self, out: &mut Outbox) {
-        // Of many inputs of one moment the first does it. What becomes due meanwhile has its tick.
-        if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
+        // Of many inputs of one millisecond the first does it. What becomes due meanwhile has its tick.
+        if self.site.now.time >= self.time_due {
+            self.time_due = self.site.now.time.plus_ms(1);
             self.on_time();
         }
         self.gossip_to_world();
@@ -368,6 +369,7 @@ impl Node {
         }
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
+        self.replica.tighten();
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
         });
@@ -403,7 +405,7 @@ impl Node {
             for (partition, bucket, home) in std::mem::take(&mut self.site.dirty) {
                 self.entropy.mark_dirty(partition, bucket, home, &self.site);
             }
-            let Some(local) = self.site.local.pop_front() else {
+            let Some(local) = crate::map::pop_front(&mut self.site.local) else {
                 return;
             };
             match local {

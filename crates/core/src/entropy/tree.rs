@@ -17,19 +17,24 @@ pub const LEAVES: u16 = 4_096;
 /// Leaves of a block, and blocks of a tree.
 pub const FANOUT: u16 = 64;
 
-/// See the module. A block that never held a record takes no memory.
+/// See the module.
 #[derive(Clone, Debug)]
 pub struct Tree {
-    leaves: Vec<Option<Box<[u128; FANOUT as usize]>>>,
-    blocks: [u128; FANOUT as usize],
+    blocks: Vec<Block>,
     root: u128,
+}
+
+/// A block that never held a record has no leaves.
+#[derive(Clone, Debug, Default)]
+struct Block {
+    sum: u128,
+    leaves: Option<Box<[u128; FANOUT as usize]>>,
 }
 
 impl Default for Tree {
     fn default() -> Self {
         Self {
-            leaves: vec![None; usize::from(FANOUT)],
-            blocks: [0; FANOUT as usize],
+            blocks: vec![Block::default(); usize::from(FANOUT)],
             root: 0,
         }
     }
@@ -41,32 +46,31 @@ impl Tree {
         if hash == 0 {
             return;
         }
-        let block = usize::from(leaf / FANOUT);
-        let leaves = self.leaves[block].get_or_insert_with(|| Box::new([0; FANOUT as usize]));
+        let block = &mut self.blocks[usize::from(leaf / FANOUT)];
+        let leaves = block.leaves.get_or_insert_with(|| Box::new([0; FANOUT as usize]));
         leaves[usize::from(leaf % FANOUT)] ^= hash;
-        self.blocks[block] ^= hash;
+        block.sum ^= hash;
         self.root ^= hash;
     }
 
     /// A leaf.
     #[must_use]
     pub fn leaf(&self, leaf: u16) -> u128 {
-        self.leaves[usize::from(leaf / FANOUT)]
-            .as_ref()
-            .map_or(0, |leaves| leaves[usize::from(leaf % FANOUT)])
+        let leaves = self.blocks[usize::from(leaf / FANOUT)].leaves.as_ref();
+        leaves.map_or(0, |leaves| leaves[usize::from(leaf % FANOUT)])
     }
 
     /// Leaves that hold a record.
     #[must_use]
     pub fn full_leaves(&self) -> usize {
-        let leaves = self.leaves.iter().flatten().flat_map(|block| block.iter());
+        let leaves = self.blocks.iter().filter_map(|block| block.leaves.as_deref()).flatten();
         leaves.filter(|&&leaf| leaf != 0).count()
     }
 
     /// All records of a block's leaves.
     #[must_use]
     pub fn block(&self, block: u16) -> u128 {
-        self.blocks[usize::from(block)]
+        self.blocks[usize::from(block)].sum
     }
 
     /// All records.

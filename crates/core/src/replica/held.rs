@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use crate::causality::Record;
 pub use crate::id::CommitId;
 use crate::key::RecordKey;
-use crate::map::FastMap;
+use crate::map::{FastMap, tighten};
 
 /// A write or read of the replica that waits for something.
 pub type JobId = u64;
@@ -81,6 +81,11 @@ impl HeldRecords {
                 self.held.remove(key);
             }
         }
+    }
+
+    /// See [`tighten`].
+    pub fn tighten(&mut self) {
+        tighten(&mut self.held);
     }
 
     /// Every entry.

@@ -14,7 +14,7 @@ use crate::entropy::trees::Delta;
 use crate::event::Event;
 use crate::id::{OpId, Place, Token};
 use crate::key::RecordKey;
-use crate::map::FastMap;
+use crate::map::{FastMap, tighten};
 use crate::message::{Attempt, Message, Space, WriteReply, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::replica::Asker;
@@ -156,6 +156,13 @@ impl Replica {
         self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len()
     }
 
+    /// See [`tighten`].
+    pub fn tighten(&mut self) {
+        self.held.tighten();
+        tighten(&mut self.awaited);
+        tighten(&mut self.jobs);
+    }
+
     pub(super) fn new_job_id(&mut self) -> JobId {
         self.next_job += 1;
         self.next_job
@@ -267,7 +274,7 @@ impl Replica {
 
     /// All records are loaded: change them, commit what changed, and answer when all of it is durable.
     fn perform(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
-        let mut writes = Vec::new();
+        let mut writes = Vec::with_capacity(job.changes.len());
         let mut deltas: SmallVec<[Delta; 1]> = SmallVec::new();
         let mut durability = Durability::Buffered;
         let mut wait_for = 0;
