@@ -32,7 +32,8 @@ fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
         "--quiet",
         "--locked",
         "--profile",
-        "fast",
+        // One seed is run again after every edit, and `fast` takes minutes to build.
+        if job == Job::Repro { "dev" } else { "fast" },
         "--package",
         "torc-sim",
     ]);

@@ -232,9 +232,8 @@ impl Clients {
                 r,
                 shown: shown.clone(),
             };
-            quorums::check(history, key, &read, &self.reads[key])?;
             clearing::check_read(history, key, &read)?;
-            self.reads[key].push(read);
+            quorums::check(history, key, read, &mut self.reads[key])?;
         }
         if let Some(context) = shown.context {
             self.keep(

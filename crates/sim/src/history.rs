@@ -14,6 +14,7 @@ use torc_core::quorum::QuorumSize;
 use torc_core::ring::placement_hash;
 use torc_core::time::Hlc;
 
+use crate::lookup::Lookup;
 use crate::shown::put_of;
 use crate::signatures::Signature;
 use crate::world::disk::Changed;
@@ -67,6 +68,8 @@ pub struct Key {
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
+    /// Ways to some of them.
+    pub lookup: Lookup,
     /// When a home last lost something of it.
     pub lost_at_us: Option<u64>,
     /// Client request ids used so far.
@@ -277,6 +280,7 @@ impl History {
             stand_ins: Vec::new(),
             changing_since_us: None,
             puts: Vec::new(),
+            lookup: Lookup::default(),
             lost_at_us: None,
             request_ids: 0,
             pruned: BTreeSet::new(),
@@ -296,6 +300,9 @@ impl History {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
         key.puts.push(id);
+        key.lookup
+            .standing
+            .extend((!put.is_delete && key.keeps_siblings()).then_some(id));
         key.request_ids += usize::from(put.request.is_some());
         for &seen in &put.saw {
             self.puts[seen].seen_by.push(id);
@@ -316,10 +323,12 @@ impl History {
         };
         let Some(answer) = answer else { return };
         // No home may have it yet: others may have taken it for them.
-        put.dots.extend(own_dots(put.sent.as_ref(), &answer));
+        let dots = own_dots(put.sent.as_ref(), &answer);
         put.answers.push(answer);
         let key = &self.keys[put.key];
         put.is_quorum_void |= key.lost_at_us.is_some_and(|at| at >= put.started_us);
+        dots.into_iter().for_each(|dot| self.name(id, dot));
+        self.file(id);
         self.void_if_gone(id, world);
     }
 
@@ -328,10 +337,8 @@ impl History {
         match &*changed.after {
             Record::Siblings(record) => {
                 for (dot, version) in &record.siblings {
-                    if let Some(put) = payload_of(&version.payload)
-                        && let Some(put) = self.puts.get_mut(put)
-                    {
-                        put.dots.insert(*dot);
+                    if let Some(put) = payload_of(&version.payload) {
+                        self.name(put, *dot);
                     }
                 }
             }

@@ -18,6 +18,7 @@ pub mod history;
 mod homes;
 mod last_look;
 pub mod leavers;
+pub mod lookup;
 pub mod measurements;
 #[cfg(feature = "mutants")]
 pub mod mutants;

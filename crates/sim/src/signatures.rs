@@ -1,6 +1,8 @@
 //! What a put that reads first has seen: its client does not know. What its new version replaced shows when it is signed, and
 //! of that it is taken to have seen what a read of some home could find at that moment.
 
+use std::collections::BTreeSet;
+
 use torc_core::causality::{Dot, Record, SiblingsRecord};
 
 use crate::history::{Fate, History, KeyId, Put, PutId, covers};
@@ -9,9 +11,9 @@ use crate::world::World;
 /// What a new version replaced when it was signed.
 #[derive(Clone, Debug, Default)]
 pub struct Signature {
-    /// All puts that its record has seen and does not show.
-    pub covered: Vec<PutId>,
-    /// Those of them that a read could find at that moment.
+    /// The puts so far that it did not replace: its record shows them, or has not seen them.
+    pub others: Vec<PutId>,
+    /// Those that it replaced, and that a read could find at that moment.
     pub found: Vec<PutId>,
 }
 
@@ -23,6 +25,7 @@ impl History {
         let was_lost = self.keys[key].lost_at_us.is_some_and(|at| at >= since_us);
         let is_shown = |dot: &Dot| record.siblings.iter().any(|shown| shown.0 == *dot);
         let is_marked = |dot: &Dot| record.marks.as_slice().iter().any(|mark| mark.dot == *dot);
+        let findable = self.findable(key, world);
         let mut signature = Signature::default();
         for &id in &self.keys[key].puts {
             let dots = &self.puts[id].dots;
@@ -32,27 +35,25 @@ impl History {
                 |dot: &&Dot| covers(&record.seen, **dot) && !is_shown(dot) && !(is_shown_marked && is_marked(dot));
             let mut dots = dots.iter().filter(is_replaced).peekable();
             if dots.peek().is_none() {
-                continue;
-            }
-            signature.covered.push(id);
-            if was_lost || dots.any(|dot| self.can_be_found(key, *dot, world)) {
+                signature.others.push(id);
+            } else if was_lost || dots.any(|dot| findable.contains(dot)) {
                 signature.found.push(id);
             }
         }
         signature
     }
 
-    /// True if a read of some home, or of who stands in for one, can find this version: it answers what is durable.
-    fn can_be_found(&self, key: KeyId, dot: Dot, world: &World) -> bool {
+    /// The versions that a read of some home, or of who stands in for one, can find: it answers what is durable.
+    fn findable(&self, key: KeyId, world: &World) -> BTreeSet<Dot> {
         let key = &self.keys[key];
-        let shows = |record: &Record| {
-            let siblings = record.as_siblings().map_or(&[][..], |record| &record.siblings[..]);
-            siblings.iter().any(|sibling| sibling.0 == dot)
-        };
         // A node that has not heard of a change still reads the home that goes.
-        let at_home = |home: usize| world.vouched_for(home, &key.name).is_some_and(|record| shows(record));
-        let kept = |&host: &usize| world.kept(host, &key.name).any(shows);
-        (0..world.hosts.len()).any(at_home) || key.stand_ins.iter().any(kept)
+        let at_homes = (0..world.hosts.len()).filter_map(|home| world.vouched_for(home, &key.name));
+        let kept = key.stand_ins.iter().flat_map(|&host| world.kept(host, &key.name));
+        let records = at_homes.map(AsRef::as_ref).chain(kept).filter_map(Record::as_siblings);
+        records
+            .flat_map(|record| &record.siblings)
+            .map(|sibling| sibling.0)
+            .collect()
     }
 
     /// Something was lost: is there still a record that has seen, and does not show, all that each put which read first had replaced? Only its own
@@ -99,13 +100,14 @@ impl History {
                 self.puts[seen].seen_by.push(id);
             }
         }
+        self.file(id);
     }
 
     /// When the first of the deletes was sent that read first and of which nobody knows what they have signed.
     #[must_use]
     pub fn first_unclaimed_us(&self, key: KeyId) -> Option<u64> {
-        let puts = self.keys[key].puts.iter().map(|&put| &self.puts[put]);
-        puts.filter(|put| is_unclaimed(put)).map(|put| put.started_us).min()
+        let mut puts = self.keys[key].puts.iter().map(|&put| &self.puts[put]);
+        puts.find(|put| is_unclaimed(put)).map(|put| put.started_us)
     }
 
     /// True if a tombstone that may be one of a delete that read first replaced what its read could find, this put too.

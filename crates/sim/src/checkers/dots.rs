@@ -20,7 +20,10 @@ impl Dots {
     pub fn check(&mut self, changed: &Changed) -> Result<(), Violation> {
         match &*changed.after {
             Record::Siblings(record) => {
-                for (dot, version) in &record.siblings {
+                let before = changed.before.as_deref().and_then(Record::as_siblings);
+                // What the store held was judged when it came.
+                let is_new = |sibling: &&_| before.is_none_or(|before| !before.siblings.contains(sibling));
+                for (dot, version) in record.siblings.iter().filter(is_new) {
                     self.check_one(&changed.key, *dot, &version.payload)?;
                 }
                 Ok(())

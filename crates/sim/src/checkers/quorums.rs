@@ -1,6 +1,8 @@
 //! A strict read with r + w > n sees every write that was acknowledged, strict, before it began, or something that had
 //! seen it; and everything that an earlier strict read had shown.
 
+use torc_core::time::Hlc;
+
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId, PutId, clock_of};
 use crate::shown::Shown;
@@ -18,10 +20,35 @@ pub struct StrictRead {
     pub shown: Shown,
 }
 
-/// Judges a strict read by the puts and strict reads before it.
-pub fn check(history: &History, key: KeyId, read: &StrictRead, earlier: &[StrictRead]) -> Result<(), Violation> {
+impl StrictRead {
+    fn clock(&self) -> Option<Hlc> {
+        self.shown.context.as_ref().and_then(clock_of)
+    }
+}
+
+/// Judges a strict read by the puts and strict reads before it, and adds it to those. They are sorted by their clocks.
+pub fn check(history: &History, key: KeyId, read: StrictRead, earlier: &mut Vec<StrictRead>) -> Result<(), Violation> {
+    check_puts(history, key, &read)?;
     let info = &history.keys[key];
-    for &id in &info.puts {
+    if info.keeps_siblings() {
+        // No read can fall behind one of which everything has been replaced.
+        earlier.retain(|before| before.shown.puts.iter().any(|id| info.lookup.standing.contains(id)));
+    }
+    let place = earlier.partition_point(|before| before.clock() <= read.clock());
+    check_reads(
+        history,
+        key,
+        &read,
+        &earlier[if info.keeps_siblings() { 0 } else { place }..],
+    )?;
+    earlier.insert(place, read);
+    Ok(())
+}
+
+fn check_puts(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
+    let info = &history.keys[key];
+    let later = info.lookup.by_clock.range((read.clock(), 0)..).map(|put| &put.1);
+    for &id in info.lookup.standing.iter().chain(later) {
         let put = &history.puts[id];
         let is_promised = put.fate == Fate::Acknowledged
             && put.strict
@@ -38,6 +65,11 @@ pub fn check(history: &History, key: KeyId, read: &StrictRead, earlier: &[Strict
             );
         }
     }
+    Ok(())
+}
+
+fn check_reads(history: &History, key: KeyId, read: &StrictRead, earlier: &[StrictRead]) -> Result<(), Violation> {
+    let info = &history.keys[key];
     for before in earlier
         .iter()
         .filter(|before| before.ended_us < read.started_us && before.r <= read.r)
@@ -49,7 +81,7 @@ pub fn check(history: &History, key: KeyId, read: &StrictRead, earlier: &[Strict
         let has_fallen = if info.keeps_siblings() {
             before.shown.puts.iter().any(|&id| !sees(history, key, id, read))
         } else {
-            read.shown.context.as_ref().and_then(clock_of) < before.shown.context.as_ref().and_then(clock_of)
+            read.clock() < before.clock()
         };
         if has_fallen {
             return Violation::new(
@@ -67,7 +99,7 @@ pub fn check(history: &History, key: KeyId, read: &StrictRead, earlier: &[Strict
 fn sees(history: &History, key: KeyId, id: PutId, read: &StrictRead) -> bool {
     let put = &history.puts[id];
     if !history.keys[key].keeps_siblings() {
-        return read.shown.context.as_ref().and_then(clock_of) >= put.clock();
+        return read.clock() >= put.clock();
     }
     put.is_delete || read.shown.puts.contains(&id) || put.may_have_expired(read.ended_us) || history.was_seen(id)
 }

@@ -37,7 +37,7 @@ impl Signatures {
             }
             match payload_of(&version.payload) {
                 Some(id) if id < history.puts.len() => {
-                    history.puts[id].dots.insert(*dot);
+                    history.name(id, *dot);
                     if history.puts[id].reads_first {
                         let since_us = history.puts[id].started_us;
                         let signature = history.signature_of(key, record, since_us, world);
@@ -88,10 +88,7 @@ fn check_signed(history: &mut History, id: PutId, signature: Signature) -> Resul
             && !before.is_quorum_void
             && !history.was_pruned(other)
     };
-    let missed = key
-        .puts
-        .iter()
-        .find(|&&other| is_owed(other) && !signature.covered.contains(&other));
+    let missed = signature.others.iter().find(|&&other| is_owed(other));
     match missed {
         Some(missed) if put.strict => Violation::new(
             "reading first",

@@ -46,9 +46,7 @@ pub fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
             .all(|dot| covers(again, *dot)),
         ClientContext::Clock(_) => pair[0] == pair[1],
     };
-    let mut others = key.puts.iter().filter(|other| **other != id);
-    let is_anothers = others.any(|&other| !history.puts[other].dots.is_disjoint(&put.dots));
-    if is_anothers || (is_promised && !put.answers.windows(2).all(is_told_again)) {
+    if key.lookup.sharing.contains(&id) || (is_promised && !put.answers.windows(2).all(is_told_again)) {
         return Violation::new("request ids", format!("put {id} was answered {:?}", put.answers));
     }
     Ok(())

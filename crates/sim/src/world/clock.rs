@@ -33,8 +33,8 @@ impl Clock {
     #[must_use]
     pub fn true_us(&self, time: Time) -> u64 {
         let passed = time.0.saturating_sub(self.origin_us);
-        let slowed = i128::from(passed) * 1_000_000 / (1_000_000 + i128::from(self.drift_ppm));
-        let mut at = self.booted_us + slowed as u64;
+        let slowed = passed as i64 - passed as i64 * self.drift_ppm / (1_000_000 + self.drift_ppm);
+        let mut at = self.booted_us + (slowed as u64).saturating_sub(1);
         while self.origin_us + self.fast(at - self.booted_us) < time.0 {
             at += 1;
         }
@@ -42,6 +42,6 @@ impl Clock {
     }
 
     fn fast(&self, us: u64) -> u64 {
-        (i128::from(us) * (1_000_000 + i128::from(self.drift_ppm)) / 1_000_000) as u64
+        us.saturating_add_signed((us as i64 * self.drift_ppm).div_euclid(1_000_000))
     }
 }

@@ -76,7 +76,7 @@ impl World {
         self.perform(host, out);
         self.schedule_tick(host, deadline);
         let at = now_us + self.scenario.disk.interval_us;
-        self.schedule(at, Event::Background(host, boot));
+        self.queue.push_sync(at, host, boot);
         self.tell_health(host);
         if self.scenario.compares_late && now_us < self.scenario.hostile_us {
             self.pause_work(host, Work::AntiEntropy, true);

@@ -7,12 +7,12 @@ pub mod image;
 pub mod lifecycle;
 pub mod membership;
 pub mod network;
+mod queue;
 pub mod sending;
 mod storing;
 pub mod trace;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use torc_core::bucket::{Catalog, Durability, StorageClass};
@@ -34,6 +34,7 @@ use crate::world::disk::{Changed, Disk};
 use crate::world::image::{Image, Records};
 use crate::world::membership::{Standing, founding};
 use crate::world::network::Network;
+use crate::world::queue::Queue;
 use crate::world::sending::Parcel;
 use crate::world::trace::Trace;
 
@@ -132,8 +133,6 @@ pub enum Event {
     Commit(usize, u32),
     /// A sync is over.
     Synced(usize, u32),
-    /// The periodic sync.
-    Background(usize, u32),
     /// One end of a connection hears of it: host, its boot, peer, the peer's boot, generation, up.
     Link(usize, u32, usize, u32, u32, bool),
     /// A node ends, because it knows that it was removed.
@@ -171,33 +170,6 @@ pub enum Alarm {
     Mend(usize),
 }
 
-#[derive(Debug)]
-struct Queued {
-    at_us: u64,
-    order: u64,
-    event: Event,
-}
-
-impl PartialEq for Queued {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-
-impl Eq for Queued {}
-
-impl PartialOrd for Queued {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Queued {
-    fn cmp(&self, other: &Self) -> Ordering {
-        (self.at_us, self.order).cmp(&(other.at_us, other.order))
-    }
-}
-
 /// See the module.
 #[derive(Debug)]
 pub struct World {
@@ -218,8 +190,9 @@ pub struct World {
     /// The true time, in microseconds.
     pub now_us: u64,
     index_of: BTreeMap<NodeId, usize>,
-    queue: BinaryHeap<Reverse<Queued>>,
-    order: u64,
+    queue: Queue,
+    /// Empty between steps, and kept for its room.
+    outbox: Outbox,
     chance: Chance,
     /// Decides which reads fail: of its own, so that it moves nothing else.
     read_chance: Chance,
@@ -263,8 +236,8 @@ impl World {
             ring,
             now_us: 0,
             index_of,
-            queue: BinaryHeap::new(),
-            order: 0,
+            queue: Queue::default(),
+            outbox: Outbox::new(),
             chance,
             read_chance,
             next_request: 0,
@@ -282,9 +255,7 @@ impl World {
 
     /// Queues an event at a true time.
     pub fn schedule(&mut self, at_us: u64, event: Event) {
-        self.order += 1;
-        let order = self.order;
-        self.queue.push(Reverse(Queued { at_us, order, event }));
+        self.queue.push(at_us, event);
     }
 
     /// The host of a node.
@@ -295,11 +266,20 @@ impl World {
 
     /// Lets the next event happen, unless it is later than `until_us`; an alarm is handed out.
     pub fn advance(&mut self, until_us: u64) -> Option<Option<Alarm>> {
-        if self.queue.peek()?.0.at_us > until_us {
+        while let Some((at_us, host, boot)) = self.queue.pop_sync(until_us) {
+            if self.is_boot(host, boot) {
+                self.hosts[host].disk.sync_in_background();
+                self.queue.push_sync(at_us + self.scenario.disk.interval_us, host, boot);
+            }
+            if !self.happenings.is_empty() {
+                self.now_us = at_us;
+                return Some(None);
+            }
+        }
+        let Some((at_us, event)) = self.queue.pop(until_us) else {
             self.now_us = until_us;
             return None;
-        }
-        let Reverse(Queued { at_us, event, .. }) = self.queue.pop()?;
+        };
         self.now_us = at_us;
         if let Event::Outside(alarm) = event {
             return Some(Some(alarm));
@@ -437,13 +417,6 @@ impl World {
                     self.answer(host, answers);
                 }
             }
-            Event::Background(host, boot) => {
-                if self.is_boot(host, boot) {
-                    self.hosts[host].disk.sync_in_background();
-                    let at = self.now_us + self.scenario.disk.interval_us;
-                    self.schedule(at, Event::Background(host, boot));
-                }
-            }
             Event::Link(host, boot, peer, peer_boot, generation, up) => {
                 self.on_link(host, boot, peer, peer_boot, generation, up);
             }
@@ -489,7 +462,7 @@ impl World {
         };
         self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
-        let mut out = Outbox::new();
+        let mut out = std::mem::take(&mut self.outbox);
         match input {
             // As a running node: with what its store has at hand.
             Input::Request(request) => node.request(now, *request, disk, &mut out),
@@ -547,6 +520,7 @@ impl World {
                 Effect::Ring(ring) => self.on_ring(host, &ring),
             }
         }
+        self.outbox = out;
     }
 }
 

@@ -45,17 +45,16 @@ impl Network {
     }
 
     /// After how many microseconds each copy of a message arrives.
-    pub fn arrivals(&mut self, from: usize, to: usize) -> Vec<u64> {
+    pub fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
         let lost = self.cuts.contains(&(from, to)) || self.is_severed(from, to) || !self.ends[from][to].is_up;
-        if lost || self.chance.per_mille(self.plan.loss) {
-            return Vec::new();
+        let (mut arrivals, mut count) = ([0; 4], 0);
+        let mut arrives = !lost && !self.chance.per_mille(self.plan.loss);
+        while arrives && count < arrivals.len() {
+            arrivals[count] = self.delay_us() + self.slow_us[from] + self.slow_us[to];
+            count += 1;
+            arrives = self.chance.per_mille(self.plan.duplicates);
         }
-        let slow_us = self.slow_us[from] + self.slow_us[to];
-        let mut arrivals = vec![self.delay_us() + slow_us];
-        while self.chance.per_mille(self.plan.duplicates) && arrivals.len() < 4 {
-            arrivals.push(self.delay_us() + slow_us);
-        }
-        arrivals
+        arrivals.into_iter().take(count)
     }
 
     /// What `host` believes of its connection to `peer`.

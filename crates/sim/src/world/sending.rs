@@ -1,5 +1,7 @@
 //! What nodes send: how it is packed, and to whom it comes when.
 
+use std::iter::repeat_n;
+
 use bytes::{Bytes, BytesMut};
 use torc_core::id::NodeId;
 use torc_core::message::{Envelope, Message, WriteReply, WriteResult};
@@ -32,13 +34,14 @@ impl World {
     pub(super) fn send(&mut self, from: usize, to: &[NodeId], envelope: Box<Envelope>) {
         let is_of_group = matches!(envelope.message, Message::Raft(..) | Message::Cluster(_));
         let parcel = self.pack(envelope);
-        for &node in to {
+        for (&node, parcel) in to.iter().zip(repeat_n(parcel, to.len())) {
             let to = self.index_of(node);
             let at = self.now_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
-            for delay_us in self.network.arrivals(from, to) {
+            let arrivals = self.network.arrivals(from, to);
+            for (parcel, delay_us) in repeat_n(parcel, arrivals.len()).zip(arrivals) {
                 let event = match self.hosts[to].has_stranger.then(|| strangers_answer(&parcel)).flatten() {
                     Some(answer) => Event::Deliver(from, node, answer),
-                    None => Event::Deliver(to, self.hosts[from].id, parcel.clone()),
+                    None => Event::Deliver(to, self.hosts[from].id, parcel),
                 };
                 self.schedule(at + delay_us, event);
             }
@@ -49,7 +52,7 @@ impl World {
         if !self.scenario.network.is_encoded {
             return Parcel::Envelope(envelope);
         }
-        let mut bytes = BytesMut::new();
+        let mut bytes = BytesMut::with_capacity(256);
         encode_frame(&envelope, &mut bytes).expect("what a node sends can be encoded");
         Parcel::Frame(bytes.freeze())
     }

@@ -5,3 +5,6 @@ mod contexts;
 mod gossip;
 mod replay;
 mod seeds;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

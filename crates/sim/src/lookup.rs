@@ -1,0 +1,47 @@
+//! Ways to the few puts of a key that matter for an answer. A key may have thousands, and every answer is judged.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use torc_core::causality::Dot;
+use torc_core::time::Hlc;
+
+use crate::history::{Fate, History, PutId};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Lookup {
+    /// Puts of values, until a put that had seen them is acknowledged.
+    pub standing: BTreeSet<PutId>,
+    /// Puts by the clocks that they were answered (lww).
+    pub by_clock: BTreeSet<(Option<Hlc>, PutId)>,
+    /// Puts that have a dot in common with another.
+    pub sharing: BTreeSet<PutId>,
+    by_dot: BTreeMap<Dot, PutId>,
+}
+
+impl History {
+    /// A put travels under this dot.
+    pub fn name(&mut self, id: PutId, dot: Dot) {
+        let Some(put) = self.puts.get_mut(id) else { return };
+        if !put.dots.insert(dot) {
+            return;
+        }
+        let lookup = &mut self.keys[put.key].lookup;
+        if let Some(other) = lookup.by_dot.insert(dot, id) {
+            lookup.sharing.extend([id, other]);
+        }
+    }
+
+    /// Files what is known of a put, if it is acknowledged. That fate is final.
+    pub(crate) fn file(&mut self, id: PutId) {
+        let put = &self.puts[id];
+        if put.fate != Fate::Acknowledged {
+            return;
+        }
+        let lookup = &mut self.keys[put.key].lookup;
+        lookup.by_clock.extend(put.clock().map(|clock| (Some(clock), id)));
+        for seen in &put.saw {
+            lookup.standing.remove(seen);
+        }
+    }
+}
