@@ -4,6 +4,7 @@
 
 use crate::causality::{Context, Dot, Record, Stamp};
 use crate::id::{ActorId, Life, NodeId};
+use crate::mutants::{Mutant, active};
 use crate::numbers::Numbers;
 use crate::storage::CleanMarker;
 use crate::time::{Hlc, HlcClock, Wall};
@@ -142,7 +143,7 @@ impl Minter {
                 from_vector
                     .chain(seen.dots().iter().map(|dot| dot.actor))
                     .filter(mine)
-                    .filter(|actor| !self.stood_in.contains(actor.birth))
+                    .filter(|actor| !self.stood_in.contains(actor.birth) || active(Mutant::OwnDotAgain))
                     .max()
             }
         };

@@ -83,7 +83,8 @@ pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Opti
     }
     // No node comes, or no living one goes: all that stay must do their share.
     let stayers: Homes = part.next_homes().into_iter().filter(lives).collect();
-    if stayers.iter().all(|stayer| part.ready.contains(stayer)) {
+    let is_hasty = active(Mutant::StayersNotTold) && step == Step::Finish;
+    if is_hasty || stayers.iter().all(|stayer| part.ready.contains(stayer)) {
         return (stayers.is_empty() || stayers.contains(&node)).then_some(step);
     }
     (stayers.contains(&node) && !part.ready.contains(&node)).then_some(Step::Ready(node))

@@ -136,6 +136,38 @@ pub enum Mutant {
     LostLeaderNamed,
     /// A node that has cleared out merges the late answer of a comparison.
     FormerTakesWrites,
+    /// A write that is planned anew counts the acknowledgements from before the change.
+    OldAckCounts,
+    /// A former home returns before it has cleared out, and takes its old copy for the new one.
+    FormerJoins,
+    /// A removed node stays a peer.
+    BannedAccepted,
+    /// A change whose giver was removed ends before the homes that stay know of it.
+    StayersNotTold,
+    /// A new home goes on counting with the actor under which it signed as a stand-in.
+    OwnDotAgain,
+    /// A step that is repeated late counts for the partition's next change.
+    ArrivedTwice,
+    /// A rescue starts from the rescuer's ring although a survivor knows a newer one.
+    RescueTrustsRing,
+    /// A giver leaves a damaged record out of its page, and calls the page complete.
+    DamageUnsaid,
+    /// A newcomer goes on copying onto a full disk.
+    FullStillCopies,
+    /// A new bucket gets the id of a dropped one.
+    BucketIdReused,
+    /// A node with a member's name and another address is taken for that member.
+    NameTaken,
+    /// The autoscaler lets nodes go as quickly as it calls them.
+    NoRest,
+    /// A move is called off although all homes were removed.
+    LastCopyCalledOff,
+    /// A former stand-in drops a hint for removed homes before they have a successor.
+    LastHintDropped,
+    /// A node that has just started acknowledges writes alone before it has heard a peer.
+    WritesOnOldRing,
+    /// A partition that is to have fewer homes loses its stand-ins first.
+    StandInsGoFirst,
     /// A vote is told before it is on disk.
     VoteNotDurable,
     /// A candidate asks for votes before its own is on disk.
@@ -242,7 +274,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 66] = [
+    pub const ALL: [Self; 82] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -309,6 +341,22 @@ impl Mutant {
         Self::ShrinkUnread,
         Self::LostLeaderNamed,
         Self::FormerTakesWrites,
+        Self::OldAckCounts,
+        Self::FormerJoins,
+        Self::BannedAccepted,
+        Self::StayersNotTold,
+        Self::OwnDotAgain,
+        Self::ArrivedTwice,
+        Self::RescueTrustsRing,
+        Self::DamageUnsaid,
+        Self::FullStillCopies,
+        Self::BucketIdReused,
+        Self::NameTaken,
+        Self::NoRest,
+        Self::LastCopyCalledOff,
+        Self::LastHintDropped,
+        Self::WritesOnOldRing,
+        Self::StandInsGoFirst,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

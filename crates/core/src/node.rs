@@ -73,6 +73,8 @@ pub struct Node {
     moves: Moves,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
+    /// No peer has confirmed the ring that the disk had at the start. From then on the node does without that.
+    doubts_ring_until: Option<Time>,
     /// The last commit that was asked for before this node heard of the newest ring.
     asked_before_ring: CommitId,
     scrub: Scrub,
@@ -113,6 +115,7 @@ impl Node {
         let boots = Boots::new(&boot, &site);
         let members = site.places.members().iter().map(|member| member.id);
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
+        let may_be_old = boots.has_a_past() && site.places.members().len() > 1;
         let mut node = Self {
             replica: Replica::new(&boot.cleared, site.places.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
@@ -130,6 +133,7 @@ impl Node {
             leftovers: Leftovers::default(),
             moves: Moves::default(),
             postponed: Vec::new(),
+            doubts_ring_until: may_be_old.then(|| now.time.plus_ms(ring::DOUBT_MS)),
             asked_before_ring: 0,
             group,
             pulls: BTreeMap::new(),
@@ -233,6 +237,9 @@ impl Node {
     fn begin(&mut self, origin: Origin, command: Command, deadline: Time, place: RunsAt) {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
+        }
+        if place == RunsAt::Anywhere && self.waits_for_ring(&command) {
+            return self.postponed.push((origin, Box::new(command), deadline));
         }
         let operations_max = match origin {
             Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
@@ -390,6 +397,7 @@ impl Node {
     /// Does what the parts of this node asked of one another, until nothing is left.
     fn settle(&mut self) {
         self.hear_of_ring();
+        self.confirm_ring();
         loop {
             self.act_on_ring();
             if self.site.damage.is_pressing() {

@@ -1,7 +1,7 @@
-//! Three nodes that talk without delay, over disks that answer at once and keep everything: for measuring the core, and
+//! Nodes that talk without delay, over disks that answer at once and keep everything: for measuring the core, and
 //! for what clients may do to it without any help from faults.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use torc_core::bucket::{Bucket, Catalog};
@@ -20,7 +20,7 @@ use torc_core::ring::Ring;
 use torc_core::storage::{BootState, Holding, Page, Range, Scrubbed, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
-/// How many nodes there are.
+/// How many nodes clients speak to. Most often there are no others.
 pub const NODES: usize = 3;
 
 /// See the module.
@@ -50,7 +50,13 @@ impl Calm {
     /// Nodes that have introduced themselves to one another.
     #[must_use]
     pub fn new(partitions: u32, seed: u64) -> Self {
-        let members = (1..=NODES).map(|number| Member::named(&format!("n{number}"))).collect();
+        Self::of_size(NODES, partitions, seed)
+    }
+
+    /// The same with more nodes. Only those are connected that requests need: a million greetings would take minutes.
+    #[must_use]
+    pub fn of_size(nodes: usize, partitions: u32, seed: u64) -> Self {
+        let members = (1..=nodes).map(|number| Member::named(&format!("n{number}"))).collect();
         let cluster = Cluster::found(1, partitions, members, Bucket::initial().into_iter().collect());
         let page = cluster::Page::founding(cluster.clone(), NodeId(1), seed);
         let ring = Arc::new(Ring::of(Arc::new(cluster)));
@@ -84,7 +90,7 @@ impl Calm {
             steps: 0,
             replies: VecDeque::new(),
             notices: VecDeque::new(),
-            disks: (0..NODES).map(|_| FastMap::default()).collect(),
+            disks: (0..nodes).map(|_| FastMap::default()).collect(),
             index_of: ids.iter().enumerate().map(|(index, &id)| (id, index)).collect(),
             ids,
             inputs: VecDeque::new(),
@@ -94,14 +100,19 @@ impl Calm {
     }
 
     fn connect(&mut self) {
-        for a in 0..NODES {
-            for b in 0..NODES {
-                if a != b {
-                    let node = self.ids[b];
-                    self.step(a, Input::Peer { node, up: true });
-                }
-            }
+        let mut pairs = BTreeSet::new();
+        for part in self.ring.cluster().parts() {
+            let concerned = || part.homes.iter().chain(&self.ids[..NODES]).copied();
+            pairs.extend(concerned().flat_map(|a| concerned().map(move |b| (a, b))));
         }
+        for (own, node) in pairs.into_iter().filter(|(a, b)| a != b) {
+            self.step(self.index_of[&own], Input::Peer { node, up: true });
+        }
+        self.drain();
+    }
+
+    /// Everything happens that does not wait for time.
+    pub fn drain(&mut self) {
         while let Some((node, input)) = self.inputs.pop_front() {
             self.step(node, input);
         }
@@ -121,7 +132,7 @@ impl Calm {
             };
             self.step(node, input);
         }
-        for node in 0..NODES {
+        for node in 0..self.nodes.len() {
             if self.nodes[node].next_deadline() <= self.now.time {
                 self.step(node, Input::Tick);
             }

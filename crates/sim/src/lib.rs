@@ -29,6 +29,7 @@ pub mod rate;
 pub mod redis;
 pub mod run;
 pub mod scenario;
+pub mod scenes;
 mod scratch;
 pub mod shown;
 pub mod signatures;

@@ -9,7 +9,7 @@ use torc_sim::sweep::sweep;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | rate | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenes --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 
@@ -33,6 +33,8 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         (Some("rate"), ..) => rate_command(),
+        (Some("scenes"), _, Some(seeds)) => scenes_command(seeds),
+        (Some("cost"), ..) => cost_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),
         _ => {
@@ -105,6 +107,33 @@ fn rate_command() -> ExitCode {
         best = best.max(steps);
     }
     println!("best of {ROUNDS}: {best:.0} steps per CPU-second, three nodes");
+    ExitCode::SUCCESS
+}
+
+/// Plays every scene with so many seeds. A scene that fails names its line.
+fn scenes_command(seeds: u64) -> ExitCode {
+    let failures = torc_sim::scenes::failures(seeds);
+    println!("scenes that failed: {failures:#?}");
+    ExitCode::from(u8::from(!failures.is_empty()))
+}
+
+/// What a request costs all nodes together at each size; the best of several rounds.
+fn cost_command() -> ExitCode {
+    const REQUESTS: u64 = 10_000;
+    for nodes in [3, 10, 100, 1_000] {
+        let mut calm = torc_sim::calm::Calm::of_size(nodes, 1_024, 1);
+        // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
+        for keys in [1, 10_000] {
+            let (mut steps, mut seconds) = (0, f64::MAX);
+            for _ in 0..4 {
+                let before = cpu_seconds();
+                steps = torc_sim::rate::one_by_one(&mut calm, REQUESTS, keys);
+                seconds = seconds.min(cpu_seconds() - before);
+            }
+            let [steps, us] = [steps as f64, seconds * 1e6].map(|all| all / REQUESTS as f64);
+            println!("{nodes:>5} nodes, {keys:>5} keys: {steps:.2} steps and {us:.1} µs of CPU for a request");
+        }
+    }
     ExitCode::SUCCESS
 }
 

@@ -13,7 +13,7 @@ use crate::checkers::Violation;
 use crate::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::run::run;
 use crate::village_rules;
-use crate::{claims, consistent};
+use crate::{claims, consistent, scenes};
 
 /// A planted bug, by where it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,6 +135,9 @@ fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'sta
 /// and breaks no promise. In the whole world clients also send back only what they were given. Where faults end updates as
 /// `unknown`, little can be said of what two first homes make of them.
 fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
+    if let Some(scene) = scenes::catching(mutant) {
+        return scenes::play(scene, seed).err();
+    }
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => village_rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
@@ -147,21 +150,15 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::AloneWhileMoving
         | Mutant::OldSideAlone
         | Mutant::UnionCounts
-        | Mutant::WriteBackOneSide
-        | Mutant::ComparedEarly
-        | Mutant::LeaverNotTold => run(CALM_SEEDS_FROM + seed, 0).violation,
+        | Mutant::ComparedEarly => run(CALM_SEEDS_FROM + seed, 0).violation,
         Mutant::CopyKept
         | Mutant::HintsStray
         | Mutant::TwoAtOnce
         | Mutant::EmptyNeverArrives
-        | Mutant::GoneUnsaid
-        | Mutant::LostGiverUnread
         | Mutant::ShrinkUnread
         | Mutant::LostLeaderNamed
         | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
-        Mutant::ReapUnderGoal | Mutant::ReapBesideFormer | Mutant::NewHomeIsOld => {
-            run(REAPING_SEEDS.start + seed, 0).violation
-        }
+        Mutant::ReapUnderGoal | Mutant::NewHomeIsOld => run(REAPING_SEEDS.start + seed, 0).violation,
         _ => run(seed, 0).violation,
     }
 }

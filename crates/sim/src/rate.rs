@@ -5,6 +5,7 @@ use bytes::Bytes;
 use torc_core::causality::Value;
 use torc_core::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::id::{BucketId, RequestId};
+use torc_core::outcome::Outcome;
 
 use crate::calm::{Calm, NODES};
 use crate::chance::Chance;
@@ -36,7 +37,7 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in 0..NODES {
         for _ in 0..CLIENTS {
-            ask(&mut calm, node, &value, &mut chance);
+            ask(&mut calm, node, KEYS, &value, &mut chance);
         }
     }
     let start = calm.steps;
@@ -48,7 +49,7 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
         calm.notices.clear();
         while let Some((node, ..)) = calm.replies.pop_front() {
             requests += 1;
-            ask(&mut calm, node, &value, &mut chance);
+            ask(&mut calm, node, KEYS, &value, &mut chance);
         }
     }
     Rate {
@@ -57,9 +58,29 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
     }
 }
 
+/// Asks one request after the other, each at a moment of its own; gives the steps that they took. Too little time passes for gossip.
+///
+/// # Panics
+/// If one fails.
+pub fn one_by_one(calm: &mut Calm, requests: u64, keys: u64) -> u64 {
+    let (start, mut chance) = (calm.steps, Chance::new(0, 9));
+    let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
+    for node in (0..NODES).cycle().take(requests as usize) {
+        calm.now.time.0 += 1;
+        ask(calm, node, keys, &value, &mut chance);
+        calm.drain();
+        let outcome = calm.replies.pop_front().map(|reply| reply.2);
+        assert!(
+            matches!(outcome, Some(Outcome::Found(_) | Outcome::Written(_))),
+            "{outcome:?}"
+        );
+    }
+    calm.steps - start
+}
+
 /// The next request of a client: half reads, half writes, as plain Redis clients send them.
-fn ask(calm: &mut Calm, node: usize, value: &Bytes, chance: &mut Chance) {
-    let key = format!("key:{:0width$}", chance.below(KEYS), width = KEY_BYTES - 4);
+fn ask(calm: &mut Calm, node: usize, keys: u64, value: &Bytes, chance: &mut Chance) {
+    let key = format!("key:{:0width$}", chance.below(keys), width = KEY_BYTES - 4);
     let target = Target {
         bucket: BUCKET,
         key: Bytes::from(key.into_bytes()),

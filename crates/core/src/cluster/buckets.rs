@@ -7,6 +7,7 @@ use crate::limits::{
     BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
     VALUE_BYTES_MAX_MAX,
 };
+use crate::mutants::{Mutant, active};
 use crate::quorum::{DcId, Home, QuorumSize};
 use crate::ring::Wanted;
 
@@ -227,6 +228,7 @@ impl Cluster {
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
         self.charters.remove(&id);
+        self.last_bucket -= u32::from(active(Mutant::BucketIdReused));
         self.drop_placements();
         Ok(Answer::Done)
     }

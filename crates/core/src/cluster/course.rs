@@ -138,7 +138,7 @@ impl Cluster {
         if self.is_settled() {
             return;
         }
-        self.change_parts(index, Part::call_off);
+        self.call_off_goals(index, |_| true);
         for (id, capacity) in std::mem::take(&mut self.course.capacities_before) {
             self.members.entry(id).and_modify(|member| member.capacity = capacity);
         }
@@ -147,8 +147,13 @@ impl Cluster {
 
     /// Calls off the goals of the partitions that this node was to take.
     pub(super) fn spare(&mut self, index: u64, node: NodeId) {
+        self.call_off_goals(index, |part| part.takers().any(|taker| taker == node));
+    }
+
+    fn call_off_goals(&mut self, index: u64, is_meant: impl Fn(&Part) -> bool) {
+        let before = self.clone();
         self.change_parts(index, |part| {
-            if part.takers().any(|taker| taker == node) {
+            if is_meant(part) && !before.is_orphan(part) {
                 part.call_off();
             }
         });

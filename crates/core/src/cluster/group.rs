@@ -302,7 +302,8 @@ impl Group {
         if !self.is_leaderless(site.now.time) {
             return Err(NoRescue::HasLeader);
         }
-        let is_ahead = |peer| site.peers.ring_number_of(peer) > self.cluster().epoch();
+        let is_ahead =
+            |peer| site.peers.ring_number_of(peer) > self.cluster().epoch() && !active(Mutant::RescueTrustsRing);
         if self.next.is_some() || site.places.is_changing() || site.peers.connected().any(is_ahead) {
             return Err(NoRescue::Behind);
         }

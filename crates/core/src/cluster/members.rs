@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::cluster::{Answer, Cluster, Command, Refusal};
 use crate::id::NodeId;
 use crate::limits::{CLUSTER_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX};
+use crate::mutants::{Mutant, active};
 use crate::quorum::DcId;
 
 /// What becomes of a node that comes with an empty directory.
@@ -115,7 +116,9 @@ impl Cluster {
             return Admission::Refused(refusal);
         }
         match self.named(&member.name) {
-            Some(id) if self.members[&id].address == member.address => Admission::Known(id),
+            Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => {
+                Admission::Known(id)
+            }
             Some(_) => Admission::Refused(Refusal::NameTaken),
             None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => {
                 Admission::Refused(Refusal::Unsound)

@@ -141,6 +141,9 @@ impl Part {
 
     /// Sets other homes as the goal.
     pub(super) fn plan(&mut self, copies: Copies) -> Result<(), Refusal> {
+        if active(Mutant::FormerJoins) {
+            self.former.clear();
+        }
         self.check(&copies)?;
         let Copies { homes, stand_ins } = copies;
         let mut before = self.newcomers();

@@ -3,6 +3,7 @@
 use crate::cluster::{Answer, Cluster, Copies, Part, Phase, Refusal, Step};
 use crate::id::{NodeId, PartitionId};
 use crate::limits::REPLICAS_MAX;
+use crate::mutants::{Mutant, active};
 use crate::ring::Wanted;
 
 /// A placement, never reused.
@@ -37,6 +38,12 @@ impl Cluster {
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.parts().all(Part::is_at_rest)
+    }
+
+    /// True if all homes of a partition were removed. What its newcomers have copied is all that is left, so its goal stands.
+    #[must_use]
+    pub fn is_orphan(&self, part: &Part) -> bool {
+        part.homes.iter().all(|home| self.was_removed(*home)) && !active(Mutant::LastCopyCalledOff)
     }
 
     /// A partition's homes, and what changes there.
@@ -138,7 +145,7 @@ impl Cluster {
 
     fn step(&mut self, index: u64, place: Place, expected: u64, step: Step) -> Result<(), Refusal> {
         let part = self.part_mut(place)?;
-        if part.epoch != expected {
+        if part.epoch != expected && !active(Mutant::ArrivedTwice) {
             Err(Refusal::Stale)
         } else if matches!(step, Step::Ready(_)) {
             part.step(step)

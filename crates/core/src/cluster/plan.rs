@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::{Cluster, Copies, Homes, Move, Part, Place, Placement, PlacementId};
 use crate::id::{NodeId, PartitionId};
+use crate::mutants::{Mutant, active};
 use crate::ring;
 use crate::ring::{Before, Wanted};
 
@@ -27,8 +28,8 @@ pub struct Plan {
     pub goals: Vec<(Place, Copies)>,
     /// The homes that change, those of one partition in their order.
     pub moves: Vec<Move>,
-    /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out. The next plan
-    /// names them again.
+    /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out, or since a
+    /// newcomer has their last copy. The next plan names them again.
     pub waiting: Vec<Place>,
 }
 
@@ -74,11 +75,17 @@ impl Plan {
                     placement: *id,
                     partition: PartitionId(at as u16),
                 };
+                // Until homes have gone, quorums are as large as before, and need as many stand-ins.
+                if copies.homes.len() < part.homes.len() && !active(Mutant::StandInsGoFirst) {
+                    copies.stand_ins.clone_from(&part.stand_ins);
+                    copies.stand_ins.retain(|node| !copies.homes.contains(node));
+                }
                 // Who is still a home here can stand in after it has cleared out.
                 let is_free = |node: &NodeId| !part.former.contains(node) && !part.homes.contains(node);
                 copies.stand_ins.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
-                if copies.homes.iter().any(is_barred) || part.check(&copies).is_err() {
+                let is_bound = cluster.is_orphan(part) && part.takers().any(|taker| !copies.homes.contains(&taker));
+                if is_bound || copies.homes.iter().any(is_barred) || part.check(&copies).is_err() {
                     plan.waiting.push(place);
                 } else if copies.homes != part.wanted() || copies.stand_ins != part.stand_ins {
                     plan.moves

@@ -104,7 +104,8 @@ impl Steward {
 
     fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
         let expected = cluster.epoch;
-        let takers: BTreeSet<NodeId> = cluster.parts().flat_map(Part::takers).collect();
+        let revocable = cluster.parts().filter(|part| !cluster.is_orphan(part));
+        let takers: BTreeSet<NodeId> = revocable.flat_map(Part::takers).collect();
         let is_lost = |node: &&NodeId| {
             let since = self.away_since.get(node);
             since.is_some_and(|since| since.plus_ms(TAKER_AWAY_MS_MAX) <= now)

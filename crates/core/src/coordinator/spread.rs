@@ -194,6 +194,9 @@ impl Spread {
             site,
         );
         spread.yields = self.yields;
+        if active(Mutant::OldAckCounts) {
+            self.takers.iter().for_each(|node| spread.tally.count(*node));
+        }
         spread.ask_own(site);
         spread
     }

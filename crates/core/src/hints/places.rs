@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Hint, Hints, RETRY_MS};
+use crate::cluster::Phase;
 use crate::id::Place;
 use crate::key::RecordKey;
+use crate::mutants::{Mutant, active};
 use crate::quorum::Home;
 use crate::site::Site;
 
@@ -59,7 +61,12 @@ impl Hints {
             let is_removed = |home: &Home| ring.member(home.node).is_none();
             let (homes, (epoch, confirmed)) = (ring.homes(place), &hint.confirmed);
             let is_served = |home: Home| is_removed(&home) || (*epoch == homes.epoch && confirmed.contains(&home.node));
-            let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed);
+            // Without a living home the hint is the only copy: it waits while another node can become the successor.
+            let may_get_home =
+                part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Wished { .. } | Phase::Aborted);
+            let waits =
+                may_get_home && homes.writers().all(|home| is_removed(&home)) && !active(Mutant::LastHintDropped);
+            let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed) && !waits;
             !part.names(own) || (is_in_the_way && homes.writers().all(is_served))
         };
         self.drop_if(must_go, site);

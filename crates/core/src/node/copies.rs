@@ -83,7 +83,7 @@ impl Node {
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));
         let reply = PullReply {
             op: giving.op,
-            partial: failed || is_partial || !page.damaged.is_empty(),
+            partial: failed || is_partial || (!page.damaged.is_empty() && !active(Mutant::DamageUnsaid)),
             records: page.records,
             next: page.next,
             failed,

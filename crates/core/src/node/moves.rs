@@ -64,6 +64,9 @@ impl Node {
         }
         match (self.role(place), self.site.holdings.of(place)) {
             (Role::Former, Some(Holding::Copying)) if active(Mutant::CopyKept) => self.hold(place, None),
+            (Role::Newcomer, Some(Holding::Complete)) if active(Mutant::FormerJoins) => {
+                self.on_pulled(place, Aim::FirstCopy)
+            }
             // It is taken up again when it is clear.
             (_, Some(Holding::Clearing)) | (Role::Former | Role::Nobody, None) => {}
             (Role::Home, Some(Holding::Complete)) if self.inherits(place) => {

@@ -4,11 +4,17 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::command::Command;
+use crate::coordinator::validate;
 use crate::effect::Effect;
 use crate::event::Event;
 use crate::id::NodeId;
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Failure, Outcome};
+
+/// How long a node that has started waits for a peer to confirm its ring, in milliseconds. Connections are there within a second,
+/// and a node that is alone must still take writes.
+pub(super) const DOUBT_MS: u64 = 2_000;
 
 impl Node {
     pub(super) fn hear_of_ring(&mut self) {
@@ -29,7 +35,7 @@ impl Node {
         let ring = Arc::clone(self.site.places.ring());
         self.site.out.push(Effect::Ring(Arc::clone(&ring)));
         self.site.catalog = Arc::clone(ring.catalog());
-        if before.members() != ring.members() {
+        if before.members() != ring.members() && !active(Mutant::BannedAccepted) {
             self.follow_members();
         }
         self.site.trees.follow(self.site.id, &ring);
@@ -40,9 +46,7 @@ impl Node {
         self.site.damage.on_ring();
         self.quarantine.on_ring(&before, &self.site);
         self.group.spread_news(&mut self.site);
-        for (origin, command, deadline) in std::mem::take(&mut self.postponed) {
-            self.site.begin(origin, *command, deadline);
-        }
+        self.begin_postponed();
         for id in self.operations.ids() {
             self.site.notify(id, Event::Look);
         }
@@ -60,6 +64,33 @@ impl Node {
         self.site.peers.set_peers(&peers);
         self.site.circuits.set_peers(&peers, now);
         self.gossip.set_members(peers.into_iter(), now);
+    }
+
+    /// True for a write that this node could acknowledge alone, while its ring may be that of a restored disk. It may have left the
+    /// partition long ago, and would clear the write out.
+    pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
+        let Some((target, options)) = self.doubts_ring_until.and_then(|_| command.write()) else {
+            return false;
+        };
+        let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));
+        need.is_ok_and(|need| need.count() == 1) && !active(Mutant::WritesOnOldRing)
+    }
+
+    /// The doubt ends once a peer has accepted this disk or the time is up, unless a peer has named a newer ring.
+    pub(super) fn confirm_ring(&mut self) {
+        let Some(until) = self.doubts_ring_until else { return };
+        let (peers, own) = (&self.site.peers, self.site.places.ring_epoch().number);
+        let is_ahead = |peer| peers.is_heard(peer) && peers.ring_number_of(peer) > own;
+        if (until <= self.site.now.time || peers.up().next().is_some()) && !peers.connected().any(is_ahead) {
+            self.doubts_ring_until = None;
+            self.begin_postponed();
+        }
+    }
+
+    fn begin_postponed(&mut self) {
+        for (origin, command, deadline) in std::mem::take(&mut self.postponed) {
+            self.site.begin(origin, *command, deadline);
+        }
     }
 
     /// Commands that have waited for the new ring until their deadline: nothing of them was done.

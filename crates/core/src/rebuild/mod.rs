@@ -177,6 +177,7 @@ impl Rebuild {
             // Writes need both sides until it is done.
             Aim::CatchUp => true,
             Aim::Restore => is_in_pace,
+            Aim::FirstCopy if active(Mutant::FullStillCopies) => is_in_pace,
             Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.room == Room::Enough,
         };
         let allowed = self.left.iter().take_while(|((aim, _), _)| may_go(*aim));

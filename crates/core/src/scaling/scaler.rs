@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::cluster::{Cluster, Command, Member, Obstacle, Phase, Survey, Wish};
 use crate::id::NodeId;
+use crate::mutants::{Mutant, active};
 use crate::scaling::{Decision, History, Limits, Load, decide};
 use crate::time::Time;
 
@@ -87,7 +88,11 @@ pub struct Scaler {
 impl Scaler {
     /// One that knows nothing yet.
     #[must_use]
-    pub fn new(mode: Mode, limits: Limits, now: Time) -> Self {
+    pub fn new(mode: Mode, mut limits: Limits, now: Time) -> Self {
+        if active(Mutant::NoRest) {
+            let times = &mut limits.times;
+            (times.rest_ms, times.shrink_after_ms) = (times.grow_after_ms, times.grow_after_ms);
+        }
         Self {
             mode,
             limits,

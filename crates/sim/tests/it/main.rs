@@ -4,6 +4,7 @@ mod claims;
 mod contexts;
 mod gossip;
 mod replay;
+mod scenes;
 mod seeds;
 
 #[global_allocator]

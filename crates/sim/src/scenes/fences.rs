@@ -1,0 +1,107 @@
+//! Scenes in which somebody acts on a ring that has changed.
+
+use torc_core::cluster::{Command, Stage, Step};
+use torc_core::outcome::Outcome;
+use torc_core::quorum::QuorumSize::{All, One, Quorum};
+
+use crate::scenes::set::{A, B, GIVER, PLACE, Set, TAKER, VOTERS, goal, id};
+use crate::world::lifecycle::Death;
+
+/// The giver acknowledges, leaves, and returns in the place of a home that the write has not reached yet.
+pub fn a_home_leaves_and_returns_within_a_put(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, GIVER]);
+    set.world.network.slow_down(A, 6_000_000);
+    let put = set.world.request(B, set.to_write(Some("v"), All)).expect("it runs");
+    set.until(|set| set.holds(GIVER));
+    set.world.network.slow_down(A, 0);
+    set.move_to(&[A, B, TAKER]);
+    set.move_to(&[GIVER, B, TAKER]);
+    assert!(!set.holds(GIVER));
+    set.world.hosts[GIVER].disk.is_full = true;
+    set.pass_ms(6_000);
+    assert_eq!(set.outcomes.get(&put), None, "one home lacks it");
+    set.world.heal(GIVER);
+    set.pass_ms(500);
+    assert!(matches!(set.outcomes[&put], Outcome::Written(_)) && set.holds(GIVER));
+}
+
+pub fn a_late_reader_asks_the_giver(seed: u64) {
+    read_late(seed, |_| {});
+}
+
+pub fn a_late_reader_asks_a_removed_giver(seed: u64) {
+    read_late(seed, |set| set.decide(|_| Command::Remove(id(GIVER))));
+}
+
+/// The giver and one home miss the switch, and are a quorum of the old homes. The other two are one of the new homes.
+fn read_late(seed: u64, after_switch: fn(&mut Set)) {
+    let mut set = Set::new(seed, &[A, B, GIVER]);
+    set.decide(goal(&[A, B, TAKER], &[]));
+    set.until_known(Stage::Joining, &[A, GIVER]);
+    set.keep_news_from(&[A, GIVER]);
+    set.until_known(Stage::Leaving, &[TAKER]);
+    after_switch(&mut set);
+    set.pass_ms(2_000);
+    if let Some(Outcome::Written(_)) = set.ask(B, set.to_write(Some("v"), Quorum), &[]) {
+        assert_eq!(set.get(A, Quorum, &[]), ["v"]);
+    }
+    set.keep_news_from(&[]);
+    set.come_to_rest();
+    assert_eq!(set.get(A, All, &[]), ["v"]);
+}
+
+/// The taker has caught up. Then a write reaches the giver alone, and a read finds it there.
+pub fn a_strict_read_comes_just_before_the_switch(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, GIVER]);
+    set.decide(goal(&[A, B, TAKER], &[]));
+    set.until_known(Stage::Joining, &[A, GIVER, TAKER]);
+    VOTERS.for_each(|voter| set.world.pause(voter, 500_000));
+    set.pass_ms(300);
+    set.ask(GIVER, set.to_write(Some("v"), Quorum), &[A, B, TAKER]);
+    let first = set.ask(GIVER, set.to_read(Quorum), &[B, TAKER]);
+    set.come_to_rest();
+    assert!(set.holds(A), "it was written back");
+    if let Some(Outcome::Found(_)) = first {
+        assert_eq!(set.get(B, Quorum, &[A]), ["v"]);
+    }
+}
+
+/// The repeated step arrives in the next move, whose taker has not caught up yet.
+pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, TAKER]);
+    set.decide(goal(&[A, B, GIVER], &[]));
+    set.until_known(Stage::Joining, &[GIVER]);
+    let switch = Command::Steps(vec![(PLACE, set.part().epoch, Step::Switch)]);
+    set.until_known(Stage::Leaving, &[VOTERS.start]);
+    set.kill(VOTERS.start);
+    set.come_to_rest();
+    set.put(GIVER, "v", One, &[A, B]);
+    set.keep_news_from(&[GIVER]);
+    set.decide(goal(&[A, B, TAKER], &[]));
+    set.until_known(Stage::Joining, &[TAKER]);
+    set.propose(|_| switch);
+    set.keep_news_from(&[]);
+    set.come_to_rest();
+    assert_eq!(set.get(A, All, &[]), ["v"]);
+}
+
+/// The node acknowledged the write on its old ring, heard of the new one, and cleared the write out.
+pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
+    let mut set = Set::new(seed, &[GIVER]);
+    set.world.hosts[GIVER].copy = Some(set.world.hosts[GIVER].disk.copy());
+    set.move_to(&[TAKER]);
+    set.world.kill(GIVER, Death::Restore, 0);
+    set.world.add(GIVER);
+    // It needs longer for the ring than it would wait for a peer.
+    set.keep_news_from(&[GIVER]);
+    let put = set.world.request(GIVER, set.to_write(Some("v"), One)).expect("it runs");
+    set.pass_ms(3_000);
+    set.keep_news_from(&[]);
+    set.pass_ms(2_000);
+    assert!(matches!(set.outcomes[&put], Outcome::Written(_)));
+    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+    // A node that finds no peer takes writes all the same.
+    (0..=TAKER).for_each(|host| set.world.kill(host, Death::Process, 60_000_000));
+    set.start(TAKER);
+    set.put(TAKER, "w", One, &[]);
+}

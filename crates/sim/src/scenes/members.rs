@@ -1,0 +1,161 @@
+//! Scenes in which members come and go.
+
+use torc_core::cluster::{Admission, Chore, Command, Member, Stage, Steward};
+use torc_core::effect::Input;
+use torc_core::gossip::member::Usage;
+use torc_core::outcome::Outcome;
+use torc_core::quorum::QuorumSize::{All, One, Quorum};
+use torc_core::scaling::{Action, Limits, Mode, Scaler, Times};
+use torc_core::time::Time;
+
+use crate::scenes::set::{A, B, GIVER, Set, TAKER, VOTERS, goal, id};
+
+/// It stood still, so its connections are open, and its partition has not changed yet.
+pub fn a_removed_node_returns(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, GIVER]);
+    set.keep_news_from(&[GIVER]);
+    set.world.pause(GIVER, 200_000);
+    set.decide(|_| Command::Remove(id(GIVER)));
+    set.pass_ms(200);
+    let outcome = set.ask(GIVER, set.to_write(Some("v"), Quorum), &[B]);
+    assert!(
+        !matches!(outcome, Some(Outcome::Written(_))),
+        "its copy counts for no quorum"
+    );
+    set.world.dial();
+    set.until(|set| set.world.hosts[GIVER].node.is_none());
+}
+
+/// The operator first asks a survivor whose ring names a home that has cleared out since.
+pub fn the_voters_are_lost_while_a_home_leaves(seed: u64) {
+    let mut set = Set::new(seed, &[A]);
+    set.put(A, "v", All, &[]);
+    set.keep_news_from(&[B]);
+    set.move_to(&[GIVER]);
+    set.decide(goal(&[TAKER], &[]));
+    set.until_known(Stage::Leaving, &[TAKER]);
+    VOTERS.for_each(|voter| set.world.destroy(voter));
+    for _ in 0..2 {
+        set.pass_ms(15_000);
+        assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+        set.world.step(B, Input::Rescue(VOTERS.map(id).collect()));
+        set.keep_news_from(&[]);
+    }
+    set.come_to_rest();
+    assert_eq!(set.get(B, All, &[]), ["v"]);
+}
+
+/// An abort, a long absence of the taker or another plan made the taker clear out the last copy.
+pub fn the_only_home_is_removed_in_a_move(seed: u64) {
+    let mut set = Set::new(seed, &[GIVER]);
+    set.put(GIVER, "v", All, &[]);
+    set.decide(goal(&[TAKER], &[]));
+    set.until(|set| set.world.believed(TAKER, &set.name()).is_some());
+    set.kill(TAKER);
+    set.lose(GIVER);
+    let node = id(TAKER);
+    set.propose(|expected| Command::Spare { expected, node });
+    set.decide(|expected| Command::CallOff { expected });
+    set.decide(|expected| Command::Wish {
+        expected,
+        capacities: vec![(node, 0)],
+        removed: Vec::new(),
+        awaited: 0,
+    });
+    set.replan();
+    set.start(TAKER);
+    set.come_to_rest();
+    assert_eq!(set.get(A, All, &[]), ["v"]);
+}
+
+/// The plan dismissed the stand-in. It found no living home, and dropped an acknowledged write.
+pub fn the_only_home_is_removed_while_a_hint_waits(seed: u64) {
+    let mut set = Set::new(seed, &[GIVER]);
+    set.is_strict = false;
+    set.decide(goal(&[GIVER], &[A]));
+    set.kill(GIVER);
+    set.put(A, "v", One, &[]);
+    set.lose(GIVER);
+    set.keep_news_from(&[TAKER]);
+    set.decide(goal(&[TAKER], &[B]));
+    set.pass_ms(3_000);
+    set.keep_news_from(&[]);
+    set.come_to_rest();
+    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+}
+
+/// Each asks another member at the same moment, and asks again.
+pub fn two_nodes_join_under_one_name(seed: u64) {
+    let mut set = Set::founded(seed, 3, 3);
+    let ask = |set: &Set, host: usize| {
+        let address = format!("machine{host}").into();
+        let member = Member {
+            address,
+            ..Member::named("n4")
+        };
+        set.world.cluster_at(host).expect("it runs").admit(&member)
+    };
+    for host in [1, 2] {
+        let Admission::New(command) = ask(&set, host) else {
+            panic!("the name is free")
+        };
+        set.world.step(host, Input::Propose(Box::new(command)));
+    }
+    set.pass_ms(1_000);
+    let answers = [1, 2].map(|host| ask(&set, host));
+    let is_one_refused = answers.iter().any(|answer| matches!(answer, Admission::Refused(_)));
+    assert!(
+        is_one_refused && answers.contains(&Admission::Known(id(3))),
+        "{answers:?}"
+    );
+}
+
+/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the steward.
+pub fn the_load_swings_across_the_thresholds(seed: u64) {
+    let mut set = Set::founded(seed, 3, 3);
+    let times = Times {
+        grow_after_ms: 6_000,
+        rest_ms: 20_000,
+        shrink_after_ms: 60_000,
+    };
+    let mut scaler = Scaler::new(
+        Mode::Apply,
+        Limits {
+            times,
+            ..Limits::new(3, 5)
+        },
+        Time(0),
+    );
+    let mut steward = Steward::default();
+    for second in 0..200 {
+        let busy_percent = [240, 90][second / 20 % 2] / set.world.ring.members().len() as u8;
+        for node in set.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
+            node.set_usage(Usage {
+                busy_percent,
+                is_ready: true,
+                ..Usage::default()
+            });
+        }
+        let (now, leader) = (
+            Time(set.world.now_us),
+            set.world.hosts[0].node.as_ref().expect("it runs"),
+        );
+        let (cluster, survey) = (leader.ring().cluster(), leader.survey());
+        let mut command = steward.look(now, cluster, &survey).and_then(Chore::work);
+        match scaler.look(now, leader.group().is_leading(), cluster, &survey) {
+            Some(Action::Propose(wish)) => command = Some(wish),
+            Some(Action::Execute(order)) => {
+                (0..order.nodes).for_each(|host| set.world.add(host));
+                scaler.on_executed(&order);
+            }
+            Some(Action::Drain(wish)) => panic!("it flaps after {second} s: {wish:?}"),
+            None => {}
+        }
+        if let Some(command) = command {
+            set.propose(|_| command);
+        }
+        set.world.dial();
+        set.pass_ms(1_000);
+    }
+    assert!(set.cluster().is_settled() && set.world.ring.members().len() == 5);
+}

@@ -1,0 +1,77 @@
+//! Scenes: orders of events that random runs seldom or never make, staged step by step in the simulated world. The seed draws only
+//! the delays. Each scene asserts what was promised, and fails with its planted bug.
+
+mod copies;
+mod fences;
+mod members;
+mod set;
+
+use std::panic::catch_unwind;
+
+use torc_core::mutants::Mutant;
+
+use crate::checkers::Violation;
+
+/// Takes a seed, and panics if a promise is broken.
+pub type Scene = fn(u64);
+
+const SCENES: &[(Mutant, Scene)] = &[
+    (Mutant::OldAckCounts, fences::a_home_leaves_and_returns_within_a_put),
+    (Mutant::LeaverNotTold, fences::a_late_reader_asks_the_giver),
+    (Mutant::StayersNotTold, fences::a_late_reader_asks_a_removed_giver),
+    (
+        Mutant::WriteBackOneSide,
+        fences::a_strict_read_comes_just_before_the_switch,
+    ),
+    (Mutant::ArrivedTwice, fences::the_leader_dies_and_a_step_comes_again),
+    (Mutant::WritesOnOldRing, fences::a_former_home_starts_on_a_restored_disk),
+    (
+        Mutant::ReapBesideFormer,
+        copies::a_key_is_deleted_beside_an_aborted_copy,
+    ),
+    (Mutant::FormerJoins, copies::the_giver_is_wanted_back_at_once),
+    (Mutant::OwnDotAgain, copies::a_stand_in_that_has_signed_becomes_the_home),
+    (Mutant::DamageUnsaid, copies::a_record_of_the_giver_is_damaged),
+    (Mutant::GoneUnsaid, copies::the_giver_alone_has_a_write_and_is_away),
+    (Mutant::LostGiverUnread, copies::the_giver_is_lost),
+    (Mutant::FullStillCopies, copies::the_disk_of_the_taker_fills),
+    (Mutant::BucketIdReused, copies::a_bucket_is_dropped_and_made_again),
+    (Mutant::StandInsGoFirst, copies::n_is_lowered_while_homes_are_down),
+    (Mutant::BannedAccepted, members::a_removed_node_returns),
+    (
+        Mutant::RescueTrustsRing,
+        members::the_voters_are_lost_while_a_home_leaves,
+    ),
+    (Mutant::LastCopyCalledOff, members::the_only_home_is_removed_in_a_move),
+    (
+        Mutant::LastHintDropped,
+        members::the_only_home_is_removed_while_a_hint_waits,
+    ),
+    (Mutant::NameTaken, members::two_nodes_join_under_one_name),
+    (Mutant::NoRest, members::the_load_swings_across_the_thresholds),
+];
+
+/// The scene that fails with this bug, if there is one.
+#[must_use]
+pub fn catching(mutant: Mutant) -> Option<Scene> {
+    SCENES.iter().find(|scene| scene.0 == mutant).map(|scene| scene.1)
+}
+
+/// Plays one scene.
+pub fn play(scene: Scene, seed: u64) -> Result<(), Violation> {
+    catch_unwind(|| scene(seed)).or_else(|panic| Violation::new("scene", Violation::of_panic(&*panic).what))
+}
+
+/// Plays all scenes with so many seeds; gives the first failure of each, in words.
+#[must_use]
+pub fn failures(seeds: u64) -> Vec<String> {
+    let first = |&(bug, scene): &(Mutant, Scene)| {
+        (0..seeds).find_map(|seed| {
+            Some(format!(
+                "that of {bug:?}, seed {seed}: {}",
+                play(scene, seed).err()?.what
+            ))
+        })
+    };
+    SCENES.iter().filter_map(first).collect()
+}

@@ -1,0 +1,269 @@
+//! The set of a scene: a world with one partition and one key, in which nothing goes wrong unasked. Anti-entropy is paused, so it
+//! covers up for no move. The voters hold no data, so a scene can keep news from any home.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use torc_core::bucket::{Bucket, Conflict};
+use torc_core::causality::Value;
+use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, Place, PlacementId, Plan, Stage};
+use torc_core::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::effect::Input;
+use torc_core::id::{BucketId, NodeId, PartitionId, RequestId};
+use torc_core::key::RecordKey;
+use torc_core::limits::TIMEOUT_MS_MAX;
+use torc_core::outcome::Outcome;
+use torc_core::quorum::QuorumSize;
+use torc_core::ring::placement_hash;
+
+use crate::changes::CALM_SEEDS_FROM;
+use crate::scenario::Scenario;
+use crate::world::lifecycle::Death;
+use crate::world::{Happening, World};
+
+pub const VOTERS: Range<usize> = 0..5;
+/// Homes that stay.
+pub const A: usize = 5;
+pub const B: usize = 6;
+pub const GIVER: usize = 7;
+pub const TAKER: usize = 8;
+pub const PLACE: Place = Place {
+    placement: PlacementId(1),
+    partition: PartitionId(0),
+};
+const BUCKET: &str = "default";
+const KEY: &[u8] = b"k";
+/// Longer than any scene, in microseconds.
+const EVER_US: u64 = 3_600_000_000;
+
+pub fn id(host: usize) -> NodeId {
+    NodeId(host as u32 + 1)
+}
+
+/// See the module.
+pub struct Set {
+    pub world: World,
+    /// Of the key.
+    pub bucket: BucketId,
+    /// Requests count homes alone.
+    pub is_strict: bool,
+    pub outcomes: BTreeMap<RequestId, Outcome>,
+}
+
+impl Set {
+    /// Nine nodes, of which these are the homes. A first copy comes from the first of them.
+    pub fn new(seed: u64, homes: &[usize]) -> Self {
+        let mut set = Self::founded(seed, TAKER + 1, homes.len() as u8);
+        set.move_to(homes);
+        set
+    }
+
+    /// So many nodes, and two spare hosts.
+    pub fn founded(seed: u64, nodes: usize, n: u8) -> Self {
+        let bucket = BucketId(1);
+        let mut scenario = Scenario {
+            nodes,
+            partitions: 1,
+            buckets: vec![Bucket {
+                n,
+                ..Bucket::available(bucket, BUCKET, Conflict::Siblings)
+            }],
+            compares_late: true,
+            hostile_us: EVER_US,
+            ..Scenario::draw(CALM_SEEDS_FROM + seed)
+        };
+        scenario.ring.iter_mut().for_each(|plan| plan.spares = 2);
+        scenario.network.delay_us = (50, 1_000);
+        (scenario.disk.sync_us, scenario.disk.read_us_max) = ((50, 1_000), 100);
+        let mut set = Self {
+            world: World::new(scenario, 0),
+            bucket,
+            is_strict: true,
+            outcomes: BTreeMap::new(),
+        };
+        set.pass_ms(4_000);
+        set
+    }
+
+    pub fn pass_ms(&mut self, ms: u64) {
+        let until_us = self.world.now_us + ms * 1_000;
+        while self.world.advance(until_us).is_some() {}
+        for happening in self.world.happenings.drain(..) {
+            if let Happening::Replied(request, outcome) = happening {
+                self.outcomes.insert(request, outcome);
+            }
+        }
+    }
+
+    #[track_caller]
+    pub fn until(&mut self, holds: impl Fn(&Self) -> bool) {
+        let give_up_us = self.world.now_us + 90_000_000;
+        while !holds(self) {
+            assert!(
+                self.world.now_us < give_up_us,
+                "the scene is stuck at {:?}",
+                self.part()
+            );
+            self.pass_ms(1);
+        }
+    }
+
+    /// Until these hosts know that a change is in this stage.
+    #[track_caller]
+    pub fn until_known(&mut self, stage: Stage, hosts: &[usize]) {
+        let known = |set: &Self, host| Some(set.world.cluster_at(host)?.part(PLACE)?.change?.stage);
+        self.until(|set| hosts.iter().all(|host| known(set, *host) == Some(stage)));
+    }
+
+    #[track_caller]
+    pub fn come_to_rest(&mut self) {
+        self.until(|set| set.cluster().is_at_rest());
+        self.pass_ms(200);
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        self.world.ring.cluster()
+    }
+
+    pub fn part(&self) -> &Part {
+        self.world
+            .ring
+            .part((PLACE.partition, self.bucket))
+            .expect("the bucket is there")
+    }
+
+    /// Hands the leader the command that is made for the newest epoch; true if it changes something.
+    #[track_caller]
+    pub fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
+        let leader = |set: &Self| {
+            let mut hosts = set.world.hosts.iter();
+            hosts.position(|host| host.node.as_ref().is_some_and(|node| node.group().is_leading()))
+        };
+        self.until(|set| leader(set).is_some());
+        let (host, epoch) = (leader(self).expect("it was waited for"), self.cluster().epoch());
+        self.world.step(host, Input::Propose(Box::new(command(epoch))));
+        self.pass_ms(30);
+        self.cluster().epoch() > epoch
+    }
+
+    #[track_caller]
+    pub fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
+        assert!(self.propose(command), "the group refuses it at {:?}", self.part());
+    }
+
+    #[track_caller]
+    pub fn move_to(&mut self, homes: &[usize]) {
+        self.decide(goal(homes, &[]));
+        self.come_to_rest();
+    }
+
+    /// The plan that a steward would make.
+    pub fn replan(&mut self) {
+        let goals = Plan::new(self.cluster(), &Conditions::default())
+            .expect("there is room")
+            .goals;
+        self.decide(|expected| cluster::Command::Plan { expected, goals });
+    }
+
+    /// From now on exactly these hosts hear nothing of the cluster group.
+    pub fn keep_news_from(&mut self, hosts: &[usize]) {
+        for (at, host) in self.world.hosts.iter_mut().enumerate() {
+            host.hears_late_us = if hosts.contains(&at) { EVER_US } else { 0 };
+        }
+    }
+
+    /// A host dies, and its peers notice it.
+    pub fn kill(&mut self, host: usize) {
+        self.world.kill(host, Death::Process, EVER_US);
+        self.pass_ms(2_100);
+    }
+
+    pub fn start(&mut self, host: usize) {
+        self.world.add(host);
+        self.pass_ms(3_000);
+    }
+
+    /// A host is lost with its disk, and is removed.
+    pub fn lose(&mut self, host: usize) {
+        self.world.destroy(host);
+        self.decide(|_| cluster::Command::Remove(id(host)));
+    }
+
+    pub fn name(&self) -> RecordKey {
+        RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
+    }
+
+    pub fn holds(&self, host: usize) -> bool {
+        self.world.current(host, &self.name()).is_some()
+    }
+
+    fn about(&self, size: QuorumSize) -> (Target, Options) {
+        let (bucket, key, sort) = (self.bucket, Bytes::from_static(KEY), Bytes::new());
+        let options = Options {
+            read: Some(size),
+            write: Some(size),
+            strict: self.is_strict,
+            timeout_ms: Some(TIMEOUT_MS_MAX),
+        };
+        (Target { bucket, key, sort }, options)
+    }
+
+    /// A put that replaces nothing; without a value, a delete of all that there is.
+    pub fn to_write(&self, value: Option<&'static str>, w: QuorumSize) -> Command {
+        let (target, options) = self.about(w);
+        let (action, context) = match value {
+            Some(value) => (
+                PutAction::Value(Value::plain(value.into()), Ttl::Never),
+                PutContext::Blind,
+            ),
+            None => (PutAction::Delete, PutContext::ReadFirst),
+        };
+        Command::Put(Put {
+            target,
+            action,
+            context,
+            request: None,
+            options,
+        })
+    }
+
+    pub fn to_read(&self, r: QuorumSize) -> Command {
+        let (target, options) = self.about(r);
+        Command::Get(Get { target, options })
+    }
+
+    /// What a host answers within 50 ms, in which all that it says to the `unreached` is lost.
+    pub fn ask(&mut self, host: usize, command: Command, unreached: &[usize]) -> Option<Outcome> {
+        unreached.iter().for_each(|other| self.world.network.cut(host, *other));
+        let request = self.world.request(host, command).expect("the host runs");
+        self.pass_ms(50);
+        unreached.iter().for_each(|other| self.world.network.mend(host, *other));
+        self.outcomes.remove(&request)
+    }
+
+    #[track_caller]
+    pub fn put(&mut self, host: usize, value: &'static str, w: QuorumSize, unreached: &[usize]) {
+        let outcome = self.ask(host, self.to_write(Some(value), w), unreached);
+        assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
+    }
+
+    /// The values, in order.
+    #[track_caller]
+    pub fn get(&mut self, host: usize, r: QuorumSize, unreached: &[usize]) -> Vec<Bytes> {
+        let outcome = self.ask(host, self.to_read(r), unreached);
+        let Some(Outcome::Found(found)) = outcome else {
+            panic!("a read gave {outcome:?}")
+        };
+        let mut values: Vec<Bytes> = found.siblings.into_iter().map(|sibling| sibling.value.data).collect();
+        values.sort_unstable();
+        values
+    }
+}
+
+/// The partition is to have these homes and stand-ins.
+pub fn goal(homes: &[usize], stand_ins: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
+    let [homes, stand_ins] = [homes, stand_ins].map(|hosts| hosts.iter().copied().map(id).collect());
+    let goals = vec![(PLACE, Copies { homes, stand_ins })];
+    |expected| cluster::Command::Plan { expected, goals }
+}
