@@ -64,7 +64,7 @@ pub struct Pace {
 }
 
 /// By how much background work slows down while clients wait.
-const YIELD_FACTOR: u64 = 8;
+pub const YIELD_FACTOR: u64 = 8;
 
 impl Pace {
     /// Not paused, at this rate.
@@ -85,6 +85,27 @@ impl Pace {
     pub fn microseconds_for(&self, bytes: u64) -> u64 {
         let factor = if self.is_yielding { YIELD_FACTOR } else { 1 };
         bytes.saturating_mul(1_000_000 * factor) / self.bytes_per_second.max(1)
+    }
+}
+
+/// A node has clients if it takes part in so many requests between two looks, which are half a second apart.
+const REQUESTS_MIN: u64 = 25;
+
+/// Whether clients use a node, directly or through its peers.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// Reads and writes that peers have asked for so far.
+    pub of_peers: u64,
+    /// What the last look has found.
+    pub has_clients: bool,
+    seen: u64,
+}
+
+impl Traffic {
+    /// Clients have sent so many requests to this node so far.
+    pub fn look(&mut self, requests: u64) {
+        let all = requests + self.of_peers;
+        self.has_clients = all >= std::mem::replace(&mut self.seen, all) + REQUESTS_MIN;
     }
 }
 

@@ -23,6 +23,7 @@ pub mod entropy;
 pub mod event;
 pub mod forwards;
 pub mod gossip;
+pub mod handovers;
 pub mod handshake;
 pub mod hints;
 pub mod holdings;

@@ -542,6 +542,8 @@ pub struct PullReply {
     pub partial: bool,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,
+    /// The peer serves clients, so a move is to go slowly.
+    pub has_clients: bool,
     /// How far reaping has come in the partition: who takes over the copy takes over what was promised of it.
     pub generation: Generation,
 }

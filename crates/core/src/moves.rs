@@ -65,6 +65,9 @@ pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Opti
         return Some(Step::Clear(node));
     }
     let lives = |node: &NodeId| !cluster.was_removed(*node);
+    if part.lacks_only_order() {
+        return part.homes.contains(&node).then_some(Step::Switch);
+    }
     let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Newcomer;
     let Some(change) = part.change.filter(|_| !is_second) else {
         // Homes go without a successor when all newcomers have come.
@@ -78,14 +81,18 @@ pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Opti
         Stage::Leaving if active(Mutant::LeaverNotTold) => return Some(Step::Finish),
         Stage::Leaving => (change.gives.filter(lives), Step::Finish),
     };
+    let first = part.outgoing_first().filter(lives);
     if let Some(speaker) = speaker {
-        return (speaker == node).then_some(step);
+        if first.is_some() && !part.ready.contains(&speaker) {
+            return (speaker == node).then_some(Step::Ready(node));
+        }
+        return (speaker == node || first == Some(node)).then_some(step);
     }
     // No node comes, or no living one goes: all that stay must do their share.
     let stayers: Homes = part.next_homes().into_iter().filter(lives).collect();
     let is_hasty = active(Mutant::StayersNotTold) && step == Step::Finish;
     if is_hasty || stayers.iter().all(|stayer| part.ready.contains(stayer)) {
-        return (stayers.is_empty() || stayers.contains(&node)).then_some(step);
+        return (stayers.is_empty() || stayers.contains(&node) || first == Some(node)).then_some(step);
     }
     (stayers.contains(&node) && !part.ready.contains(&node)).then_some(Step::Ready(node))
 }

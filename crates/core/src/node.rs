@@ -12,7 +12,7 @@ mod request;
 mod ring;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::admission::Admission;
@@ -77,6 +77,8 @@ pub struct Node {
     doubts_ring_until: Option<Time>,
     /// The last commit that was asked for before this node heard of the newest ring.
     asked_before_ring: CommitId,
+    /// Peers that have refused an operation because of the ring, and have named no newer one since.
+    on_other_ring: BTreeSet<NodeId>,
     scrub: Scrub,
     group: Group,
     consistent: Groups,
@@ -135,6 +137,7 @@ impl Node {
             postponed: Vec::new(),
             doubts_ring_until: may_be_old.then(|| now.time.plus_ms(ring::DOUBT_MS)),
             asked_before_ring: 0,
+            on_other_ring: BTreeSet::new(),
             group,
             pulls: BTreeMap::new(),
             is_leaving: false,
@@ -377,6 +380,7 @@ impl Node {
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
         self.replica.tighten();
+        self.site.traffic.look(self.site.stats.requests);
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
         });

@@ -79,6 +79,11 @@ impl Operations {
             .collect()
     }
 
+    /// All of them.
+    pub fn all(&self) -> impl Iterator<Item = &Operation> {
+        self.slots.iter().filter_map(|slot| slot.1.as_ref())
+    }
+
     /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::background::Background;
+use crate::background::{Background, Traffic};
 use crate::bucket::{Bucket, Catalog, StorageClass};
 use crate::causality::{ContextLimits, Record};
 use crate::change::{Change, PutToSign};
@@ -21,6 +21,7 @@ use crate::deadlines::Deadlines;
 use crate::effect::{Effect, Notice, Outbox};
 use crate::entropy::Trees;
 use crate::event::Event;
+use crate::handovers::Handovers;
 use crate::holdings::Holdings;
 use crate::id::{ActorId, BucketId, Epoch, Life, NodeId, OpId, PartitionId, Place, Token};
 use crate::key::RecordKey;
@@ -128,6 +129,10 @@ pub struct Site {
     pub stats: Stats,
     /// Who updates which key.
     pub locks: KeyLocks,
+    /// Partitions that are about to get another first home.
+    pub handovers: Handovers,
+    /// Whether clients use this node.
+    pub traffic: Traffic,
     /// Damaged records.
     pub damage: Damage,
     /// What scrubs found damaged beyond records in this step.
@@ -186,6 +191,8 @@ impl Site {
             dirty: Vec::new(),
             stats: Stats::default(),
             locks: KeyLocks::default(),
+            handovers: Handovers::default(),
+            traffic: Traffic::default(),
             damage: Damage::default(),
             spoiled: Vec::new(),
             local: VecDeque::new(),

@@ -72,7 +72,9 @@ impl Cluster {
             return Err(Refusal::Stale);
         }
         // Steps of a move that were proposed without a look at this group are refused.
-        self.part_mut(place)?.epoch = era;
+        let part = self.part_mut(place)?;
+        part.epoch = era;
+        part.ready.clear();
         self.charters.insert(bucket, Charter { era, rescues, voters });
         self.epoch = era;
         Ok(Answer::Done)

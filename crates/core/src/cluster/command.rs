@@ -123,9 +123,9 @@ pub enum Step {
         /// The home that comes.
         takes: Option<NodeId>,
     },
-    /// A home that stays has done its share of the stage, where the stage waits for all of them. Requests don't notice it.
+    /// A home that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
     Ready(NodeId),
-    /// Whoever stays or comes lacks nothing: reads ask them alone.
+    /// Whoever stays or comes lacks nothing: reads ask them alone. Without a change: the homes take the order of the goal.
     Switch,
     /// The home that goes knows it: nothing asks it any more.
     Finish,

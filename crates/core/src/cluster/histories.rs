@@ -27,6 +27,7 @@ pub(crate) fn next_steps(cluster: &Cluster) -> Vec<Command> {
         let mut steps: Vec<Step> = match part.change.map(|change| change.stage) {
             Some(Stage::Joining) => vec![Step::Switch],
             Some(Stage::Leaving) => vec![Step::Finish],
+            None if part.lacks_only_order() => vec![Step::Switch],
             None => {
                 let moves = cluster.moves(place).into_iter();
                 moves

@@ -31,7 +31,7 @@ pub struct Part {
     pub goal: Option<Homes>,
     /// The home that changes now.
     pub change: Option<Change>,
-    /// Homes that stay, and have done their share of the change's stage.
+    /// Homes that stay or come, and have done their share of the change's stage.
     pub ready: Homes,
     /// Nodes that may hold something old. They are neither homes nor stand-ins until they have cleared out.
     pub former: Homes,
@@ -196,6 +196,7 @@ impl Part {
                     ..change
                 });
             }
+            (Step::Switch, None) if self.lacks_only_order() => self.take_order(),
             (Step::Finish, Some(Stage::Leaving)) => self.finish(),
             (Step::Clear(node), _) if self.former.contains(&node) => self.former.retain(|former| *former != node),
             (Step::Join { .. } | Step::Ready(_) | Step::Switch | Step::Finish | Step::Clear(_), _) => {
@@ -228,12 +229,38 @@ impl Part {
         self.settle();
     }
 
-    /// Takes the goal's order once the homes are those that were wanted.
+    /// True if the homes are those of the goal, and only their order is still to change.
+    #[must_use]
+    pub fn lacks_only_order(&self) -> bool {
+        let is_same =
+            |goal: &Homes| goal.len() == self.homes.len() && goal.iter().all(|home| self.homes.contains(home));
+        self.change.is_none() && self.goal.as_ref().is_some_and(is_same)
+    }
+
+    /// The first home, if `Switch` is next and makes another one the first.
+    #[must_use]
+    pub fn outgoing_first(&self) -> Option<NodeId> {
+        let goes = |first| {
+            self.change
+                .is_some_and(|change| change.stage == Stage::Joining && change.gives == Some(first))
+        };
+        self.homes
+            .first()
+            .copied()
+            .filter(|first| goes(*first) || self.lacks_only_order())
+    }
+
+    /// Ends a goal that is reached. Another first home takes a `Switch`, so that the one before can end its updates.
     fn settle(&mut self) {
-        let homes = &self.homes;
-        let is_same = |goal: &mut Homes| goal.len() == homes.len() && goal.iter().all(|home| homes.contains(home));
-        let is_there = |goal: &mut Homes| self.change.is_none() && is_same(goal);
-        if let Some(goal) = self.goal.take_if(is_there) {
+        if self.wanted().first() == self.homes.first() {
+            self.take_order();
+        }
+    }
+
+    fn take_order(&mut self) {
+        if self.lacks_only_order()
+            && let Some(goal) = self.goal.take()
+        {
             self.homes = goal;
         }
     }
@@ -249,6 +276,9 @@ impl Part {
             self.ready.clear();
         }
         let is_new = !self.homes.contains(&node);
+        if !is_new {
+            self.take_order();
+        }
         // Nor may living homes be given up for it.
         let is_void = |goal: &Homes| goal.contains(&node) && (is_new || goal.len() < self.homes.len());
         if self.goal.as_ref().is_some_and(is_void) {

@@ -105,6 +105,9 @@ impl Cluster {
 
     fn wait_of(&self, place: Place, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
         let is_away = |node: &NodeId| survey.away.contains(node);
+        if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
+            return part.homes.iter().all(is_away).then_some((first, Duty::Stay));
+        }
         let changing = part.change.map(|change| (change.gives, change.takes));
         let next = changing.or_else(|| self.moves(place).first().map(|next| (next.gives, next.takes)));
         let Some((gives, takes)) = next else {

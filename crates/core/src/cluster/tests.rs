@@ -129,6 +129,8 @@ fn a_home_hands_over_to_another_in_three_steps() {
     group.step(Step::Clear(NodeId(1))).expect("it was a home");
     assert!(group.part().is_at_rest());
     group.plan(&[3, 2, 4]).expect("only the order is another");
+    assert_eq!(group.part().outgoing_first(), Some(NodeId(4)));
+    group.step(Step::Switch).expect("it is the next step");
     assert_eq!(group.part().homes, nodes(&[3, 2, 4]));
     group.resize(1, 2).expect("nothing moves");
 }

@@ -12,12 +12,12 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::command::{Command, Put, PutAction, UpdateKey};
+use crate::coordinator::other_ring::OtherRing;
 use crate::coordinator::put::{self, may_be_signed_by_stand_in};
 use crate::coordinator::repeat::is_idempotent;
 use crate::coordinator::validate::{self, Plan};
 use crate::coordinator::{Event, Meta, Progress, RunsAt};
 use crate::id::{Epoch, NodeId};
-use crate::limits::RING_WAIT_MS;
 use crate::message::{self, Message, Refusal};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Certainty, Failure, Outcome};
@@ -25,7 +25,6 @@ use crate::quorum::Home;
 use crate::silence::Wait;
 use crate::site::Site;
 use crate::storage::Room;
-use crate::time::Time;
 
 /// What may keep a command waiting at a node that could run it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -68,7 +67,7 @@ pub struct Forward {
     /// Of the key's partition, when the homes were looked up.
     epoch: Epoch,
     /// The home knows another ring than this node: it is planned anew then.
-    anew_at: Option<Time>,
+    other_ring: OtherRing,
     /// Answers that the write waits for.
     needed: u8,
     /// A home may have run it.
@@ -116,7 +115,7 @@ impl Forward {
             wait: None,
             n,
             epoch,
-            anew_at: None,
+            other_ring: OtherRing::default(),
             needed,
             may_have_run: false,
             may_run_here,
@@ -131,7 +130,7 @@ impl Forward {
             return Progress::Continue;
         };
         let at = wait.of;
-        if self.anew_at.is_some() && event != Event::Deadline {
+        if !self.other_ring.is_empty() && event != Event::Deadline {
             return self.plan_anew(site);
         }
         match event {
@@ -162,9 +161,7 @@ impl Forward {
             // It did nothing, and somebody else may be first by now.
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
                 wait.end(site);
-                let at = site.now.time.plus_ms(RING_WAIT_MS);
-                site.looks.insert(at, self.meta.id);
-                self.anew_at = Some(at);
+                self.other_ring.note(from, self.meta, site);
                 self.plan_anew(site)
             }
             Event::Refused(from, _, reason) if from == at => {
@@ -201,10 +198,10 @@ impl Forward {
         }
     }
 
-    /// As soon as this node knows a change, or the home has had some time to learn of one.
+    /// As soon as this node or the home knows a change, or after a while.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
         let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.homes.epoch);
-        if epoch == self.epoch && self.anew_at.is_some_and(|at| at > site.now.time) {
+        if epoch == self.epoch && self.other_ring.take_due(site).is_empty() {
             return Progress::Continue;
         }
         site.begin(self.meta.origin, self.command.clone(), self.meta.deadline);

@@ -1,5 +1,5 @@
 //! Homes that refused an operation because they know another change of the ring than this node: either has yet to learn of one, and
-//! they are asked again after a while.
+//! they are asked again as soon as they name a newer ring, or after a while.
 
 use smallvec::SmallVec;
 
@@ -12,16 +12,16 @@ use crate::time::Time;
 /// See the module.
 #[derive(Debug, Default)]
 pub struct OtherRing {
-    nodes: SmallVec<[NodeId; 3]>,
+    /// Each with the number of its ring at that time.
+    nodes: SmallVec<[(NodeId, u64); 3]>,
     until: Time,
 }
 
 impl OtherRing {
     /// A home refused: the operation is to look again.
     pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
-        if !self.nodes.contains(&node) {
-            self.nodes.push(node);
-        }
+        self.nodes.retain(|refuser| refuser.0 != node);
+        self.nodes.push((node, site.peers.ring_number_of(node)));
         self.until = site.now.time.plus_ms(RING_WAIT_MS);
         site.looks.insert(self.until, meta.id);
     }
@@ -34,9 +34,10 @@ impl OtherRing {
 
     /// Those to ask again now.
     pub fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
-        if self.until > site.now.time {
-            return SmallVec::new();
-        }
-        std::mem::take(&mut self.nodes)
+        let is_due =
+            |&(node, number): &(NodeId, u64)| self.until <= site.now.time || site.peers.ring_number_of(node) > number;
+        let (due, waiting): (SmallVec<_>, _) = self.nodes.iter().copied().partition(is_due);
+        self.nodes = waiting;
+        due.into_iter().map(|(node, _)| node).collect()
     }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::causality::{LwwRecord, Record, Stamp};
 use crate::change::{Change, Changed, Registers};
+use crate::cluster;
 use crate::command::{Command, UpdateKey};
 use crate::coordinator::earlier::Earlier;
 use crate::coordinator::locks::WaitingUpdate;
@@ -54,6 +55,8 @@ pub struct Update {
 #[derive(Debug)]
 enum Stage {
     Locking,
+    /// Another home is about to become the first.
+    Held,
     Reading,
     Committing,
     Spreading(Spread),
@@ -83,7 +86,14 @@ impl Update {
     /// An answer, a loss, the lock, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match (&mut self.stage, event) {
-            (Stage::Locking, Event::LockGranted) => self.read(site),
+            (Stage::Locking, Event::LockGranted) | (Stage::Held, Event::Look) => {
+                if self.is_outdated(site) {
+                    self.plan_anew(site)
+                } else {
+                    self.read(site)
+                }
+            }
+            (Stage::Held, Event::Deadline) => self.fail(self.deadline(), Certainty::NotApplied, site),
             (Stage::Locking, Event::Carried(outcome)) => self.on_carried(outcome, site),
             (Stage::Locking, Event::Deadline) => {
                 let certainty = if site.locks.is_untouched(&self.group, self.meta.id) {
@@ -93,7 +103,7 @@ impl Update {
                 };
                 self.fail(self.deadline(), certainty, site)
             }
-            (Stage::Locking, _) => Progress::Continue,
+            (Stage::Locking | Stage::Held, _) => Progress::Continue,
             (Stage::Reading, event) => {
                 let Some(gathering) = &mut self.gathered else {
                     return Progress::Continue;
@@ -179,14 +189,41 @@ impl Update {
         if self.share.is_tried || self.riders.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
         }
-        self.riders.set_down(site);
+        // They may have been planned on the new ring already.
+        self.riders.put_back(&self.group, site);
         site.unlock(&self.group, self.meta.id);
         let command = Command::Update(self.command.clone());
         site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
         Progress::Done
     }
 
+    /// Its partition and that one's epoch, if this node is the first home there.
+    fn led(&self, site: &Site) -> Option<(cluster::Place, u64)> {
+        self.plan.homes.first().filter(|first| first.node == site.id)?;
+        let (partition, bucket) = site.places.place_of(&self.plan.key);
+        let placement = site.places.ring().placement_of(bucket)?;
+        Some((
+            cluster::Place { placement, partition },
+            site.places.epoch_at((partition, bucket)).0,
+        ))
+    }
+
+    /// True if it is to end before another home becomes the first.
+    #[must_use]
+    pub fn delays_handover(&self, site: &Site) -> bool {
+        let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);
+        !matches!(self.stage, Stage::Locking | Stage::Held) && self.led(site).is_some_and(is_draining)
+    }
+
     fn read(&mut self, site: &mut Site) -> Progress {
+        if matches!(self.stage, Stage::Locking | Stage::Held)
+            && let Some((place, epoch)) = self.led(site)
+            && let Some(until) = site.handovers.waits_until(place, epoch, site.now.time)
+        {
+            self.stage = Stage::Held;
+            site.looks.insert(until, self.meta.id);
+            return Progress::Continue;
+        }
         self.stage = Stage::Reading;
         self.riders.choose(&self.command, self.meta.deadline, site, &self.group);
         self.want = self.riders.want(keyspace::want_of(&self.command.update));

@@ -87,6 +87,7 @@ impl Node {
             records: page.records,
             next: page.next,
             failed,
+            has_clients: self.site.traffic.has_clients,
             generation: generation.unwrap_or_default(),
         };
         self.site.send(&[giving.to], Message::PullReply(reply));

@@ -40,8 +40,7 @@ impl Node {
             }
             return;
         }
-        self.site.peers.set_ring_number(from, epoch.number);
-        self.group.on_ring_number(from, epoch.number, &mut self.site);
+        self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
         if self.site.peers.observe(from, session, wall.0, self.site.now) {
             // A node that starts with a wrong clock is to know it before it signs by it, not half a second later.
@@ -54,6 +53,7 @@ impl Node {
             }
             return;
         }
+        self.site.traffic.of_peers += u64::from(matches!(message, Message::Read(_) | Message::Write(_)));
         match message {
             Message::Read(read) => {
                 let asker = Asker {
@@ -134,6 +134,9 @@ impl Node {
 
     /// Nothing was done with what an operation has asked of a peer.
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
+        if reason == Refusal::WrongEpoch {
+            self.on_other_ring.insert(from);
+        }
         if !self.hints.on_refused(from, op, &mut self.site) {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
             self.rebuild.on_refused(from, op, self.site.now.time);

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::background::YIELD_FACTOR;
 use crate::cluster::{self, Command, Part, Step};
+use crate::coordinator::Operation;
 use crate::id::{NodeId, Place, Token};
 use crate::leftovers::Extent;
 use crate::moves::{Role, inherits, next_step, role_of};
@@ -12,6 +14,9 @@ use crate::rebuild::Aim;
 use crate::ring::Ring;
 use crate::storage::{Holding, Room};
 use crate::time::Time;
+
+/// How soon to look whether the updates have ended that a step waits for, in milliseconds.
+const DRAIN_MS: u64 = 1;
 
 impl Node {
     /// Takes up all places that are not as they were on the ring before.
@@ -41,6 +46,13 @@ impl Node {
                 .for_each(|partition| self.take_up((partition, bucket.id)));
         }
         self.moves.look_soon(self.site.now.time);
+    }
+
+    /// How fast a move would go at this node now.
+    #[must_use]
+    pub fn move_bytes_per_second(&self) -> u64 {
+        let factor = if self.site.traffic.has_clients { YIELD_FACTOR } else { 1 };
+        self.site.background.transfers.bytes_per_second / factor
     }
 
     fn role(&self, place: Place) -> Role {
@@ -167,9 +179,31 @@ impl Node {
                 }
             }
         }
-        if self.moves.proposes(&steps, self.site.now.time) {
+        if self.hand_over(&mut steps) && self.moves.proposes(&steps, self.site.now.time) {
             self.group.propose(&Command::Steps(steps), &mut self.site);
         }
+    }
+
+    /// Takes out the steps that another first home is to propose. False while updates have to end here first.
+    fn hand_over(&mut self, steps: &mut Vec<(cluster::Place, u64, Step)>) -> bool {
+        let (now, site) = (self.site.now.time, &mut self.site);
+        let cluster = site.places.ring().cluster();
+        let first = |place| cluster.part(place).and_then(Part::outgoing_first);
+        let ready = steps
+            .iter()
+            .filter(|step| step.2 == Step::Switch && first(step.0).is_some());
+        site.handovers.set(ready.map(|step| (step.0, step.1)), now);
+        steps.retain(|&(place, epoch, _)| {
+            let is_for_peer = first(place).is_some_and(|first| site.peers.is_up(first));
+            !is_for_peer || site.handovers.waits_until(place, epoch, now).is_none()
+        });
+        let delays =
+            |operation: &Operation| matches!(operation, Operation::Update(update) if update.delays_handover(site));
+        let must_wait = !steps.is_empty() && self.operations.all().any(delays);
+        if must_wait {
+            self.moves.due = now.plus_ms(DRAIN_MS);
+        }
+        !must_wait
     }
 
     fn has_done_its_share(&self, place: Place) -> bool {
@@ -189,8 +223,11 @@ impl Node {
 
     /// During a change writes need both sides. So none begins that would have to wait for a node that is away.
     fn can_follow_through(&self, step: Step, part: &Part) -> bool {
-        let Step::Join { gives, takes } = step else { return true };
         let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
+        let Step::Join { gives, takes } = step else {
+            // Nor do reads turn to a taker that has gone away since it was ready.
+            return step != Step::Switch || !part.change.and_then(|change| change.takes).iter().any(is_away);
+        };
         match gives.filter(|gives| takes.is_some() && self.site.peers.is_known(*gives)) {
             Some(giver) => !is_away(&giver),
             None => !part.homes.iter().any(is_away),

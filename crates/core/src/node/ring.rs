@@ -47,6 +47,20 @@ impl Node {
         self.quarantine.on_ring(&before, &self.site);
         self.group.spread_news(&mut self.site);
         self.begin_postponed();
+        self.wake_operations();
+    }
+
+    /// A peer names the ring on which it acts. If that is a new one, it may now take what it has refused.
+    pub(super) fn on_ring_number(&mut self, from: NodeId, number: u64) {
+        if self.on_other_ring.contains(&from) && number > self.site.peers.ring_number_of(from) {
+            self.on_other_ring.remove(&from);
+            self.wake_operations();
+        }
+        self.site.peers.set_ring_number(from, number);
+        self.group.on_ring_number(from, number, &mut self.site);
+    }
+
+    fn wake_operations(&mut self) {
         for id in self.operations.ids() {
             self.site.notify(id, Event::Look);
         }

@@ -226,6 +226,11 @@ impl Node {
         self.site.reap_age_ms = age_ms;
     }
 
+    /// For tests of the fences: this node lets no updates end before a partition gets another first home.
+    pub fn skip_handovers(&mut self) {
+        self.site.handovers.patience_ms = 0;
+    }
+
     /// Changes how long contexts may grow: for tests.
     pub fn set_context_limits(&mut self, limits: ContextLimits) {
         self.site.context_limits = limits;

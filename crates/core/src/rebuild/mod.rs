@@ -35,6 +35,9 @@ const MERGE_MS: u64 = 2;
 /// A record counts as so many bytes more for the pace: small ones cost the processor, not the network.
 const RECORD_COST_BYTES: u64 = 128;
 
+/// Beside clients, pages are asked for so many milliseconds apart: a request then waits behind one page, not behind four.
+const GAP_MS: u64 = 2;
+
 /// A page on its way.
 #[derive(Debug)]
 struct Pulling {
@@ -67,6 +70,8 @@ pub struct Rebuild {
     refused: BTreeMap<NodeId, Time>,
     /// The pace allows the next page then.
     paced_until: Time,
+    /// If the last page had to spare clients: no page is asked for before then.
+    gap_until: Option<Time>,
     runs: Runs,
     due: Time,
 }
@@ -143,7 +148,12 @@ impl Rebuild {
         if self.runs.ends_pause(&site.background.transfers) {
             self.paced_until = now;
         }
-        let waits = self.refused.values().copied().chain([self.paced_until]);
+        let waits = self
+            .refused
+            .values()
+            .copied()
+            .chain([self.paced_until])
+            .chain(self.gap_until);
         let waits = waits.chain((merging > 0).then(|| now.plus_ms(MERGE_MS)));
         self.due = waits.filter(|until| *until > now).min().unwrap_or(Time::NEVER);
         // An old disk would remove what comes, with all that is older than what the others have forgotten.
@@ -156,6 +166,7 @@ impl Rebuild {
             PULLS_MAX_REBUILDING
         };
         while self.pulling.len() + merging < pulls_max
+            && self.gap_until.is_none_or(|until| until <= now)
             && let Some((aim, place, from, range)) = self.choose(site)
         {
             let pulling = Pulling {
@@ -167,6 +178,10 @@ impl Rebuild {
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
             };
             self.pulling.insert(place, pulling);
+            if let Some(until) = &mut self.gap_until {
+                *until = now.plus_ms(GAP_MS);
+                self.due = self.due.min(*until);
+            }
         }
     }
 
@@ -243,7 +258,7 @@ impl Rebuild {
             return false;
         }
         take_over(place, reply.generation, site);
-        self.count(aim, reply, site);
+        self.count(aim, place, reply, site);
         let end = site.places.partitions().range(place).end;
         let next = reply
             .next
@@ -269,7 +284,7 @@ impl Rebuild {
             .next()
     }
 
-    fn count(&mut self, aim: Aim, reply: &PullReply, site: &mut Site) {
+    fn count(&mut self, aim: Aim, place: Place, reply: &PullReply, site: &mut Site) {
         let sizes = reply
             .records
             .iter()
@@ -279,10 +294,14 @@ impl Rebuild {
             Aim::Restore => site.stats.rebuilt_records += records,
             Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
         }
-        let pause_us = site
-            .background
-            .transfers
-            .microseconds_for(bytes + records * RECORD_COST_BYTES);
+        // A copy that is missing is more urgent than the clients' latency.
+        let homes = site.places.homes(place);
+        let is_urgent = aim == Aim::Restore || site.places.living(&homes) < homes.len();
+        let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
+        self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
+        let mut pace = site.background.transfers;
+        pace.is_yielding |= spares_clients;
+        let pause_us = pace.microseconds_for(bytes + records * RECORD_COST_BYTES);
         self.paced_until = Time(self.paced_until.max(site.now.time).0.saturating_add(pause_us));
     }
 

@@ -418,6 +418,7 @@ fn message() -> impl Strategy<Value = Message> {
                     next,
                     partial,
                     failed,
+                    has_clients: op.0.is_multiple_of(2),
                     generation: Generation { pinned, reaped, epoch },
                 })
             }),

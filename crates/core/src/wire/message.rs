@@ -102,6 +102,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             next: reply.next,
             partial: reply.is_partial,
             failed: reply.is_failed,
+            has_clients: reply.has_clients,
             generation: Generation {
                 pinned: counted(reply.pinned)?,
                 reaped: counted(reply.reaped)?,
@@ -185,6 +186,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             next: reply.next.clone(),
             is_partial: reply.partial,
             is_failed: reply.failed,
+            has_clients: reply.has_clients,
             pinned: reply.generation.pinned,
             reaped: reply.generation.reaped,
             reaped_epoch: reply.generation.epoch.0,

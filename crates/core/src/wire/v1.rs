@@ -413,6 +413,8 @@ pub(super) struct PullReply {
     pub(super) reaped: u64,
     #[prost(uint64, tag = "8")]
     pub(super) reaped_epoch: u64,
+    #[prost(bool, tag = "9")]
+    pub(super) has_clients: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

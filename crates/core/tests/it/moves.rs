@@ -1,6 +1,6 @@
 //! Partitions get other homes while clients write.
 
-use torc_core::background::Work;
+use torc_core::background::{PaceChange, Work};
 use torc_core::bucket::{Bucket, Conflict};
 use torc_core::cluster::{Command, Copies, Place, PlacementId, Stage};
 use torc_core::command::{Options, PutContext};
@@ -294,4 +294,39 @@ fn a_giver_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     cluster.wake();
     cluster.come_to_rest();
     assert_eq!(held(&cluster, takes), 1);
+}
+
+/// The newcomer has no clients yet. It took all the time that the giver's clients left, and more.
+#[test]
+fn a_move_is_slower_while_the_giver_has_clients() {
+    let [idle_ms, busy_ms] = [0, 5].map(|reads| {
+        let (mut cluster, [_, a, b], takes) = cluster();
+        for number in 0..300 {
+            cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
+        }
+        let bytes_per_second = Some(200_000);
+        cluster.control(
+            takes,
+            Work::Transfers,
+            PaceChange {
+                bytes_per_second,
+                ..RESUME
+            },
+        );
+        let pass = |cluster: &mut Cluster| {
+            (0..reads).for_each(|_| drop(cluster.get(a, DEFAULT, "k0")));
+            cluster.run_for_ms(20);
+        };
+        (0..60).for_each(|_| pass(&mut cluster));
+        cluster.decide(goal(&[takes, a, b]));
+        let began = cluster.now.time;
+        while held(&cluster, takes) < 300 && cluster.now.time < began.plus_ms(10_000) {
+            pass(&mut cluster);
+        }
+        began.ms_until(cluster.now.time)
+    });
+    assert!(
+        (4 * idle_ms..10 * idle_ms).contains(&busy_ms),
+        "{idle_ms} and {busy_ms} ms"
+    );
 }

@@ -2,7 +2,7 @@
 //! know it, and planned anew by whoever asked.
 
 use bytes::Bytes;
-use torc_core::cluster::Page;
+use torc_core::cluster::{Page, Step};
 use torc_core::command::{Command, Options, UpdateKey};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
@@ -21,6 +21,10 @@ fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Page> {
     page.start.at.index += 1;
     let goal = goal(&homes)(page.cluster.epoch());
     page.cluster.apply(page.start.at.index, goal).expect("they are members");
+    let (place, part) = page.cluster.restless().next().expect("it has a goal");
+    let switch = torc_core::cluster::Command::Steps(vec![(place, part.epoch, Step::Switch)]);
+    page.start.at.index += 1;
+    page.cluster.apply(page.start.at.index, switch).expect("it is next");
     Box::new(page)
 }
 
@@ -67,7 +71,8 @@ fn a_write_waits_for_homes_that_have_yet_to_hear_of_a_change() {
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(write));
     cluster.step(homes[1], Input::Page(ring));
-    cluster.run_for_ms(40);
+    // It goes on at once: no time passes.
+    cluster.deliver();
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
 }
 
@@ -114,4 +119,33 @@ fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
     let name = cluster.name(REDIS, "k");
     let record = cluster.disks[&homes[2]].records[&name].as_lww().expect("a register");
     assert_eq!(record.stamp.dot.actor.node, homes[2]);
+}
+
+/// Those that were being written at that moment ended `unknown`. And one that was planned on the new ring failed as unreadable if an
+/// older one had taken it along.
+#[test]
+fn no_update_fails_while_the_first_home_changes() {
+    let mut cluster = Cluster::with_partitions(4, 1);
+    let goals: [&[u32]; 6] = [&[1, 2, 3], &[4, 2, 3], &[2, 3, 4], &[1, 2, 3], &[3, 2, 1], &[2, 1]];
+    let mut appends = Vec::new();
+    cluster.is_slow = true;
+    for wanted in goals.iter().cycle().take(18) {
+        let wanted: Vec<NodeId> = wanted.iter().copied().map(NodeId).collect();
+        let command = goal(&wanted)(cluster.ring().epoch().number);
+        cluster.step(NodeId(1), Input::Propose(Box::new(command)));
+        let give_up = cluster.now.time.plus_ms(950);
+        while homes(&cluster) != wanted || !cluster.ring().cluster().is_at_rest() {
+            assert!(cluster.now.time < give_up, "somebody has waited in vain for {wanted:?}");
+            appends.push(cluster.begin(cluster.names[appends.len() % 4], append("a")));
+            cluster.run_in_steps(1, 3);
+        }
+        cluster.run_in_steps(1, 200);
+    }
+    let length = |request| match cluster.outcome(request) {
+        Some(Outcome::Updated(UpdateReply::Integer(length), _)) => length,
+        other => panic!("{other:?}"),
+    };
+    let mut lengths: Vec<_> = appends.into_iter().map(length).collect();
+    lengths.sort_unstable();
+    assert!(lengths.into_iter().zip(1..).all(|(length, count)| length == count));
 }

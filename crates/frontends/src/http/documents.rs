@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 use torc_core::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
+use torc_core::cluster::{self, Stage};
 use torc_core::consistent::place_of;
+use torc_core::id::{NodeId, Place};
 use torc_core::ring::{Ring, placement_hash};
 
 use crate::http::cluster::PlacementView;
@@ -102,6 +104,37 @@ pub struct RingView {
     pub homes: Vec<String>,
     /// Names of its stand-ins, in order.
     pub fallbacks: Vec<String>,
+    /// What moves in the partition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MoveView>,
+}
+
+/// One home of a partition that changes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct MoveView {
+    stage: &'static str,
+    gives: Option<String>,
+    takes: Option<String>,
+}
+
+impl MoveView {
+    fn all((partition, bucket): Place, ring: &Ring) -> Option<Vec<Self>> {
+        let (part, placement) = (ring.part((partition, bucket))?, ring.placement_of(bucket)?);
+        let name = |node: Option<NodeId>| node.map(|node| names::node(node, ring));
+        let view = |stage, gives, takes| Self {
+            stage,
+            gives: name(gives),
+            takes: name(takes),
+        };
+        let changing = part.change.map(|change| match change.stage {
+            Stage::Joining => view("joining", change.gives, change.takes),
+            Stage::Leaving => view("leaving", change.gives, change.takes),
+        });
+        let planned = ring.cluster().moves(cluster::Place { placement, partition });
+        let planned = planned.iter().map(|next| view("copying", next.gives, next.takes));
+        let former = part.former.iter().map(|node| view("clearing", Some(*node), None));
+        Some(changing.into_iter().chain(planned).chain(former).collect())
+    }
 }
 
 impl RingView {
@@ -113,6 +146,7 @@ impl RingView {
         let preference = ring.preference_list((partition, bucket.id));
         Self {
             partition: partition.0,
+            moves: MoveView::all((partition, bucket.id), ring).unwrap_or_default(),
             ring_epoch: ring.epoch().number,
             homes: preference
                 .homes

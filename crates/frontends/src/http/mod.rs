@@ -35,7 +35,7 @@ pub use cluster::{
     RescueWish, may_stop,
 };
 pub use dates::rfc3339;
-pub use documents::{BucketView, BucketsView, RingView};
+pub use documents::{BucketView, BucketsView, MoveView, RingView};
 pub use faults::{FaultSet, FsyncFault};
 pub use inspect::inspect_context;
 pub use names::NodeNames;

@@ -61,6 +61,9 @@ impl World {
             running_max: self.scenario.running_max,
             ..AdmissionLimits::default()
         });
+        if nonce & 2 != 0 {
+            node.skip_handovers();
+        }
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
         if let Some(plan) = &self.scenario.group {

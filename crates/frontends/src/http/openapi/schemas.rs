@@ -300,6 +300,11 @@ fn context_parts() -> Value {
 }
 
 fn ring() -> Value {
+    let stage = one_of(&["copying", "joining", "leaving", "clearing"]);
+    let moving = object(
+        &[("stage", stage), ("gives", text_or_null()), ("takes", text_or_null())],
+        &[],
+    );
     object(
         &[
             ("partition", whole()),
@@ -307,7 +312,7 @@ fn ring() -> Value {
             ("homes", list(&text())),
             ("fallbacks", list(&text())),
         ],
-        &[],
+        &[("moves", list(&moving))],
     )
 }
 

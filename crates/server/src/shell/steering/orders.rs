@@ -6,7 +6,6 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use torc_core::background::Work;
 use torc_core::cluster::{Answer, Cluster, Command, Survey, Wish};
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
@@ -26,13 +25,7 @@ static PROPOSER: Semaphore = Semaphore::const_new(1);
 /// The answer to an order.
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
-    let rate = shell
-        .engine
-        .borrow()
-        .node()
-        .background()
-        .pace(Work::Transfers)
-        .bytes_per_second;
+    let rate = shell.engine.borrow().node().move_bytes_per_second();
     if let Order::Plan(wish) | Order::Change(wish, _) = &order {
         let is_known = |node: &Node| wish.in_doubt(node.ring().cluster(), &node.survey()).is_none();
         until(shell, DOUBT_TIME_MAX, |node| {
