@@ -17,6 +17,9 @@ use crate::time::Time;
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
 const OVERHEAD_BYTES: usize = 256;
 
+/// Time for a woken client to come back with room for a long element, in milliseconds.
+const FETCH_MS: u64 = 20;
+
 /// Since when a client waits, in microseconds of this node, and a count of arrivals.
 type Rank = (i64, u64);
 
@@ -48,6 +51,8 @@ pub struct Queue {
     by_end: BTreeSet<(Time, Rank)>,
     /// Signals that were given, each with the first rank that it has not reached yet.
     signals: VecDeque<(Bytes, Rank)>,
+    /// Signals that are given again at these times.
+    postponed: VecDeque<(Time, Bytes)>,
 }
 
 impl Queue {
@@ -74,6 +79,9 @@ impl Queue {
 
     /// The task that runs next.
     pub fn pop(&mut self, now: Time) -> Option<Task> {
+        while let Some((_, signal)) = self.postponed.pop_front_if(|first| first.0 <= now) {
+            self.signal(vec![signal]);
+        }
         loop {
             let task = self.pop_woken().or_else(|| self.pop_ended(now)).or_else(|| {
                 let task = self.ready.pop_front()?;
@@ -131,6 +139,13 @@ impl Queue {
         self.waiters.insert(task.rank, (task, signals));
     }
 
+    /// A task had no room for the element that woke it. Other waiters have none either, and should not all come back for it.
+    pub fn on_no_room(&mut self, task: &Task, now: Time) {
+        if let Some((signal, _)) = self.signals.pop_front_if(|_| task.is_woken && task.job.may_write()) {
+            self.postponed.push_back((now.plus_ms(FETCH_MS), signal));
+        }
+    }
+
     fn end_wait(&mut self, rank: Rank) -> Option<Task> {
         let (task, signals) = self.waiters.remove(&rank)?;
         self.waiting_bytes -= weight(&task, &signals);
@@ -161,9 +176,10 @@ impl Queue {
         calls.into_iter().for_each(|call| self.close(call));
     }
 
-    /// When the next wait ends.
+    /// When the next wait ends, or a signal is given again.
     pub fn due(&self) -> Time {
-        self.by_end.first().map_or(Time::NEVER, |first| first.0)
+        let end = self.by_end.first().map_or(Time::NEVER, |first| first.0);
+        self.postponed.front().map_or(end, |first| first.0.min(end))
     }
 
     pub fn waiters(&self) -> usize {

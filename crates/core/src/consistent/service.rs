@@ -133,7 +133,7 @@ impl Service {
                     State::Ready(Given::Nothing)
                 }
                 Step::Done(done) => {
-                    self.end(running.task, done);
+                    self.end(running.task, done, site.now.time);
                     continue;
                 }
             };
@@ -244,7 +244,7 @@ impl Service {
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
-    fn end(&mut self, task: Option<Task>, done: Done) {
+    fn end(&mut self, task: Option<Task>, done: Done, now: Time) {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
         if !is_dropped {
@@ -268,6 +268,9 @@ impl Service {
             Ending::Stale | Ending::Tidied { .. } => return self.queue.close(task.call),
         };
         let (Answer::Done(replies) | Answer::TimedOut(replies)) = &answer;
+        if replies.0.is_empty() {
+            self.queue.on_no_room(&task, now);
+        }
         self.gathering.bytes += replies.0.len();
         self.gathering.answers.push((task.from, task.call, answer));
     }

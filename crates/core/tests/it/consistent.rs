@@ -269,3 +269,22 @@ fn a_waiter_at_a_node_that_hangs_takes_nothing() {
     assert_eq!(cluster.call(leader, "RPUSH q x"), Ok(Reply::Integer(1)));
     assert_eq!(cluster.call(leader, "LLEN q"), Ok(Reply::Integer(1)));
 }
+
+/// Otherwise all idle workers would take room for one element at once.
+#[test]
+fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
+    let (mut cluster, [leader, _, _]) = Cluster::counting();
+    let waiters = [(); 2].map(|()| {
+        let mut pop = call("BLPOP q 0");
+        if let Command::Call(pop) = &mut pop {
+            pop.job.set_room(16);
+        }
+        cluster.begin(leader, pop)
+    });
+    cluster.run_for_ms(100);
+    cluster.begin(leader, call("RPUSH q more-than-sixteen-bytes"));
+    cluster.run_in_steps(1, 10);
+    assert_eq!(waiters.map(|waiter| cluster.is_answered(waiter)), [true, false]);
+    cluster.run_in_steps(1, 20);
+    assert!(cluster.is_answered(waiters[1]), "the first did not come back");
+}

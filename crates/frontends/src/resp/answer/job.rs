@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use torc_core::command::{Call, Options};
 use torc_core::id::BucketId;
+use torc_core::time::Wall;
 use torc_redis::{Job, JobBuilder};
 
 use crate::resp::args::{Args, OwnedArgs};
@@ -16,6 +17,8 @@ pub struct Run {
     pub job: Job,
     /// How long its one command may block; 0 for all other jobs.
     pub wait_ms: u64,
+    /// When it was first submitted.
+    pub since: Option<Wall>,
     /// The least room that its replies need, as far as earlier attempts have shown.
     pub room_min: usize,
     /// What becomes of the replies.
@@ -44,6 +47,7 @@ impl Run {
             bucket,
             job,
             wait_ms: 0,
+            since: None,
             room_min: 0,
             purpose,
         }
@@ -69,12 +73,22 @@ impl Run {
         })
     }
 
+    /// True if its next attempt may wait. One that has taken room for a long reply does not: it would hold that room for ever.
+    pub fn may_wait(&self) -> bool {
+        self.wait_ms > 0 && self.room_min == 0
+    }
+
     /// What the core is asked.
-    pub fn call(&self) -> Call {
+    pub fn call(&mut self, now: Wall) -> Call {
+        let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {
             bucket: self.bucket,
             job: self.job.clone(),
-            wait_ms: self.wait_ms,
+            wait_ms: if self.may_wait() {
+                self.wait_ms.saturating_sub(waited_ms)
+            } else {
+                0
+            },
             options: Options::default(),
         }
     }

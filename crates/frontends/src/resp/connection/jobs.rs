@@ -41,7 +41,7 @@ impl Connection {
     /// True while a blocking command waits for its outcome.
     #[must_use]
     pub fn is_blocked(&self) -> bool {
-        matches!(self.front_job(), Some((State::Running, run)) if run.wait_ms > 0)
+        matches!(self.front_job(), Some((State::Running, run)) if run.may_wait())
     }
 
     /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply: workers
@@ -69,18 +69,15 @@ impl Connection {
         let (ticket, left) = (Ticket(self.slots.ticket_of(0)), self.bytes_left());
         let slot = self.slots.slot(0);
         let Answer::Job(run) = &mut slot.answer else { return };
-        // A pop may wait for ever, so it takes no room in advance. Each element goes to one client only.
-        let is_pop = run.wait_ms > 0 && run.job.may_write();
-        let expected = if run.wait_ms > 0 {
+        let wanted = if run.may_wait() {
             0
         } else {
-            self.job_size.bytes().next_power_of_two()
+            self.job_size.bytes().next_power_of_two().max(run.room_min)
         };
-        let wanted = if is_pop { left } else { expected.max(run.room_min) };
         run.job.set_room(wanted.min(left).max(SHORT_REPLY_BYTES));
-        self.reserved_bytes = if is_pop { 0 } else { run.job.room() - SHORT_REPLY_BYTES };
+        self.reserved_bytes = run.job.room() - SHORT_REPLY_BYTES;
         slot.state = State::Running;
-        host.submit(ticket, Command::Call(run.call()));
+        host.submit(ticket, Command::Call(run.call(host.now())));
     }
 
     fn bytes_left(&self) -> usize {
@@ -199,6 +196,14 @@ impl Connection {
     fn on_replies(&mut self, run: Run, replies: &[Reply], protocol: Protocol) -> Option<Run> {
         let out = &mut self.output;
         match (run.purpose, &replies[0]) {
+            // Another client has taken the long element, so the wait goes on.
+            (purpose, Reply::Nil | Reply::NilArray) if run.wait_ms > 0 && run.room_min > 0 => {
+                return Some(Run {
+                    room_min: 0,
+                    purpose,
+                    ..run
+                });
+            }
             (Purpose::Pipeline(due), _) => {
                 for reply in replies {
                     Writer { out, protocol }.reply(reply);

@@ -229,3 +229,33 @@ fn flushall_empties_only_the_connections_bucket() {
     let commands = "SET k a; SELECT 0; FLUSHALL; SET k b; SELECT 1; GET k; FLUSHALL; GET k; SELECT 0; GET k";
     assert_eq!(pipeline(&mut client(), commands).replace("+OK|", ""), "$1|a|$-1|$1|b|");
 }
+
+/// Each waiting pop was promised all the room that was free, and took none of it.
+#[test]
+fn a_pop_takes_room_for_a_long_element_and_never_waits_with_it() {
+    let mut client = client();
+    let push = format!("RPUSH q {}", "x".repeat(100_000));
+    let attempt = |client: &Client| {
+        let call = calls(client).pop().expect("a call");
+        (
+            call.job.room() >> 10,
+            client.connection.held_bytes() >> 10,
+            call.wait_ms.div_ceil(1_000),
+        )
+    };
+    pipeline(&mut client, &push);
+    client.give(b"BLPOP q 3\r\n");
+    assert_eq!(attempt(&client), (16, 0, 3));
+    client.settle_nth(0);
+    assert_eq!(attempt(&client), (256, 240, 0));
+    // Another client is quicker.
+    client.world.pass_ms(1_000);
+    answer(
+        &mut client,
+        Outcome::Replies(Replies::of(&[Reply::NilArray]), Answered::default()),
+    );
+    assert_eq!(attempt(&client), (16, 0, 2));
+    client.settle();
+    assert_eq!(client.taken(), "*-1\r\n");
+    assert!(pipeline(&mut client, &format!("{push}; BLPOP q 0")).starts_with(":1|*2|$1|q|$100000|"));
+}
