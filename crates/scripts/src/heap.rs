@@ -1,18 +1,25 @@
 //! Frees what reference counts alone can't: cycles, and chains that are too long for the stack.
 //!
 //! A cycle needs an object that was changed after it was made. The script notes such objects, and empties them when it
-//! ends. So there is no collector, and nothing of a script outlives it.
+//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what exceeds a slice waits
+//! as [`Garbage`], and the script goes on when that is gone.
 
-use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
+
+use crate::limits::SLICE_STEPS;
+use crate::meter;
+
+/// Each call of `next` drops one thing.
+pub type Garbage = Vec<Box<dyn Iterator<Item = ()>>>;
 
 /// Objects that are dropped within one another. Deeper ones wait until the outermost is done.
 const DEPTH_MAX: usize = 8;
 
 thread_local! {
     static DEPTH: Cell<usize> = const { Cell::new(0) };
-    static WAITING: RefCell<Vec<Box<dyn Any>>> = const { RefCell::new(Vec::new()) };
+    static WAITING: RefCell<Garbage> = const { RefCell::new(Vec::new()) };
+    static STEPS_MAX: Cell<usize> = const { Cell::new(usize::MAX) };
     static LAST_ID: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -30,16 +37,47 @@ pub fn numbering<T>(last_id: &mut u64, action: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Runs `action`, and gives back what it could not free within a slice.
+pub fn in_slice(action: impl FnOnce()) -> Garbage {
+    STEPS_MAX.set(SLICE_STEPS);
+    action();
+    STEPS_MAX.set(usize::MAX);
+    WAITING.take()
+}
+
+/// Goes on with what a slice has left.
+pub fn free_garbage(garbage: Garbage) {
+    WAITING.set(garbage);
+    free(None::<()>);
+}
+
 /// Drops the contents of an object with a bounded amount of stack.
-pub fn free(contents: impl Any) {
-    let depth = DEPTH.get();
-    if depth == DEPTH_MAX {
-        return WAITING.with_borrow_mut(|waiting| waiting.push(Box::new(contents)));
-    }
+pub fn free(contents: impl IntoIterator + 'static) {
+    let (depth, mut contents) = (DEPTH.get(), contents.into_iter().map(drop));
     DEPTH.set(depth + 1);
-    drop(contents);
-    while depth == 0 && WAITING.with_borrow_mut(Vec::pop).is_some() {}
+    if depth == DEPTH_MAX || !drain(&mut contents) {
+        WAITING.with_borrow_mut(|waiting| waiting.push(Box::new(contents)));
+    }
+    while depth == 0
+        && let Some(mut contents) = WAITING.with_borrow_mut(Vec::pop)
+    {
+        if !drain(&mut contents) {
+            WAITING.with_borrow_mut(|waiting| waiting.push(contents));
+            break;
+        }
+    }
     DEPTH.set(depth);
+}
+
+/// False if the slice ends first.
+fn drain(contents: &mut impl Iterator<Item = ()>) -> bool {
+    while meter::steps() < STEPS_MAX.get() {
+        meter::work(1);
+        if contents.next().is_none() {
+            return true;
+        }
+    }
+    false
 }
 
 /// An object that can close a cycle.
@@ -66,8 +104,7 @@ impl Suspects {
     }
 
     pub fn empty_all(&self) {
-        for holder in self.0.take().iter().filter_map(Weak::upgrade) {
-            holder.empty();
-        }
+        let holders = self.0.take().into_iter();
+        free(holders.map(|holder| holder.upgrade().inspect(|holder| holder.empty())));
     }
 }

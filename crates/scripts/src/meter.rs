@@ -50,6 +50,12 @@ impl Held {
         held
     }
 
+    /// For memory that is only allocated. Whoever fills it counts the work.
+    pub fn untouched(bytes: usize) -> Held {
+        ROOM.set(ROOM.get().wrapping_sub_unsigned(bytes));
+        Held(bytes)
+    }
+
     /// For a list of `count` items.
     pub fn list<T>(count: usize) -> Held {
         Held::new(count * size_of::<T>())

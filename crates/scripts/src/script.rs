@@ -53,6 +53,9 @@ struct Running {
     fiber: Fiber<End>,
     room: isize,
     last_id: u64,
+    garbage: heap::Garbage,
+    /// Where the fiber stands. The job hears of it when the garbage is gone.
+    stop: Option<Stop>,
 }
 
 impl Interpreter for Lua {
@@ -80,12 +83,14 @@ impl Lua {
             fiber,
             room: MEMORY_BYTES_MAX.cast_signed(),
             last_id,
+            garbage: Vec::new(),
+            stop: None,
         })
     }
 }
 
-impl Script for Running {
-    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
+impl Running {
+    fn resume(&mut self, reply: Option<Reply>) -> Stop {
         let resume = AssertUnwindSafe(
             || match self.fiber.resume(reply.map_or(Resume::Nothing, Resume::Reply)) {
                 ControlFlow::Continue(Need::Pause) => Stop::Pause,
@@ -100,9 +105,7 @@ impl Script for Running {
             },
         );
         IS_GUARDED.set(true);
-        let (stop, steps) = meter::measure(&mut self.room, || {
-            heap::numbering(&mut self.last_id, || catch_unwind(resume))
-        });
+        let stop = heap::numbering(&mut self.last_id, || catch_unwind(resume));
         IS_GUARDED.set(false);
         let stop = stop.unwrap_or_else(|panic| {
             let text = panic
@@ -115,12 +118,31 @@ impl Script for Running {
                 "ERR the script met a bug in Torc ({text}), so nothing was written; please report it"
             )))
         });
-        (stop, steps.div_ceil(STEPS_PER_US))
+        if matches!(stop, Stop::End(_)) {
+            self.context.suspects.empty_all();
+        }
+        stop
+    }
+}
+
+impl Script for Running {
+    fn go_on(&mut self, reply: Option<Reply>) -> (Stop, usize) {
+        let (mut room, garbage) = (self.room, std::mem::take(&mut self.garbage));
+        let (garbage, steps) = meter::measure(&mut room, || {
+            heap::in_slice(|| match self.stop {
+                Some(_) => heap::free_garbage(garbage),
+                None => self.stop = Some(self.resume(reply)),
+            })
+        });
+        (self.room, self.garbage) = (room, garbage);
+        let stop = self.stop.take_if(|_| self.garbage.is_empty());
+        (stop.unwrap_or(Stop::Pause), steps.div_ceil(STEPS_PER_US))
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
+        heap::free_garbage(std::mem::take(&mut self.garbage));
         self.lua.spare_stack.set(self.fiber.stop());
         self.context.suspects.empty_all();
     }
@@ -129,7 +151,7 @@ impl Drop for Running {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::CACHE_BYTES_MAX;
+    use crate::limits::{CACHE_BYTES_MAX, SLICE_STEPS};
     use torc_redis::interpreter::Goal;
 
     /// Runs a script until it ends or calls a command, drops it, and says how many bytes it has left behind.
@@ -164,6 +186,38 @@ mod tests {
             let text = format!("{cycles} {ending}");
             assert!(left_by(&lua, &text) > 1000, "{ending}");
             assert_eq!(left_by(&lua, &text), 0, "{ending}");
+        }
+    }
+
+    /// A resize of one huge table held the thread for 135 ms, and all values of a script were freed at once.
+    #[test]
+    fn a_large_table_grows_and_is_freed_in_slices() {
+        for body in [
+            "t[i] = i",
+            "t[-i] = i",
+            "t[i] = {'' .. i}",
+            "t = {t}",
+            "local u = {} u.u = u",
+        ] {
+            let text = format!("local t = {{}} for i = 1, 4e4 do {body} end").into();
+            let task = Task {
+                goal: Goal::Eval,
+                text,
+                ..Task::default()
+            };
+            let mut running = Lua::default().running(task).unwrap();
+            let mut stop = Stop::Pause;
+            while matches!(stop, Stop::Pause) {
+                let (room, work);
+                (room, (stop, work)) = (running.room, running.go_on(None));
+                assert!(work <= 2 * SLICE_STEPS / STEPS_PER_US, "{body}: {work}");
+                assert!(running.room - room < 4 << 20, "{body}: freed at once");
+            }
+            assert!(matches!(stop, Stop::End(End::Returned(_))), "{stop:?}");
+            assert!(
+                MEMORY_BYTES_MAX.cast_signed() - running.room < 1 << 16,
+                "{body}: left to the drop"
+            );
         }
     }
 

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use crate::heap::{self, Holder};
 use crate::meter::{self, Held};
 use crate::value::{Value, hash_of};
+use crate::vm::{Result, Vm};
 
 /// Ends a chain.
 const NONE: u32 = u32::MAX;
@@ -56,6 +57,7 @@ impl Table {
             ..Parts::default()
         };
         parts.make_room(keys);
+        meter::work_on(bytes_of(parts.array.len(), keys));
         Rc::new(Table {
             id: heap::new_id(),
             is_frozen: Cell::new(false),
@@ -117,9 +119,15 @@ impl Table {
         ))
     }
 
-    /// The key is neither nil nor NaN.
+    /// The key is neither nil nor NaN. This has no pause, so the table is small or has room.
     pub fn set(&self, key: impl Into<Value>, value: impl Into<Value>) {
-        self.parts.borrow_mut().set(key.into(), value.into());
+        let set = self.parts.borrow_mut().set(None, key.into(), value.into());
+        assert!(set.is_ok(), "only a script can be stopped");
+    }
+
+    /// The same for a table of any size. After an error the script is over, and the table is only good to be dropped.
+    pub fn set_in(&self, vm: &Vm, key: Value, value: Value) -> Result<()> {
+        self.parts.borrow_mut().set(Some(vm), key, value)
     }
 
     /// Lua's `#`: a position that has a value while the next one has none.
@@ -163,7 +171,12 @@ impl Table {
 
 impl Holder for Table {
     fn empty(&self) {
-        heap::free(self.parts.take());
+        let Parts {
+            array, entries, meta, ..
+        } = self.parts.take();
+        heap::free(array);
+        heap::free(entries);
+        heap::free(meta);
     }
 }
 
@@ -220,20 +233,21 @@ impl Parts {
         entry.map_or(Value::Nil, |index| self.entries[index].value.clone())
     }
 
-    fn set(&mut self, key: Value, value: Value) {
+    fn set(&mut self, vm: Option<&Vm>, key: Value, value: Value) -> Result<()> {
         if let Some(index) = self.in_array(&key) {
             self.array[index] = value;
-            return;
+            return Ok(());
         }
         let hash = hash(&key);
         if let Some(index) = self.find(hash, |other| *other == key) {
             self.entries[index].value = value;
         } else if !value.is_nil() {
             if self.entries.len() == self.chains.len() {
-                self.resize_for(&key);
+                self.resize_for(vm, &key)?;
             }
             self.add(key, hash, value);
         }
+        Ok(())
     }
 
     /// The key is new, and there is room for it.
@@ -247,46 +261,85 @@ impl Parts {
         self.entries.push(Entry { key, value, hash, next });
     }
 
-    fn resize_for(&mut self, key: &Value) {
-        meter::work(self.array.len() + self.entries.len());
-        let mut entries = std::mem::take(&mut self.entries);
-        entries.retain(|entry| !entry.value.is_nil());
-        let filled = (1..=self.array.len()).filter(|position| !self.array[position - 1].is_nil());
-        let others = entries.iter().map(|entry| &entry.key).chain([key]);
-        let (size, inside) = array_size(filled.clone().chain(others.filter_map(Value::to_position)));
-        let mut keys = filled.count() + entries.len() + 1 - inside;
-        if entries.len() < self.chains.len() {
-            // Keys come and go. Without spare room each new one would cost a resize.
-            keys += keys / 4 + size / 32;
+    fn resize_for(&mut self, vm: Option<&Vm>, key: &Value) -> Result<()> {
+        let tick = || vm.map_or(Ok(()), Vm::tick);
+        let (size, keys) = self.sizes_with(key, tick)?;
+        let growth = bytes_of(size, keys).saturating_sub(bytes_of(self.array.len(), self.chains.len()));
+        vm.map_or(Ok(()), |vm| vm.reserve(growth))?;
+        let mut cut = Vec::new().into_iter();
+        if size != self.array.len() {
+            cut = std::mem::replace(&mut self.array, Vec::with_capacity(size)).into_iter();
         }
-        let cut = self.array.split_off(size.min(self.array.len()));
-        self.array.resize(size, Value::Nil);
+        while self.array.len() < size {
+            tick()?;
+            self.array.push(cut.next().unwrap_or_default());
+        }
+        let entries = std::mem::take(&mut self.entries);
         self.make_room(keys);
-        for (position, value) in (size + 1..).zip(cut).filter(|(_, value)| !value.is_nil()) {
-            self.add(position.into(), hash(&position.into()), value);
+        let cut = (size + 1..)
+            .zip(cut)
+            .map(|(position, value)| (position.into(), hash(&position.into()), value));
+        for (key, hash, value) in cut.chain(entries.into_iter().map(|entry| (entry.key, entry.hash, entry.value))) {
+            tick()?;
+            if !value.is_nil() {
+                self.add(key, hash, value);
+            }
         }
-        for entry in entries {
-            self.add(entry.key, entry.hash, entry.value);
+        Ok(())
+    }
+
+    /// The size of the array, and the number of other keys to make room for, if this key is added.
+    fn sizes_with(&self, key: &Value, tick: impl Fn() -> Result<()>) -> Result<(usize, usize)> {
+        let (mut by_power, mut count, mut has_removed) = ([0; 27], 0, false);
+        let mut note = |position: Option<usize>| {
+            count += 1;
+            if let Some(position) = position.filter(|&position| position <= 1 << 26) {
+                by_power[position.next_power_of_two().ilog2() as usize] += 1;
+            }
+        };
+        note(key.to_position());
+        for (position, value) in (1..).zip(&self.array) {
+            tick()?;
+            if !value.is_nil() {
+                note(Some(position));
+            }
         }
+        for entry in &self.entries {
+            tick()?;
+            match entry.value {
+                Value::Nil => has_removed = true,
+                _ => note(entry.key.to_position()),
+            }
+        }
+        let (size, inside) = array_size(by_power);
+        let keys = count - inside;
+        // Where keys come and go, each new one would cost a resize without spare room.
+        Ok((size, keys + if has_removed { keys / 4 + size / 32 } else { 0 }))
     }
 
     /// Begins an empty hash table.
     fn make_room(&mut self, keys: usize) {
-        let room = if keys == 0 { 0 } else { keys.next_power_of_two() };
         self.array.shrink_to_fit();
-        self.entries = Vec::with_capacity(room);
-        self.chains = vec![NONE; room].into();
-        self.held =
-            Held::shared::<Table>(size_of_val(&self.array[..]) + room * (size_of::<Entry>() + size_of::<u32>()));
+        self.entries = Vec::with_capacity(room_for(keys));
+        self.chains = vec![NONE; room_for(keys)].into();
+        self.held = Held::untouched(bytes_of(self.array.len(), keys));
     }
 }
 
-/// The largest power of two that the positions fill more than half, and how many of them lie within it.
-fn array_size(positions: impl Iterator<Item = usize>) -> (usize, usize) {
-    let mut by_power = [0; 27];
-    for position in positions.filter(|&position| position <= 1 << 26) {
-        by_power[position.next_power_of_two().ilog2() as usize] += 1;
-    }
+fn room_for(keys: usize) -> usize {
+    if keys == 0 { 0 } else { keys.next_power_of_two() }
+}
+
+/// The memory of an `Rc<Table>` with an array of this size and so many other keys.
+fn bytes_of(size: usize, keys: usize) -> usize {
+    size_of::<(Table, [usize; 3])>()
+        + size * size_of::<Value>()
+        + room_for(keys) * (size_of::<Entry>() + size_of::<u32>())
+}
+
+/// The largest power of two that positions fill more than half, and how many of them lie within it. They are counted by the
+/// next power of two.
+fn array_size(by_power: [usize; 27]) -> (usize, usize) {
     let (mut best, mut inside) = ((0, 0), 0);
     for (power, count) in by_power.into_iter().enumerate() {
         inside += count;

@@ -232,7 +232,7 @@ impl Upvalue {
 
 impl Holder for Upvalue {
     fn empty(&self) {
-        heap::free(self.value.take());
+        heap::free([self.value.take()]);
     }
 }
 

@@ -83,11 +83,10 @@ impl Vm<'_> {
     #[inline]
     pub fn tick(&self) -> Result<()> {
         meter::work(1);
-        self.reserve(0)?;
         if meter::steps() >= SLICE_STEPS {
             self.suspend(Need::Pause)?;
         }
-        Ok(())
+        self.reserve(0)
     }
 
     /// Ends the script unless it has room for so many bytes.

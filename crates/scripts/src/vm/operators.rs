@@ -80,7 +80,7 @@ impl Vm<'_> {
     pub fn raw_set(&self, table: &Rc<Table>, key: Value, value: Value) -> Result<()> {
         self.before_change(table, &[&key, &value])?;
         self.check_key(&key)?;
-        table.set(key, value);
+        table.set_in(self, key, value)?;
         self.tick()
     }
 

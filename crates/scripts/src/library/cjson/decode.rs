@@ -67,7 +67,7 @@ impl Reader<'_> {
                 Token::Value(key @ Value::Text(_)) => (key, self.expect(b':', "colon").and_then(|()| self.token())?),
                 other => return Err(self.unexpected(&other, "object key string")),
             };
-            table.set(key, self.value(token, depth)?);
+            table.set_in(self.call.vm, key, self.value(token, depth)?)?;
             match self.token()? {
                 Token::Mark(b',') => {}
                 Token::Mark(mark) if mark == closer => break,
