@@ -6,15 +6,11 @@ pub mod partitions;
 pub mod placement;
 mod row;
 mod share;
-mod spread;
+#[doc(hidden)] // Public for the tests of placements.
+pub mod spread;
 mod stand_ins;
 pub mod view;
 mod wanted;
-
-#[cfg(test)]
-mod least;
-#[cfg(test)]
-mod properties;
 
 pub use hash::placement_hash;
 pub use partitions::Partitions;

@@ -14,27 +14,27 @@ use crate::id::NodeId;
 use crate::ring::{Member, Wanted};
 
 /// A member, with its place as indices.
-pub(super) struct Located {
-    pub(super) id: NodeId,
-    pub(super) dc: usize,
-    pub(super) rack: usize,
-    pub(super) capacity: u32,
+pub struct Located {
+    pub id: NodeId,
+    pub dc: usize,
+    pub rack: usize,
+    pub capacity: u32,
 }
 
 /// The members and where they are. Racks of one name in different data centres are different racks.
-pub(super) struct Topology {
+pub struct Topology {
     /// By id.
-    pub(super) nodes: Vec<Located>,
+    pub nodes: Vec<Located>,
     /// The names of the data centres.
-    pub(super) dcs: Vec<Arc<str>>,
+    pub dcs: Vec<Arc<str>>,
     /// For each data centre its racks.
-    pub(super) racks_of: Vec<Vec<usize>>,
+    pub racks_of: Vec<Vec<usize>>,
     /// For each rack its nodes.
-    pub(super) nodes_of: Vec<Vec<usize>>,
+    pub nodes_of: Vec<Vec<usize>>,
 }
 
 impl Topology {
-    pub(super) fn new(members: &[Member]) -> Self {
+    pub fn new(members: &[Member]) -> Self {
         let mut sorted: Vec<&Member> = members.iter().collect();
         sorted.sort_by_key(|member| member.id);
         assert!(!sorted.is_empty(), "a ring has members");
@@ -78,25 +78,25 @@ impl Topology {
     }
 
     /// The index of a node.
-    pub(super) fn index_of(&self, id: NodeId) -> Option<u16> {
+    pub fn index_of(&self, id: NodeId) -> Option<u16> {
         let index = self.nodes.binary_search_by_key(&id, |node| node.id).ok()?;
         Some(index as u16)
     }
 
-    pub(super) fn dc_size(&self, dc: usize) -> usize {
+    pub fn dc_size(&self, dc: usize) -> usize {
         self.racks_of[dc].iter().map(|&rack| self.nodes_of[rack].len()).sum()
     }
 }
 
 /// `copies` spread over places: every one takes `level` if it has room, and `extras` of those with more room one more.
 #[derive(Clone, Debug)]
-pub(super) struct Layer {
+pub struct Layer {
     /// Copies that each place surely takes.
-    pub(super) base: Vec<usize>,
+    pub base: Vec<usize>,
     /// Whether the place has room for one more.
-    pub(super) has_room: Vec<bool>,
+    pub has_room: Vec<bool>,
     /// How many of those with room take one more: fewer than there are, unless there is no room at all.
-    pub(super) extras: usize,
+    pub extras: usize,
 }
 
 impl Layer {
@@ -124,25 +124,25 @@ impl Layer {
     }
 
     /// Places with room for one more.
-    pub(super) fn room(&self) -> usize {
+    pub fn room(&self) -> usize {
         self.has_room.iter().filter(|&&has_room| has_room).count()
     }
 }
 
 /// What the spread of one partition must be.
-pub(super) struct Balance {
+pub struct Balance {
     /// Homes of each partition.
-    pub(super) copies: usize,
+    pub copies: usize,
     /// Over data centres.
-    pub(super) dcs: Layer,
+    pub dcs: Layer,
     /// Of each data centre's base over its racks.
-    pub(super) racks: Vec<Layer>,
+    pub racks: Vec<Layer>,
     /// For each rack of the cluster, its base and whether it has room for one more.
     by_rack: Vec<(usize, bool)>,
 }
 
 impl Balance {
-    pub(super) fn new(topology: &Topology, wanted: &Wanted) -> Self {
+    pub fn new(topology: &Topology, wanted: &Wanted) -> Self {
         let sizes: Vec<usize> = (0..topology.racks_of.len()).map(|dc| topology.dc_size(dc)).collect();
         let dcs = match wanted {
             Wanted::Copies(copies) => Layer::new(usize::from(*copies).min(topology.nodes.len()), &sizes),
@@ -171,12 +171,12 @@ impl Balance {
     }
 
     /// Whether any copies are to be in a data centre.
-    pub(super) fn uses(&self, dc: usize) -> bool {
+    pub fn uses(&self, dc: usize) -> bool {
         self.dcs.base[dc] > 0 || self.dcs.has_room[dc]
     }
 
     /// True if the flow can route the homes counted in `tally` and this node, which is not among them.
-    pub(super) fn admits(&self, topology: &Topology, tally: &HomeCounts, node: usize) -> bool {
+    pub fn admits(&self, topology: &Topology, tally: &HomeCounts, node: usize) -> bool {
         let place = &topology.nodes[node];
         let (base, has_room) = self.by_rack[place.rack];
         let held = usize::from(tally.in_rack[place.rack]);
@@ -197,7 +197,7 @@ impl Balance {
 
 /// The homes of one partition, counted by place.
 #[derive(Clone, Debug)]
-pub(super) struct HomeCounts {
+pub struct HomeCounts {
     /// Homes in each rack.
     in_rack: smallvec::SmallVec<[u8; 64]>,
     /// Homes above their rack's base, by data centre.
@@ -207,7 +207,7 @@ pub(super) struct HomeCounts {
 }
 
 impl HomeCounts {
-    pub(super) fn new(topology: &Topology) -> Self {
+    pub fn new(topology: &Topology) -> Self {
         Self {
             in_rack: smallvec::smallvec![0; topology.nodes_of.len()],
             extras_in_dc: smallvec::smallvec![0; topology.racks_of.len()],
@@ -215,7 +215,7 @@ impl HomeCounts {
         }
     }
 
-    pub(super) fn add(&mut self, topology: &Topology, spread: &Balance, node: usize) {
+    pub fn add(&mut self, topology: &Topology, spread: &Balance, node: usize) {
         let place = &topology.nodes[node];
         if usize::from(self.in_rack[place.rack]) >= spread.by_rack[place.rack].0 {
             if usize::from(self.extras_in_dc[place.dc]) >= spread.racks[place.dc].extras {
@@ -226,7 +226,7 @@ impl HomeCounts {
         self.in_rack[place.rack] += 1;
     }
 
-    pub(super) fn remove(&mut self, topology: &Topology, spread: &Balance, node: usize) {
+    pub fn remove(&mut self, topology: &Topology, spread: &Balance, node: usize) {
         let place = &topology.nodes[node];
         self.in_rack[place.rack] -= 1;
         if usize::from(self.in_rack[place.rack]) >= spread.by_rack[place.rack].0 {

@@ -11,8 +11,6 @@ mod history;
 mod scaler;
 #[cfg(test)]
 mod stories;
-#[cfg(test)]
-mod traces;
 
 use crate::id::NodeId;
 pub use crate::scaling::history::{History, Load};

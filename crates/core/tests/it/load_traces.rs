@@ -1,9 +1,9 @@
 //! Loads over days, and what is decided of them. The load is what all nodes together have to do: 1 is what one node can.
 
-use crate::id::NodeId;
-use crate::random::Random;
-use crate::scaling::{Decision, History, Limits, Load, decide};
-use crate::time::Time;
+use torc_core::id::NodeId;
+use torc_core::random::Random;
+use torc_core::scaling::{Decision, History, Limits, Load, decide};
+use torc_core::time::Time;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
-use crate::ring::spread::{Balance, Topology};
-use crate::ring::{Before, Member, Placement, Wanted};
+use torc_core::ring::spread::{Balance, Topology};
+use torc_core::ring::{Before, Member, Placement, Wanted};
 
 /// More than all copies together cost.
 const MUCH: i64 = 1_000_000;

@@ -1,12 +1,14 @@
 //! What every placement keeps, checked against definitions that share no code with it.
 
+mod least;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 
-use crate::id::{NodeId, PartitionId};
-use crate::ring::least::least_moves;
-use crate::ring::{Before, Member, Placement, Wanted};
+use self::least::least_moves;
+use torc_core::id::{NodeId, PartitionId};
+use torc_core::ring::{Before, Member, Placement, Wanted};
 
 fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> Member {
     let name = format!("node-{index}");
@@ -205,7 +207,7 @@ proptest! {
     #[test]
     fn the_order_of_members_does_not_matter(members in clusters(false), n in 1..=5_u8, seed in any::<u64>()) {
         let mut shuffled = members.clone();
-        let mut random = crate::random::Random::new(seed);
+        let mut random = torc_core::random::Random::new(seed);
         for at in (1..shuffled.len()).rev() {
             shuffled.swap(at, random.below(at as u64 + 1) as usize);
         }
