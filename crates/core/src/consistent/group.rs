@@ -189,10 +189,10 @@ impl Group {
         }
         self.send_asks(site);
         if let Some(member) = &mut self.member {
+            member.journal.go_on(site);
             if let Some(service) = &mut member.service {
                 service.end_turn(&mut member.journal, site);
             }
-            member.journal.go_on(site);
         }
     }
 
@@ -230,14 +230,15 @@ impl Group {
             }
             let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for (node, call, answer) in round.answers {
-                if node == site.id {
-                    self.calls.on_answer(call, answer, self.majority, site);
-                } else {
-                    by_node.entry(node).or_default().push((call, answer));
-                }
+                by_node.entry(node).or_default().push((call, answer));
             }
+            let own = by_node.remove(&site.id).unwrap_or_default();
             for (node, answers) in by_node {
                 say(&[node], self.bucket, Word::Answers(answers), site);
+            }
+            // Last, so that the other nodes write to their clients meanwhile.
+            for (call, answer) in own {
+                self.calls.on_answer(call, answer, self.majority, site);
             }
         }
     }

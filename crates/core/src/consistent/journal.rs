@@ -278,7 +278,7 @@ impl Journal {
                 Effect::Confirmed(_) | Effect::Behind | Effect::Replaced(_) => self.news.push(effect),
             }
         }
-        if self.applied < self.raft.committed() {
+        if self.head.committed < self.raft.committed() {
             self.unapplied_since = self.unapplied_since.min(site.now.time);
         }
     }
@@ -353,11 +353,18 @@ impl Journal {
 
     /// When `go_on` is due.
     pub fn due(&self) -> Time {
-        if self.is_seated {
-            self.raft.deadline().min(self.write_at())
-        } else {
+        if !self.is_seated {
             Time::NEVER
+        } else if self.owes_commit() {
+            self.written_at
+        } else {
+            self.raft.deadline().min(self.write_at())
         }
+    }
+
+    /// The last head speaks of a commit that the store was not asked for yet.
+    fn owes_commit(&self) -> bool {
+        self.applied < self.head.committed && !self.is_paused
     }
 
     fn write_at(&self) -> Time {
@@ -373,6 +380,9 @@ impl Journal {
     pub fn go_on(&mut self, site: &mut Site) {
         if site.now.time < self.due() {
             return;
+        }
+        if self.owes_commit() {
+            self.apply(self.head.committed, site);
         }
         self.act(site, |raft, now, out| raft.on_time(now, out));
         if site.now.time >= self.write_at() {
@@ -391,7 +401,8 @@ impl Journal {
     fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
         let (now, after) = (site.now.time, self.last);
         self.last += entries.len() as u64;
-        let is_gathering = matches!(awaited, Awaited::Save(_)) && now < self.unapplied_since.plus_ms(GATHER_MS);
+        let is_save = matches!(awaited, Awaited::Save(_));
+        let is_gathering = is_save && now < self.unapplied_since.plus_ms(GATHER_MS);
         let upto = if is_gathering || self.is_paused {
             self.applied
         } else {
@@ -421,10 +432,11 @@ impl Journal {
         })));
         self.awaited.insert(token, awaited);
         self.written_at = now;
-        if upto > self.applied {
+        // Clients wait for a save. Its records follow with the next tick, while the disk works.
+        if upto > self.applied && !is_save {
             self.apply(upto, site);
         }
-        if self.applied >= self.raft.committed() {
+        if upto >= self.raft.committed() {
             self.unapplied_since = Time::NEVER;
         }
         token

@@ -13,7 +13,7 @@ use torc_core::time::Time;
 use super::Shell;
 
 /// A burst ends after so many microseconds even if inputs keep coming.
-const BURST_US_MAX: u64 = 1_000;
+const BURST_US_MAX: u64 = 2_000;
 
 /// See the module.
 #[derive(Debug, Default)]

@@ -17,7 +17,7 @@ use torc_core::message::{Envelope, ForwardReply, Message};
 use torc_core::node::Node;
 use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::ring::Ring;
-use torc_core::storage::{CleanMarker, StoreError, StoreHealth, StoreReply};
+use torc_core::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
 use torc_core::time::{Now, Time};
 use torc_store::Store;
 
@@ -347,11 +347,7 @@ impl Engine {
         loop {
             while let Some(effect) = self.out.pop() {
                 match effect {
-                    Effect::Store { token, op } => {
-                        if let Some(reply) = self.store.gather(token, op) {
-                            self.answered_at_once.push_back((token, reply));
-                        }
-                    }
+                    Effect::Store { token, op } => self.ask_store(token, op),
                     Effect::Send { to, envelope } => self.send(&to, &envelope),
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
@@ -369,6 +365,16 @@ impl Engine {
             };
             self.node.step(self.now, input, &mut self.out);
         }
+    }
+
+    fn ask_store(&mut self, token: Token, op: StoreOp) {
+        // An entry holds a whole burst of its leader already.
+        let reply = if matches!(op, StoreOp::ChangeLog(_)) {
+            self.store.submit(token, op)
+        } else {
+            self.store.gather(token, op)
+        };
+        self.answered_at_once.extend(reply.map(|reply| (token, reply)));
     }
 
     fn on_ring(&mut self, ring: Arc<Ring>) {
@@ -398,6 +404,10 @@ impl Engine {
                 let attempt = envelope.message.attempt();
                 self.unsent.push_back(Input::Unsent { node, op, attempt });
             }
+        }
+        // Groups gather by themselves.
+        if matches!(envelope.message, Message::Consistent(_)) {
+            self.links.write_out();
         }
     }
 
