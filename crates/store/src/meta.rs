@@ -254,17 +254,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn facts_have_these_bytes_for_ever() {
-        let stored = stored(&Meta::Incarnation(7));
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-        assert_eq!(hex(&stored.name), "ffffffff69");
-        assert_eq!(hex(&stored.value.expect("a fact")), "010107000000000000008258ec26");
-    }
-
-    #[test]
-    fn a_flipped_bit_anywhere_is_noticed() {
+    fn facts_have_these_bytes_for_ever_and_each_flipped_bit_is_noticed() {
         let stored = stored(&Meta::Incarnation(7));
         let good = stored.value.expect("a fact");
+        assert_eq!(stored.name, b"\xff\xff\xff\xffi");
+        assert_eq!(good, b"\x01\x01\x07\0\0\0\0\0\0\0\x82\x58\xec\x26");
         assert_eq!(Facts::default().read(&stored.name, &good), Some(()));
         for bit in 0..good.len() * 8 {
             let mut bad = good.clone();

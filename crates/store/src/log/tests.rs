@@ -17,7 +17,7 @@ struct Written {
     begins: Vec<usize>,
 }
 
-/// Each batch says that all before it was on the disk, but for the last `unsynced` ones: they speak of what was before them.
+/// Each batch says that all earlier ones were on the disk. No batch says so of the last `unsynced` ones.
 fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Written {
     let mut bytes = mark(Position::new(number, 0), end_before).to_vec();
     let mut begins: Vec<usize> = Vec::new();
@@ -36,13 +36,13 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
     Written { bytes, begins }
 }
 
-/// A log of so many segments with two names each.
+/// A log of so many empty segments, each begun by a start.
 fn log_of(dir: &Path, count: u32) -> Recovered {
-    let mut end = Position::default();
     for number in 1..=count {
-        let segment = write(number, end, 2, 0);
-        end = Position::new(number, segment.bytes.len());
-        std::fs::write(Segment::path(dir, number), segment.bytes).expect("writable");
+        let found = recover(dir).expect("sound");
+        // Somebody has removed the spare. That does no harm.
+        *lock(&found.log.spare) = Some(dir.join("00000000.spare"));
+        found.log.begin(number, found.end).expect("writable");
     }
     recover(dir).expect("sound")
 }
@@ -62,7 +62,7 @@ fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
     Ok(counts.collect())
 }
 
-/// What a changed segment has, and how many of its batches are still whole up to the first that is not.
+/// What a start finds in a changed segment, and how many batches lie before the first changed byte.
 fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<u8>, OpenError>, u8) {
     let dir = directory();
     let mut bytes = segment.bytes.clone();
@@ -78,6 +78,9 @@ fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<
     if let Ok(found) = &found {
         let again = names_in(dir.path()).expect("sound still");
         assert_eq!(again, *found, "a second start finds the same");
+        // A node that was started again and again filled the disk with what lay behind the ends.
+        let length = Segment::path(dir.path(), 7).metadata().expect("there").len();
+        assert_eq!(length as usize, segment.begins[usize::from(whole)]);
     }
     (found, whole)
 }
@@ -85,10 +88,7 @@ fn changed(segment: &Written, change: impl FnOnce(&mut Vec<u8>)) -> (Result<Vec<
 fn offset(result: Result<Vec<u8>, OpenError>) -> usize {
     let error = result.expect_err("damage").to_string();
     let (_, rest) = error.split_once("at byte ").expect("it says where");
-    rest.split(':')
-        .next()
-        .and_then(|offset| offset.parse().ok())
-        .expect("a number")
+    rest[..rest.find(':').expect("and why")].parse().expect("a number")
 }
 
 type Change<'a> = dyn Fn(&mut Vec<u8>) + 'a;
@@ -97,7 +97,7 @@ type Change<'a> = dyn Fn(&mut Vec<u8>) + 'a;
 fn whatever_a_power_failure_takes_of_unsynced_batches_the_log_ends_before_the_first_that_is_not_whole() {
     let segment = write(7, Position::default(), 12, 5);
     let synced = segment.begins[7];
-    for at in (synced..segment.bytes.len()).step_by(3) {
+    for at in synced..segment.bytes.len() {
         let to = (at + 200).min(segment.bytes.len());
         let cases: [(&str, &Change); 4] = [
             ("cut", &|bytes| bytes.truncate(at)),
@@ -138,16 +138,11 @@ fn a_segment_must_reach_to_where_the_next_one_says_that_it_ended() {
     assert_eq!(offset(names_in(dir.path())), first.begins[4]);
 }
 
-/// The first one and the last one were not missed, nor what was in them alone.
+/// A start did not notice the loss of the first segment, or of the last one.
 #[test]
 fn whichever_segment_is_missing_it_is_missed() {
     let dir = directory();
-    for number in 1..=3 {
-        let found = recover(dir.path()).expect("sound");
-        // Only a spare that somebody has removed is not missed.
-        *lock(&found.log.spare) = Some(dir.path().join("00000000.spare"));
-        found.log.begin(number, found.end).expect("writable");
-    }
+    log_of(dir.path(), 3);
     for number in 1..=3 {
         let (path, aside) = (Segment::path(dir.path(), number), dir.path().join("aside"));
         std::fs::rename(&path, &aside).expect("renamed");
@@ -171,14 +166,14 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
     }
 }
 
-/// A log that came back after it was given up would write old records over newer ones; and no start takes one with a gap.
+/// An old segment without the later ones would write old records over newer ones, so a start refuses a log with a gap.
 #[test]
 fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
     let mut segments: Vec<_> = found.segments.into_iter().map(|(segment, _)| segment).collect();
-    // The system tells each handle once that something has not reached the disk. Through the writer's it told whoever gave up a
-    // segment, and the writer acknowledged what was lost: so here it can only be read.
+    // The system reports a failed write once per handle. A release used the writer's handle and took that report, so the writer
+    // acknowledged what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");
     lock(&found.log.segments)[3] = Arc::new(Segment::new(4, only_read));
     let left = || {
@@ -202,16 +197,5 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     assert_eq!(left(), [3, 4], "somebody reads the third");
     segments.clear();
     found.log.release().expect("writable");
-    assert_eq!((left(), names_in(dir.path()).expect("sound")), (vec![4], vec![2]));
-}
-
-/// A node that is started again and again, and ends at once each time, filled the disk with what was laid ahead.
-#[test]
-fn a_start_gives_back_what_is_behind_the_end_of_the_log() {
-    let dir = directory();
-    let segment = write(7, Position::default(), 3, 1).bytes;
-    let path = Segment::path(dir.path(), 7);
-    std::fs::write(&path, [&segment[..], &[0; 1 << 20]].concat()).expect("writable");
-    assert_eq!(names_in(dir.path()).expect("sound"), [3]);
-    assert_eq!(path.metadata().expect("there").len(), segment.len() as u64);
+    assert_eq!((left(), names_in(dir.path()).expect("sound")), (vec![4], vec![0]));
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
+use std::iter::once;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -49,10 +50,10 @@ fn all(tables: &Tables) -> String {
     items.collect::<Vec<_>>().join(", ")
 }
 
-fn change(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
-    let mut bytes = std::fs::read(file).expect("readable");
-    change(&mut bytes);
-    std::fs::write(file, bytes).expect("writable");
+/// Zeroes the beginning of a table's first block.
+fn damage(table: &Path) {
+    let table = File::options().write(true).open(table);
+    table.and_then(|mut table| table.write_all(&[0; 40])).expect("writable");
 }
 
 fn spoiled(first: &'static str, last: &'static str) -> Spoiled {
@@ -60,33 +61,16 @@ fn spoiled(first: &'static str, last: &'static str) -> Spoiled {
     Spoiled { first, last, file }
 }
 
-/// What all files in a directory take.
-fn bytes_in(dir: &Path) -> u64 {
-    let entries = std::fs::read_dir(dir).expect("readable").flatten();
-    let bytes = entries.map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => bytes_in(&entry.path()),
-        Ok(metadata) => metadata.len(),
-        Err(_) => 0,
-    });
-    bytes.sum()
-}
-
-/// Values of some length as programs write them, under a sixth of a thousand names.
+/// JSON documents of about `length` bytes. Each round writes another sixth of a thousand names.
 fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
     let noise = |number: u32| (number ^ number >> 15).wrapping_mul(0x9e37_79b9);
     let is_written = move |number: &u32| noise(noise(number + (round << 10))) % 6 == 0;
     (0..1_000).filter(is_written).map(move |number| {
         let mut text = format!("{{\"id\":{number},\"round\":{round},\"lines\":[");
-        for line in 0.. {
-            let noise = noise(number ^ round << 16 ^ line << 24);
-            let (amount, price) = (noise % 9, noise % 1_000);
-            text.push_str(&format!(
-                "{{\"article\":\"{:04x}\",\"amount\":{amount},\"price\":{price}.99}},",
-                noise >> 16
-            ));
-            if text.len() > length {
-                break;
-            }
+        while text.len() <= length {
+            let noise = noise(number ^ round << 16 ^ (text.len() as u32) << 19);
+            let (article, amount, price) = (noise >> 16, noise % 9, noise % 1_000);
+            text += &format!(r#"{{"article":"{article:04x}","amount":{amount},"price":{price}.99}},"#);
         }
         Ok((Bytes::from(number.to_be_bytes().to_vec()), Some(Bytes::from(text))))
     })
@@ -96,11 +80,13 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
 fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_replaced_leaves_it() {
     // Long ones lie outside the tables, each compressed by itself, and go once a quarter of their file is old.
     for (length, percent_max) in [(1_000, 60), (5_000, 90)] {
-        let (dir, tables) = new();
+        let (_dir, tables) = new();
         for round in 0..40 {
             tables.flush(documents(round, length)).expect("flushed");
             while tables.merge().expect("merged") {}
-            let (told, real) = (tables.disk_bytes(), bytes_in(dir.path()));
+            assert_eq!(tables.unfinished_bytes(), 0, "replaced files are left");
+            let files = tables.files().into_values().flat_map(|file| file.path.metadata());
+            let (told, real) = (tables.disk_bytes(), files.map(|file| file.len()).sum::<u64>());
             assert!(real < told + told / 20 + (16 << 10), "{real} bytes, {told} known of");
             let percent = real * 100 / (1_000 * length as u64);
             assert!(percent <= percent_max, "{length} bytes, round {round}: {percent} %");
@@ -112,7 +98,7 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
     }
 }
 
-/// Names that are there no more are in the way of reads and scans, whether they come back or not.
+/// Removed names slow reads and scans down until merges drop them.
 #[test]
 fn what_was_written_and_removed_a_hundred_times_leaves_little() {
     for come_back in [true, false] {
@@ -145,27 +131,22 @@ fn a_merge_goes_slower_while_somebody_waits() {
     assert!(begun.elapsed() > PAUSE * names as u32 / 2);
 }
 
-/// A node ended when it had given up a table, and before it had removed what that had covered: all of it was back.
+/// A node crashed after it had dropped a table, and before it had removed the older records below it. They all came back.
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {
     let (dir, tables) = new();
     flush(&tables, "a 1, b 1, c 1, d 1");
     flush(&tables, "b, c 2");
-    let folder = dir.path().join("records/tables");
-    let obstacles = (0..50).map(|number| folder.join(number.to_string()));
-    let obstacles: Vec<_> = obstacles.filter(|path| !path.exists()).collect();
-    for path in &obstacles {
-        std::fs::create_dir(path).expect("made");
-    }
+    // A directory has the name of the next table.
+    let obstacle = dir.path().join("records/tables/2");
+    std::fs::create_dir(&obstacle).expect("made");
     let spoiled = spoiled("b", "c");
     tables.add_spoiled(vec![spoiled.clone()]);
     tables.discard(&spoiled).expect_err("no table can be written");
     // Nobody asks again until a merge has met it once more.
     assert!(!tables.is_damaged.load(Relaxed), "there are no merges any more");
     drop(tables);
-    for path in &obstacles {
-        std::fs::remove_dir(path).expect("removed");
-    }
+    std::fs::remove_dir(obstacle).expect("removed");
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
     assert_eq!(all(&tables), "a 1, c 2, d 1");
     tables.discard(&spoiled).expect("given up");
@@ -173,16 +154,14 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
     assert_eq!(all(&tables), "a 1, b 3, c 2, d 1");
 }
 
-/// What one damaged table had uncovered could not be removed, because another one was in the way, and stayed when that one was given
-/// up too.
+/// A second damaged table kept an old record from being removed. When both tables were gone, that record came back.
 #[test]
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     let (_dir, tables) = new();
     flush(&tables, "a 1, b 1, c 1, z 1");
     flush(&tables, "c 2, y 1");
     flush(&tables, "b, d 1");
-    let (_, bad) = tables.files().into_iter().nth(1).expect("three tables");
-    change(&bad.path, |bytes| bytes[..40].fill(0));
+    damage(&tables.files()[&1].path);
     tables.discard(&spoiled("b", "d")).expect("given up");
     tables.discard(&spoiled("c", "y")).expect("given up");
     assert_eq!(all(&tables), "a 1, d 1, z 1");
@@ -226,42 +205,18 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     });
 }
 
-const FACT: &[u8] = b"\xff\xff\xff\xff\xff\xffi";
-
-/// A manifest counts the sets of tables of a level in a byte. With one more than that it said so of none, and no start took it.
+/// A manifest counts the runs of a level in one byte. The 256th made that 0, and no start took it. Facts got there under a steady
+/// load, because they were merged only when no records were due.
 #[test]
-fn no_manifest_has_more_tables_than_it_can_count() {
-    let dir = directory();
-    for name in [FACT, b"record"] {
-        let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
-        let flush = |_: &i32| {
-            let item = Ok((name.into(), Some("1".into())));
-            tables.flush(std::iter::once(item)).is_ok()
-        };
-        assert!((0..300).take_while(flush).count() < 256);
-        drop(tables);
-        let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
-        while tables.merge().expect("merged") {}
-        let item = Ok((name.into(), Some("2".into())));
-        tables.flush(std::iter::once(item)).expect("there is room again");
-    }
-}
-
-/// Facts were merged when there was nothing to do for records: under a load that never ends, never.
-#[test]
-fn facts_are_merged_while_records_are() {
-    let (_dir, tables) = new();
-    for round in 0..16 {
-        for name in [&b"record"[..], FACT] {
-            let item = Ok((name.into(), Some("1".into())));
-            tables.flush(std::iter::once(item)).expect("flushed");
-        }
-        if round % 4 == 3 {
-            tables.merge().expect("merged");
-        }
-    }
-    let runs = tables.facts.brake.runs.load(Relaxed);
-    assert!(runs <= 4, "{runs}");
+fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_records_are() {
+    let (dir, tables) = new();
+    let items = [&b"\xff\xff\xff\xffi"[..], b"record"].map(|name| (Bytes::from(name), Some(Bytes::from("1"))));
+    let flush = |tables: &Tables| items.clone().map(|item| tables.flush(once(Ok(item))).is_ok());
+    assert!((0..256).any(|_| flush(&tables) == [false; 2]));
+    drop(tables);
+    let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
+    assert!(tables.merge().expect("merged"));
+    assert_eq!(flush(&tables), [true; 2], "there is room again");
 }
 
 /// One sector could not be read, no merge succeeded, and after a while every commit waited for ever. When the disk had another sector in
@@ -299,9 +254,10 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
 fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     let (dir, tables) = new();
     flush(&tables, "a 1, b 1");
-    let (_, table) = tables.files().pop_first().expect("a table");
-    change(&table.path, |bytes| bytes.truncate(bytes.len() - 100));
-    let failure = std::iter::once(Err(io::Error::other("any")));
+    let table = &tables.files()[&0].path;
+    let whole = std::fs::read(table).expect("readable");
+    std::fs::write(table, &whole[..whole.len() - 100]).expect("writable");
+    let failure = once(Err(io::Error::other("any")));
     tables.flush(failure).expect_err("as asked for");
     flush(&tables, "c 1");
     tables.discard(&spoiled("a", "b")).expect("given up");
@@ -326,7 +282,7 @@ fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
             std::fs::rename(records.join("new"), records.join("current"))?;
             Err(io::Error::other("no file handle"))
         });
-        let first = std::iter::once(Ok(("lost".into(), None)));
+        let first = once(Ok(("lost".into(), None)));
         tables.flush(first.chain(both_fail)).expect_err("as asked for");
         for name in ["b", "c"] {
             if must_restart {
@@ -350,10 +306,7 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
     drop(tables);
     let records = dir.path().join("records");
     let entries = std::fs::read_dir(&records).expect("readable").flatten();
-    let manifests: Vec<_> = entries
-        .map(|entry| entry.path())
-        .filter(|path| path.is_file())
-        .collect();
+    let manifests = Vec::from_iter(entries.map(|entry| entry.path()).filter(|path| path.is_file()));
     assert_eq!(manifests.len(), 2, "{manifests:?}");
     let mut harmless = 0;
     for manifest in manifests {
@@ -389,27 +342,22 @@ fn a_panic_of_the_engine_is_an_error() {
 /// An update of a node without peers wrote over what it could not read for want of a file handle.
 #[test]
 fn only_what_is_proven_is_damage() {
-    let no_handles = io::Error::from_raw_os_error(24);
-    for error in [
-        Error::InvalidHeader("block"),
-        Error::InvalidTrailer,
-        Error::InvalidTag(("ValueType", 9)),
-        Error::Decompress(CompressionType::Lz4),
-        Error::Io(ErrorKind::UnexpectedEof.into()),
+    for (error, is_damage) in [
+        (Error::InvalidHeader("block"), true),
+        (Error::InvalidTrailer, true),
+        (Error::InvalidTag(("ValueType", 9)), true),
+        (Error::Decompress(CompressionType::Lz4), true),
+        (Error::Io(ErrorKind::UnexpectedEof.into()), true),
+        (Error::Io(rustix::io::Errno::MFILE.into()), false),
+        (Error::Io(ErrorKind::Other.into()), false),
+        (Error::Unrecoverable, false),
     ] {
-        assert!(matches!(error.into(), TablesError::Damaged(_)));
-    }
-    for error in [
-        Error::Io(no_handles),
-        Error::Io(ErrorKind::Other.into()),
-        Error::Unrecoverable,
-    ] {
-        assert!(!matches!(error.into(), TablesError::Damaged(_)));
+        assert_eq!(matches!(error.into(), TablesError::Damaged(_)), is_damage);
     }
 }
 
-/// Wherever a flush or a merge is when files can't be opened any more, or not be written: what was there before stays, the next
-/// try succeeds, and nothing half-written is left.
+/// Flushes and merges run out of file handles or space at each step. The old data stay, the next try succeeds, and no half-written
+/// file is left.
 #[test]
 fn without_file_handles_or_room_nothing_is_lost() {
     let test = std::env::current_exe().expect("this test");

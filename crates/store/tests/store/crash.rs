@@ -1,156 +1,159 @@
-//! Processes that are killed while they write, and systems that refuse what they are asked for.
+//! Processes that are killed while they write, and system calls that fail.
 
-use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::StorageClass;
+use torc_core::key::RecordKey;
 use torc_core::storage::StoreReply;
 
-use crate::harness::{commit, copy_dir, directory, flush, key, open_with, options, segments, small};
+use crate::harness::{Dir, key, put, record};
 
 const DIR_VARIABLE: &str = "TORC_STORE_TEST_DIR";
-const PORT_VARIABLE: &str = "TORC_STORE_TEST_PORT";
-/// Enough for several flushes.
-const KEYS: u64 = 12_000;
+/// Enough to fill seven segments, so that files are used again and tables are merged.
+const ROUNDS: u8 = 28;
 
-fn value(number: u64) -> Vec<u8> {
-    format!("{number:0>500}").into_bytes()
+/// What a life of the child writes in a round. The long names fill a segment in four rounds.
+fn writes(life: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
+    let name = move |number| key(life << 16 | number).with_sort_key(&[round; 5_000]);
+    (0..20).map(move |number| (name(number), vec![round; 250 * number as usize]))
 }
 
-/// Run by the tests below in a process of its own: writes keys upwards and says which are acknowledged.
+/// Takes a step for each byte of the parent, and answers it: first it opens the store, then it writes round after round.
 #[test]
-#[ignore = "the process that others kill"]
-fn writes_until_it_is_killed() {
-    let variable = |name| std::env::var(name).expect("started by the tests below");
-    // Not through a pipe: those writes would be refused too.
-    let mut parent = TcpStream::connect(variable(PORT_VARIABLE)).expect("it listens");
-    parent.read_exact(&mut [0]).expect("the word to begin");
-    let Ok(mut tested) = open_with(small(Path::new(&variable(DIR_VARIABLE)))) else {
-        return;
+#[ignore = "the process that other tests start and kill"]
+fn child() {
+    // A socket has system calls of its own, which no test refuses.
+    let mut parent = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned().expect("open"));
+    let mut dir = Dir::new();
+    std::fs::remove_dir(&dir.options.dir).expect("empty");
+    dir.options.dir = std::env::var(DIR_VARIABLE).expect("set by the parent").into();
+    assert!(exchange(&mut parent));
+    let mut tested = match dir.try_open() {
+        Ok(tested) => tested,
+        Err(error) => return assert!(!error.is_damage(), "{error}"),
     };
-    let is_there = |number: &u64| tested.get(&key(*number)) != Ok(None);
-    let first = (0..).take_while(is_there).count() as u64;
-    let mut waiting = VecDeque::new();
-    for number in first..first + KEYS + 64 {
-        let write = commit(&[(&key(number), &value(number))], Durability::Synced);
-        waiting.push_back((number, tested.submit(write)));
-        if waiting.len() > 64 {
-            let (number, token) = waiting.pop_front().expect("some");
-            if tested.wait(token) != StoreReply::Done {
-                return;
-            }
-            parent.write_all(&number.to_le_bytes()).expect("it listens");
+    let mut round = 0;
+    while exchange(&mut parent) {
+        let puts = writes(tested.boot.incarnation, round).map(|(key, value)| put(key, record(&value)));
+        let last = puts.fold(None, |_, put| Some(tested.submit(put)));
+        if tested.wait(last.expect("some")) != StoreReply::Done {
+            return;
+        }
+        round += 1;
+    }
+}
+
+/// Sends a byte and waits for one; false if the other process has ended.
+fn exchange(socket: &mut UnixStream) -> bool {
+    socket.write_all(&[0]).is_ok() && socket.read_exact(&mut [0]).is_ok()
+}
+
+fn start(dir: &Dir) -> (Child, UnixStream) {
+    let (mut ours, theirs) = UnixStream::pair().expect("sockets");
+    let mut child = Command::new(std::env::current_exe().expect("this test"));
+    child.args(["--exact", "crash::child", "--ignored", "--nocapture"]);
+    child.env(DIR_VARIABLE, &dir.options.dir).stdin(OwnedFd::from(theirs));
+    let child = child.stdout(Stdio::null()).spawn().expect("starts");
+    ours.read_exact(&mut [0]).expect("it is ready");
+    (child, ours)
+}
+
+/// The store must open, and hold the acknowledged rounds of each life.
+fn check(dir: &Dir, lives: &[u8]) {
+    let mut tested = dir.open();
+    assert_eq!(tested.boot.marker, None);
+    for (life, &rounds) in (1..).zip(lives) {
+        for (key, value) in (0..rounds).flat_map(|round| writes(life, round)) {
+            assert!(tested.get(&key) == Ok(record(&value)), "life {life} of {lives:?}");
         }
     }
 }
 
-/// Starts the process above; it waits for a word.
-fn start(dir: &Path) -> (Child, TcpStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("bound").to_string();
-    let mut child = Command::new(std::env::current_exe().expect("this test"));
-    child.args(["--exact", "crash::writes_until_it_is_killed", "--ignored"]);
-    child.env(DIR_VARIABLE, dir).env(PORT_VARIABLE, address);
-    child.stdout(Stdio::null()).stderr(Stdio::null());
-    let child = child.spawn().expect("starts");
-    (child, listener.accept().expect("it connects").0)
-}
-
-/// The next number that is acknowledged; `None`: the process has ended.
-fn next_acknowledged(said: &mut TcpStream) -> Option<u64> {
-    let mut number = [0; 8];
-    said.read_exact(&mut number).ok().map(|()| u64::from_le_bytes(number))
+/// A directory whose process was killed in each life, in the round after so many.
+fn killed_after(lives: &[u8]) -> Dir {
+    let dir = Dir::new();
+    for &rounds in lives {
+        let (mut child, mut socket) = start(&dir);
+        assert!((0..=rounds).all(|_| exchange(&mut socket)));
+        socket.write_all(&[0]).expect("it listens");
+        child.kill().and_then(|()| child.wait()).expect("it ends");
+    }
+    dir
 }
 
 #[test]
 fn acknowledged_commits_survive_a_kill() {
-    let dir = directory();
-    for round in 0..4 {
-        let (mut child, mut said) = start(dir.path());
-        said.write_all(&[0]).expect("it listens");
-        let mut acknowledged = next_acknowledged(&mut said).expect("something is acknowledged");
-        let kill_at = Instant::now() + Duration::from_millis(150 + 170 * round);
-        while let Some(number) = next_acknowledged(&mut said) {
-            acknowledged = number;
-            if Instant::now() >= kill_at {
-                // Again and again is harmless: it is our child, and not waited for yet.
-                child.kill().expect("kills");
-            }
-        }
-        child.wait().expect("ends");
-        let mut tested = open_with(small(dir.path())).expect("sound");
-        tested.holds(0..=acknowledged, value);
-        assert_eq!(tested.boot.incarnation, 2 * round + 2, "every boot is counted");
-        assert_eq!(tested.boot.marker, None);
-    }
+    let lives = [3, 4, 0, 5, 6, 13, ROUNDS];
+    check(&killed_after(&lives), &lives);
 }
 
-/// Each call of the system fails at one use or several in a row. A store that can't be opened says so; one that runs waits for
-/// space and file handles, unless a sync fails, and loses nothing whatever does.
+/// Lets strace spoil calls of the child, from its start on or once the store is open. Gives the acknowledged rounds, or `None` if
+/// the store was not opened.
+fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
+    let (mut child, mut socket) = start(dir);
+    assert!(from_start || exchange(&mut socket));
+    let arguments = format!("-fo /dev/null -e {call} -e inject={call}:{fault} -p {}", child.id());
+    let mut strace = Command::new("strace");
+    strace.args(arguments.split(' ')).stderr(Stdio::piped());
+    let mut strace = strace.spawn().expect("strace is installed");
+    let mut said = BufReader::new(strace.stderr.take().expect("piped")).lines();
+    assert!(said.next().expect("a line").expect("text").contains("attached"));
+    let is_open = !from_start || exchange(&mut socket);
+    let rounds = (0..ROUNDS).take_while(|_| exchange(&mut socket)).count();
+    drop(socket);
+    assert_ne!(child.wait().expect("it ends").code(), Some(101), "it panicked");
+    strace.wait().expect("it ends");
+    is_open.then_some(rounds as u8)
+}
+
+/// Each kind of system call fails, or the process is killed in it: during recovery, and while segments end, are flushed and used
+/// again. Nothing is lost, and no start calls it damage. An open store goes on, unless a sync of the log fails.
 #[test]
 #[ignore = "minutes, and strace: `cargo test -p torc-store --test store -- --ignored --nocapture any_call`"]
 fn any_call_may_fail() {
-    let calls = "pwrite64 write fallocate,ftruncate fdatasync fsync pread64 read rename,link unlink getdents64";
-    let each = calls.split(' ').flat_map(|call| [(call, "ENOSPC"), (call, "EIO")]);
-    for (call, error) in each.chain(["ENOSPC", "EMFILE", "EIO"].map(|error| ("openat", error))) {
-        for when in ["1", "2", "3", "5..6", "9", "14..16", "22", "35", "60..80", "150"] {
-            let dir = directory();
-            let (mut child, mut said) = start(dir.path());
-            let inject = format!("-e trace={call} -e inject={call}:error={error}:when={when}");
-            let arguments = format!("-fo /dev/null {inject} -p {}", child.id());
-            let mut strace = Command::new("strace");
-            strace.args(arguments.split(' ')).stderr(Stdio::piped());
-            let mut strace = strace.spawn().expect("strace is installed");
-            let mut attached = String::new();
-            let mut words = BufReader::new(strace.stderr.take().expect("piped"));
-            words.read_line(&mut attached).expect("a line");
-            assert!(attached.contains("attached"), "{attached}");
-            said.write_all(&[0]).expect("it listens");
-            let acknowledged = std::iter::from_fn(|| next_acknowledged(&mut said)).count() as u64;
-            child.wait().expect("ends");
-            strace.wait().expect("ends");
-            println!("{error} at {when} of {call}: {acknowledged} acknowledged");
-            assert!(acknowledged == 0 || acknowledged == KEYS || error == "EIO" || call.ends_with("sync"));
-            let mut tested = open_with(small(dir.path())).expect("sound");
-            tested.holds(0..acknowledged, value);
+    let killed = killed_after(&[10]);
+    let changes = "openat pwrite64 write ftruncate fdatasync fsync /^rename /^link /^unlink".split(' ');
+    let faults = itertools::iproduct!(changes, ["signal=KILL", "error=ENOSPC", "error=EIO"]);
+    let reads = ["pread64", "read", "getdents64", "statx"].map(|call| (call, "error=EIO"));
+    for (call, fault) in faults.chain(reads).chain([("openat", "error=EMFILE")]) {
+        // Strace counts the calls of each thread. The start meets the fault at each of its calls in turn.
+        let run = |when: &str, from_start| {
+            println!("{fault} at {when} of {call}, from the start: {from_start}");
+            let dir = killed.copy();
+            let rounds = traced(&dir, call, &format!("{fault}:when={when}"), from_start);
+            check(&dir, &[10, rounds.unwrap_or(0)]);
+            assert!(
+                rounds.is_none_or(|rounds| rounds == ROUNDS)
+                    || fault == "signal=KILL"
+                    || call == "fdatasync"
+                    || fault == "error=EIO"
+            );
+            rounds
+        };
+        // A start passes over some failures. It has no more calls when it has succeeded three times.
+        (1..).filter_map(|when: u32| run(&when.to_string(), true)).nth(2);
+        for when in ["1", "2", "3", "4", "5..6", "7", "9", "14..16", "22", "35"] {
+            run(when, false);
         }
     }
 }
 
-/// A kill comes after flushes, and before it is on the disk that their segments were given up. For a while tables hold old
+/// A kill comes after flushes, and before their segments are given up. The start flushes them again, so for a while tables hold old
 /// records over newer ones.
 #[test]
 fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() {
-    const COUNT: u64 = 5_600;
-    let (dir, killed) = (directory(), directory());
-    let mut tested = open_with(small(dir.path())).expect("sound");
-    let mut round = 0;
-    let (log, copy) = (dir.path().join("store/log"), killed.path().join("store/log"));
-    while round < 4 || segments(killed.path()).len() < 4 {
-        tested.fill(StorageClass::Disk, 0..COUNT, |number| {
-            (round + number).to_le_bytes().to_vec()
-        });
-        let half = copy.exists().then(|| segments(killed.path()).pop()).flatten();
-        half.iter()
-            .for_each(|half| std::fs::remove_file(half).expect("removed"));
-        copy_dir(&log, &copy);
-        // No kill leaves half of a segment that was flushed and given up since.
-        if half.is_some_and(|half| !half.exists()) {
-            std::fs::remove_dir_all(&copy).expect("removed");
-            copy_dir(&log, &copy);
-        }
-        round += 1;
-    }
-    tested.stop();
-    copy_dir(dir.path(), killed.path());
-    for _ in 0..2 {
-        let mut tested = open_with(small(killed.path())).expect("sound");
-        tested.holds(0..COUNT, |number| (round - 1 + number).to_le_bytes().to_vec());
-        drop(tested);
-        flush(&options(killed.path()));
-    }
+    let mut tested = Dir::new().open();
+    // No segment is given up while a directory has the name of the spare.
+    let obstacle = tested.dir.join("store/log/00000001.spare");
+    std::fs::create_dir(&obstacle).expect("made");
+    (1..=4).for_each(|round| tested.fill(StorageClass::Disk, 0..5_600, |_| vec![round]));
+    tested.until(|store| store.stats().flushes >= 3);
+    let dir = tested.end();
+    std::fs::remove_dir(obstacle).expect("removed");
+    assert!(dir.segments().len() >= 4);
+    dir.open().holds(0..5_600, |_| vec![4]);
+    dir.flush().open().holds(0..5_600, |_| vec![4]);
 }

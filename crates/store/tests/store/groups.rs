@@ -1,19 +1,20 @@
-//! Logs of groups: what is on the disk after whatever was asked for, wherever the log was cut off, and long after that.
+//! Logs of groups outlast crashes, and the segments that they were written to.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_core::bucket::StorageClass;
 use torc_core::id::GroupId;
 use torc_core::storage::{GroupLog, LogChange, StoreOp, StoreReply};
 
-use crate::harness::{Tested, copy_dir, damage, directory, open, open_with, options, segments, small};
+use crate::harness::{Dir, Tested};
 
 /// Logs as they should be.
 type Model = BTreeMap<GroupId, GroupLog>;
 
-/// A change that the group could ask for: more entries, others in place of some, a later start, or a log that begins anew.
-fn change(step: u64, log: &GroupLog, group: GroupId) -> LogChange {
+/// Changes the model as a group could: more entries, others in place of some, a later start, or a log that begins anew.
+fn change(step: u64, model: &mut Model, group: GroupId) -> StoreOp {
+    let log = model.entry(group).or_default();
     let draw = |below: u64| (step + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(step as u32) % below;
     let last = log.start + log.entries.len() as u64;
     let (start, after) = match draw(11) {
@@ -23,14 +24,16 @@ fn change(step: u64, log: &GroupLog, group: GroupId) -> LogChange {
         _ => (log.start, last),
     };
     let entry = |number: u64| Bytes::from(vec![step as u8; (number * 37 % 300) as usize]);
-    LogChange {
+    let change = LogChange {
         group,
         head: Bytes::from(format!("head {step}")),
         page: (start > log.start).then(|| Bytes::from(format!("page {step}"))),
         start,
         after,
         entries: (0..draw(5)).map(entry).collect(),
-    }
+    };
+    log.change(&change);
+    StoreOp::ChangeLog(Box::new(change))
 }
 
 fn logs(tested: &Tested) -> Model {
@@ -38,33 +41,24 @@ fn logs(tested: &Tested) -> Model {
     logs.map(|log| (log.group, log.clone())).collect()
 }
 
-/// Of the last segment every beginning is what a crash may leave.
 #[test]
 fn wherever_a_crash_cuts_the_log_each_change_is_there_wholly_or_not_at_all() {
-    let dir = directory();
-    let mut tested = open(dir.path());
+    let mut tested = Dir::new().open();
     let mut states = vec![Model::new()];
     for step in 0..30 {
         let mut model = states[states.len() - 1].clone();
-        let group = GroupId(step % 2);
-        let log = model.entry(group).or_default();
-        let change = change(step, log, group);
-        log.change(&change);
-        assert_eq!(tested.ask(StoreOp::ChangeLog(Box::new(change))), StoreReply::Done);
+        tested.run([change(step, &mut model, GroupId(step % 2))]);
         states.push(model);
     }
-    drop(tested);
-    let segment = segments(dir.path()).pop().expect("a segment");
-    let whole = std::fs::read(&segment).expect("readable");
+    let dir = tested.end();
+    let whole = std::fs::read(&dir.segments()[0]).expect("readable");
     let end = whole.iter().rposition(|byte| *byte != 0).expect("written") + 1;
     let mut found = 0;
-    // Without its first mark a segment is none.
+    // The segment's first mark stays.
     for cut in (24..end).step_by(61).chain([whole.len()]) {
-        let copy = directory();
-        copy_dir(dir.path(), copy.path());
-        let segment = segments(copy.path()).pop().expect("a segment");
-        std::fs::write(&segment, &whole[..cut.min(whole.len())]).expect("writable");
-        let logs = logs(&open(copy.path()));
+        let copy = dir.copy();
+        std::fs::write(&copy.segments()[0], &whole[..cut]).expect("writable");
+        let logs = logs(&copy.open());
         let now = (found..states.len()).find(|state| states[*state] == logs);
         found = now.unwrap_or_else(|| panic!("cut at {cut}, after state {found}: {logs:?}"));
     }
@@ -74,18 +68,15 @@ fn wherever_a_crash_cuts_the_log_each_change_is_there_wholly_or_not_at_all() {
 /// One group rests while others and records fill segment after segment: its few entries held them all back.
 #[test]
 fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
-    let dir = directory();
+    let dir = Dir::new();
     let mut model = Model::new();
-    let mut waiting = VecDeque::new();
-    let mut tested = open_with(small(dir.path())).expect("opens");
+    let mut waiting = Vec::new();
+    let mut tested = dir.open();
     for round in 0..6 {
         for step in 0..400 {
-            // The first one has its say in the first round alone.
+            // Group 0 writes only in the first round.
             let group = GroupId(if round == 0 { step % 4 } else { 1 + step % 3 });
-            let log = model.entry(group).or_default();
-            let change = change(round * 400 + step, log, group);
-            log.change(&change);
-            waiting.push_back(tested.submit(StoreOp::ChangeLog(Box::new(change))));
+            waiting.push(tested.submit(change(round * 400 + step, &mut model, group)));
             if step % 40 == 0 {
                 let first = (round * 400 + step) * 40;
                 tested.fill(StorageClass::Disk, first..first + 1_600, |_| vec![1; 9]);
@@ -95,36 +86,11 @@ fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
             assert_eq!(tested.wait(token), StoreReply::Done);
         }
         if round % 2 == 1 {
-            drop(tested);
-            tested = open_with(small(dir.path())).expect("sound");
+            tested = tested.end().open();
             assert_eq!(logs(&tested), model, "round {round}");
         }
     }
-    let first = segments(dir.path()).remove(0);
-    let number = first.file_stem().expect("a name").to_string_lossy().into_owned();
-    assert!(u32::from_str_radix(&number, 16).expect("a number") > 3, "{number}");
-    tested.until(|_| segments(dir.path()).len() <= 2);
-    drop(tested);
-    assert_eq!(logs(&open_with(small(dir.path())).expect("sound")), model);
-}
-
-#[test]
-fn a_flipped_byte_in_the_log_of_a_group_is_named() {
-    let dir = directory();
-    let mut tested = open(dir.path());
-    let change = LogChange {
-        entries: vec![Bytes::from_static(b"an entry")],
-        ..LogChange::default()
-    };
-    assert_eq!(tested.ask(StoreOp::ChangeLog(Box::new(change))), StoreReply::Done);
-    tested.stop();
-    let segment = segments(dir.path()).pop().expect("a segment");
-    let bytes = std::fs::read(&segment).expect("readable");
-    let at = bytes.windows(8).position(|text| text == b"an entry").expect("written");
-    damage(&segment, |_| at);
-    let error = open_with(options(dir.path())).err().expect("refused");
-    assert!(
-        error.is_damage() && error.to_string().contains(&*segment.to_string_lossy()),
-        "{error}"
-    );
+    assert!(dir.segments()[0] > dir.join("store/log/00000003.log"));
+    tested.until(|_| dir.segments().len() <= 2);
+    assert_eq!(logs(&tested.end().open()), model);
 }

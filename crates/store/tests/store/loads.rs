@@ -2,70 +2,55 @@
 
 use std::time::{Duration, Instant};
 
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::StorageClass;
 use torc_core::storage::{AtHand, StoreReply};
 
-use crate::harness::{Tested, commit, directory, get, key, open, value_of};
+use crate::harness::{Dir, Tested, get, key, put, record};
 
 const DELAY: Duration = Duration::from_millis(40);
 
-fn value(reply: &StoreReply) -> Vec<u8> {
-    match reply {
-        StoreReply::Record(Some(record)) => value_of(record),
-        other => panic!("not a record: {other:?}"),
-    }
-}
-
 /// A store just opened on keys 0 to 99, whose reads have turned out to be slow.
-fn slow(dir: &std::path::Path) -> Tested {
-    let mut tested = open(dir);
+fn slow() -> Tested {
+    let mut tested = Dir::new().open();
     tested.fill(StorageClass::Disk, 0..100, |_| b"old".to_vec());
-    tested.stop();
-    let mut tested = open(dir);
+    let mut tested = tested.stop().open();
     tested.store.faults().read_delay = DELAY;
-    for number in 0..5 {
-        tested.ask(get(&key(number)));
-    }
+    tested.holds(0..5, |_| b"old".to_vec());
     tested
 }
 
 #[test]
 fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
-    let dir = directory();
-    let mut tested = slow(dir.path());
+    let mut tested = slow();
     let begun = Instant::now();
     let tokens: Vec<_> = (50..58).map(|number| tested.submit(get(&key(number)))).collect();
     let at_hand = tested.store.at_hand(&key(60), StorageClass::Disk);
     assert_eq!(at_hand, None, "it would take long");
     let known = tested.submit(get(&key(0)));
-    assert!(tested.is_answered_on_the_spot(known), "it is in memory");
+    assert!(tested.answered.contains_key(&known), "it is in memory");
     assert!(begun.elapsed() < DELAY, "{:?}", begun.elapsed());
     for token in tokens {
-        assert_eq!(value(&tested.wait(token)), b"old");
+        assert_eq!(tested.wait(token), StoreReply::Record(record(b"old")));
     }
     assert!(begun.elapsed() < 6 * DELAY, "several at once: {:?}", begun.elapsed());
     // They are kept, and reads that turn out to be quick again are done on the spot.
     let known = tested.submit(get(&key(57)));
-    assert!(tested.is_answered_on_the_spot(known));
+    assert!(tested.answered.contains_key(&known));
     tested.store.faults().read_delay = Duration::ZERO;
     for number in 1_000..2_000 {
         tested.ask(get(&key(number)));
     }
     let at_hand = tested.store.at_hand(&key(90), StorageClass::Disk).flatten();
-    assert_eq!(at_hand.map(|record| value_of(record)), Some(b"old".to_vec()));
+    assert_eq!(at_hand.cloned(), record(b"old"));
 }
 
 #[test]
 fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
-    let dir = directory();
-    let mut tested = slow(dir.path());
+    let mut tested = slow();
     let (first, second) = (tested.submit(get(&key(70))), tested.submit(get(&key(70))));
-    let written = tested.submit(commit(&[(&key(70), b"new")], Durability::Synced));
-    assert_eq!(tested.wait(written), StoreReply::Done);
-    let third = tested.submit(get(&key(70)));
-    assert_eq!(value(&tested.wait(third)), b"new", "it was asked for after the write");
-    // Those who asked before may be told either; what they are told is kept for nobody.
-    let told = [first, second].map(|token| value(&tested.wait(token)));
-    assert_eq!(told[0], told[1]);
-    assert_eq!(tested.get(&key(70)), Ok(Some(b"new".to_vec())));
+    tested.run([put(key(70), record(b"new"))]);
+    assert_eq!(tested.get(&key(70)), Ok(record(b"new")));
+    // The earlier reads may give either value. The cache must not keep it.
+    assert_eq!(tested.wait(first), tested.wait(second));
+    assert_eq!(tested.get(&key(70)), Ok(record(b"new")));
 }

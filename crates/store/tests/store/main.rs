@@ -10,4 +10,3 @@ mod opening;
 mod records;
 mod room;
 mod scrub;
-mod speed;

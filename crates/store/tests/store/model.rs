@@ -1,117 +1,88 @@
-//! Random operations against a map, across restarts, stops and memory budgets.
+//! Random operations against a map, across restarts.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use proptest::collection::vec;
 use proptest::prelude::*;
 use torc_core::bucket::{Durability, StorageClass};
+use torc_core::causality::Record;
 use torc_core::id::BucketId;
 use torc_core::key::RecordKey;
-use torc_core::storage::{StoreOp, StoreReply};
+use torc_core::storage::{StoreOp, Write};
 
-use crate::harness::{Tested, all_of, directory, key_in, open_with, record, small, value_of, write};
+use crate::harness::{Dir, Tested, all_of, record, scan, write};
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// Some names get a value of this length each, or are removed; the next step need not wait for it.
-    Commit(Vec<((u32, u64), Option<usize>)>, bool),
-    Get(u32, u64),
-    Scan(u32, u32, usize),
-    Stop,
-    Drop,
-}
-
-fn name() -> impl Strategy<Value = (u32, u64)> {
-    (1_u32..4, 0_u64..60)
+    /// The next commit does not wait for this one.
+    Commit(Vec<Write>, Durability, bool),
+    Get(RecordKey),
+    Scan(u32, usize),
+    Restart {
+        is_clean: bool,
+    },
 }
 
 fn step() -> impl Strategy<Value = Step> {
+    let key = || (1_u32..4, 0_u64..60).prop_map(|(bucket, at)| RecordKey::new(BucketId(bucket), at << 58, b"k", b""));
     let bytes = prop_oneof![4 => 0_usize..200, 2 => 3_900_usize..4_300, 1 => 60_000_usize..70_000];
-    let write = (name(), proptest::option::weighted(0.8, bytes));
+    let record = (any::<u8>(), bytes).prop_map(|(byte, bytes)| record(&vec![byte; bytes]));
+    let record = prop_oneof![4 => record, 1 => Just(None)];
+    let write = (key(), record).prop_map(|(key, record)| write(key, record, StorageClass::Disk));
+    let durability = prop_oneof![Just(Durability::Synced), Just(Durability::Buffered)];
+    let commit = (vec(write, 1..6), durability, any::<bool>());
     let bytes_max = prop_oneof![Just(1_usize), Just(10_000), Just(1 << 20)];
     prop_oneof![
-        12 => (proptest::collection::vec(write, 1..6), any::<bool>()).prop_map(|(writes, sync)| Step::Commit(writes, sync)),
-        8 => name().prop_map(|(bucket, number)| Step::Get(bucket, number)),
-        3 => (1_u32..4, 1_u32..40, bytes_max).prop_map(|(bucket, records, bytes)| Step::Scan(bucket, records, bytes)),
-        1 => Just(Step::Stop),
-        1 => Just(Step::Drop),
+        12 => commit.prop_map(|(writes, durability, is_cold)| Step::Commit(writes, durability, is_cold)),
+        8 => key().prop_map(Step::Get),
+        2 => (1_u32..40, bytes_max).prop_map(|(records, bytes)| Step::Scan(records, bytes)),
+        2 => any::<bool>().prop_map(|is_clean| Step::Restart { is_clean }),
     ]
 }
 
-/// What a store must hold.
-type Model = BTreeMap<RecordKey, Vec<u8>>;
-
-fn check_scan(tested: &mut Tested, model: &Model, bucket: u32, records_max: u32, bytes_max: usize) {
-    let mut range = all_of(BucketId(bucket));
+/// The records of all buckets, read page by page.
+fn all(tested: &mut Tested, records_max: u32, bytes_max: usize) -> Vec<(RecordKey, Arc<Record>)> {
     let mut found = Vec::new();
-    loop {
-        let page = tested.page(range.clone(), records_max, bytes_max);
-        assert!(page.records.len() <= records_max as usize);
-        assert!(page.next.as_ref().is_none_or(|next| *next > range.start));
-        found.extend(page.records.into_iter().map(|(key, record)| (key, value_of(&record))));
-        match page.next {
-            Some(next) => range.start = next,
-            None => break,
+    for mut range in [1, 2, 3].map(BucketId).map(all_of) {
+        loop {
+            let page = tested.page(scan(range.clone(), StorageClass::Disk, records_max, bytes_max, false));
+            assert!(page.records.len() <= records_max as usize);
+            found.extend(page.records);
+            let Some(next) = page.next else { break };
+            assert!(next > range.start);
+            range.start = next;
         }
     }
-    let of_bucket = model.iter().filter(|entry| entry.0.bucket() == BucketId(bucket));
-    let expected: Vec<_> = of_bucket.map(|(key, value)| (key.clone(), value.clone())).collect();
-    assert_eq!(found, expected);
+    found
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_store_holds_what_a_map_would_hold(steps in proptest::collection::vec(step(), 1..120)) {
-        let dir = directory();
-        let mut model = Model::new();
-        let mut tested = open_with(small(dir.path())).expect("opens");
-        let mut waiting = Vec::new();
-        for (number, step) in steps.into_iter().enumerate() {
+    fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
+        let mut tested = Dir::new().open();
+        let (mut model, mut commits) = (BTreeMap::new(), Vec::new());
+        for step in steps.into_iter().chain([Step::Scan(7, 20_000)]) {
             if !matches!(step, Step::Commit(..)) {
-                for token in waiting.drain(..) {
-                    prop_assert_eq!(tested.wait(token), StoreReply::Done);
-                }
+                tested.run(commits.drain(..));
             }
             match step {
-                Step::Commit(names, sync) => {
-                    let writes = names.into_iter().map(|((bucket, name), bytes)| {
-                        let (key, value) = (key_in(BucketId(bucket), name), bytes.map(|bytes| vec![number as u8; bytes]));
-                        let write = write(&key, value.as_deref().map(record), StorageClass::Disk);
-                        match value {
-                            Some(value) => model.insert(key, value),
-                            None => model.remove(&key),
-                        };
-                        write
-                    });
-                    let writes = writes.collect();
-                    let durability = if sync { Durability::Synced } else { Durability::Buffered };
-                    waiting.push(tested.submit(StoreOp::Commit { writes, durability, is_cold: waiting.len() % 2 == 1 }));
+                Step::Commit(writes, durability, is_cold) => {
+                    model.extend(writes.iter().cloned().map(|write| (write.key, write.record)));
+                    commits.push(StoreOp::Commit { writes, durability, is_cold });
                 }
-                Step::Get(bucket, number) => {
-                    let key = key_in(BucketId(bucket), number);
-                    prop_assert_eq!(tested.get(&key), Ok(model.get(&key).cloned()));
+                Step::Get(key) => prop_assert_eq!(tested.get(&key), Ok(model.get(&key).cloned().flatten())),
+                Step::Scan(records_max, bytes_max) => {
+                    let expected = model.iter().filter_map(|(key, record)| Some((key.clone(), record.clone()?)));
+                    prop_assert_eq!(all(&mut tested, records_max, bytes_max), Vec::from_iter(expected));
                 }
-                Step::Scan(bucket, records_max, bytes_max) => {
-                    check_scan(&mut tested, &model, bucket, records_max, bytes_max);
-                }
-                Step::Stop => {
-                    tested.stop();
-                    tested = open_with(small(dir.path())).expect("opens");
-                    prop_assert!(tested.boot.marker.is_some());
-                }
-                Step::Drop => {
-                    drop(tested);
-                    tested = open_with(small(dir.path())).expect("opens");
-                    prop_assert!(tested.boot.marker.is_none());
+                Step::Restart { is_clean } => {
+                    tested = if is_clean { tested.stop() } else { tested.end() }.open();
+                    prop_assert_eq!(tested.boot.marker.is_some(), is_clean);
                 }
             }
-        }
-        for token in waiting {
-            prop_assert_eq!(tested.wait(token), StoreReply::Done);
-        }
-        for bucket in 1..4 {
-            check_scan(&mut tested, &model, bucket, 7, 20_000);
         }
     }
 }

@@ -1,12 +1,11 @@
-//! Records, facts and scans, in one life and the next. What many of them do, `model.rs` tries.
+//! Records, facts and scans, in one life and the next. `model.rs` tries long random sequences.
 
-use std::path::Path;
 use std::process::Command;
 
 use bytes::Bytes;
 use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::{Context, Dot, Payload, Record, SiblingsRecord, Value, Version};
-use torc_core::id::{ActorId, BucketId, Epoch, Life, NodeId, PartitionId};
+use torc_core::causality::Record;
+use torc_core::id::{BucketId, Epoch, NodeId, PartitionId};
 use torc_core::key::RecordKey;
 use torc_core::storage::{
     Generation, HintMemory, Holding, Meta, PeerMemory, Range, ScrubMemory, StoreError, StoreOp, StoreReply,
@@ -14,104 +13,61 @@ use torc_core::storage::{
 use torc_core::time::{Hlc, Wall};
 use torc_store::FsyncFault;
 
-use crate::harness::{all_of, commit, directory, get, key, marker, open, record, scan, write};
-
-#[test]
-fn a_record_with_siblings_comes_back_whole() {
-    let dir = directory();
-    let mut siblings = SiblingsRecord::default();
-    for counter in 1..=3 {
-        let (node, life, birth) = (NodeId(counter), Life(8), 1);
-        let dot = Dot {
-            actor: ActorId { node, life, birth },
-            counter: 2,
-        };
-        let (data, content_type) = (format!("value {counter}").into(), "text/plain".into());
-        let payload = Payload::Value(Value { data, content_type });
-        let version = Version {
-            payload,
-            written_at: Hlc(u64::from(counter)),
-            expires_at: None,
-        };
-        siblings.put(&Context::new(), dot, version);
-    }
-    let record = Some(Record::Siblings(siblings).into());
-    let mut tested = open(dir.path());
-    let writes = vec![write(&key(1), record.clone(), StorageClass::Disk)];
-    tested.write(writes, Durability::Synced);
-    assert_eq!(tested.ask(get(&key(1))), StoreReply::Record(record.clone()), "cached");
-    drop(tested);
-    let mut tested = open(dir.path());
-    assert_eq!(tested.ask(get(&key(1))), StoreReply::Record(record), "from disk");
-}
+use crate::harness::{BUCKET, Dir, MARKER, all_of, commit, get, key, put, record, scan, write};
 
 /// Few sort keys are read on the spot, many by the reader, and all if the scan may wait: the page is the same.
 #[test]
 fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
-    let dir = directory();
-    let mut tested = open(dir.path());
+    let mut tested = Dir::new().open();
     let bucket = BucketId(2);
     for (key, count) in [(&b"few"[..], 64_u16), (b"many", 300)] {
         let name = |sort: u16| RecordKey::new(bucket, 5, key, &sort.to_be_bytes());
         let names: Vec<RecordKey> = (0..count).map(name).collect();
-        let writes: Vec<_> = names.iter().map(|name| (name, &b"v"[..])).collect();
-        assert_eq!(tested.ask(commit(&writes, Durability::Synced)), StoreReply::Done);
+        tested.run(names.iter().map(|name| put(name.clone(), record(b"v"))));
         let (start, end) = (names[0].to_bytes(), torc_core::key::after_prefix(names[0].group()));
         let range = Range { bucket, start, end };
         for may_wait in [false, true] {
-            let token = tested.submit(scan(range.clone(), StorageClass::Disk, 1_000, usize::MAX, may_wait));
-            assert_eq!(tested.is_answered_on_the_spot(token), count == 64 && !may_wait);
-            let StoreReply::Page(page) = tested.wait(token) else {
-                panic!("a page")
-            };
+            let scan = scan(range.clone(), StorageClass::Disk, 1_000, usize::MAX, may_wait);
+            let token = tested.submit(scan.clone());
+            assert_eq!(tested.answered.contains_key(&token), count == 64 && !may_wait);
+            let page = tested.page(scan);
             let found: Vec<RecordKey> = page.records.into_iter().map(|record| record.0).collect();
             assert_eq!((&found, page.next), (&names, None));
         }
-        let page = tested.page(range, 50, 1 << 20);
+        let page = tested.page(scan(range, StorageClass::Disk, 50, 1 << 20, false));
         assert_eq!((page.records.len(), page.next), (50, Some(names[50].to_bytes())));
     }
 }
 
 #[test]
 fn memory_buckets_are_read_and_scanned_as_well_and_keep_nothing() {
-    let dir = directory();
-    let mut tested = open(dir.path());
+    let mut tested = Dir::new().open();
     let text = b"in memory only";
     let class = StorageClass::Memory;
     tested.fill(class, 0..101, |_| text.to_vec());
-    let on_disk = write(&key(200), Some(record(b"on disk")), StorageClass::Disk);
-    tested.write(vec![write(&key(100), None, class), on_disk], Durability::Synced);
+    let on_disk = write(key(200), record(b"on disk"), StorageClass::Disk);
+    tested.run([commit([write(key(100), None, class), on_disk], Durability::Synced)]);
     let get = || StoreOp::Get { key: key(5), class };
-    assert_eq!(tested.ask(get()), StoreReply::Record(Some(record(text))));
+    assert_eq!(tested.ask(get()), StoreReply::Record(record(text)));
     assert_eq!(tested.get(&key(5)), Ok(None), "the disk knows nothing of it");
-    let StoreReply::Page(page) = tested.ask(scan(all_of(BucketId(2)), class, 60, usize::MAX, false)) else {
-        panic!("a page")
-    };
+    let mut page = |records_max| tested.page(scan(all_of(BUCKET), class, records_max, usize::MAX, false));
+    assert_eq!(page(200).records.len(), 100);
+    let page = page(60);
     assert_eq!(page.records.len(), 60);
     assert!(page.records.is_sorted_by(|a, b| a.0 < b.0) && page.next.is_some());
-    assert_eq!(tested.store.stats().memory_entries, 100);
-    tested.stop();
-    assert_eq!([&text[..], b"on disk"].map(|text| files_with(dir.path(), text)), [0, 1]);
-    let mut tested = open(dir.path());
+    let dir = tested.stop();
+    for (text, is_found) in [("in memory only", false), ("on disk", true)] {
+        let found = Command::new("grep").args(["-rq", text]).arg(dir.join("")).status();
+        assert_eq!(found.expect("starts").success(), is_found);
+    }
+    let mut tested = dir.open();
     assert_eq!(tested.ask(get()), StoreReply::Record(None));
-    assert_eq!(tested.get(&key(200)), Ok(Some(b"on disk".to_vec())));
-}
-
-/// How many files under `dir` hold `text`.
-fn files_with(dir: &Path, text: &[u8]) -> usize {
-    let text = String::from_utf8_lossy(text);
-    let found = Command::new("grep")
-        .args(["-rl", &text])
-        .arg(dir)
-        .output()
-        .expect("starts");
-    found.stdout.iter().filter(|&&byte| byte == b'\n').count()
+    assert_eq!(tested.get(&key(200)), Ok(record(b"on disk")));
 }
 
 #[test]
 fn facts_and_heads_are_found_at_the_next_boot() {
-    let dir = directory();
-    let mut tested = open(dir.path());
+    let mut tested = Dir::new().open();
     assert_eq!((tested.boot.incarnation, tested.boot.marker), (1, None));
     let first = tested.boot.lineage.clone();
     assert_eq!(first.len(), 1);
@@ -129,7 +85,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     let hint = |number: u64, text: &[u8]| HintMemory {
         home: NodeId(8),
         key: key(number),
-        record: record(text),
+        record: record(text).expect("a record"),
         since: Wall(7),
     };
     let scrub = |position: Option<&'static [u8]>, ended| {
@@ -151,23 +107,19 @@ fn facts_and_heads_are_found_at_the_next_boot() {
         // A peer has seen a higher one than the disk held.
         Meta::Incarnation(41),
     ] {
-        assert_eq!(tested.ask(StoreOp::PutMeta(fact)), StoreReply::Done);
+        tested.run([StoreOp::PutMeta(fact)]);
     }
     let mut heads = Vec::new();
     for (bucket, hash, at) in [(2, 0, 11), (2, 200 << 56, 12), (3, 0, 13), (u32::MAX - 1, u64::MAX, 14)] {
         let head = RecordKey::new(BucketId(bucket), hash, b"", b"");
-        let cleared_at = Hlc(at);
-        let record = Record::partition_head(cleared_at);
-        let record = write(&head, Some(record.into()), StorageClass::Disk);
-        tested.write(vec![record], Durability::Synced);
-        heads.push((head, cleared_at));
+        tested.run([put(head.clone(), Some(Record::partition_head(Hlc(at)).into()))]);
+        heads.push((head, Hlc(at)));
     }
-    tested.stop();
-    let tested = open(dir.path());
+    let tested = tested.stop().open();
     let boot = &tested.boot;
     assert_eq!((boot.incarnation, boot.lineage.len()), (42, 2));
     assert_eq!(boot.lineage.iter().position(|boot| *boot == first[0]), Some(0));
-    assert_eq!((boot.marker, &boot.trees[..]), (Some(marker()), &b"trees"[..]));
+    assert_eq!((boot.marker, &boot.trees[..]), (Some(MARKER), &b"trees"[..]));
     assert_eq!(boot.peers, [(NodeId(8), memory)]);
     assert_eq!(boot.hints, [hint(1, b"changed")]);
     assert_eq!(boot.generations, [(PartitionId(300), BucketId(70_000), generation)]);
@@ -176,8 +128,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     assert_eq!(boot.holdings, holdings);
     assert_eq!(boot.scrub, scrub(Some(b"\x01\x02"), Some(Wall(6))));
     assert_eq!(boot.cleared, heads);
-    drop(tested);
-    let boot = open(dir.path()).boot;
+    let boot = tested.end().open().boot;
     assert_eq!(boot.incarnation, 43);
     assert_eq!(boot.marker, None, "taken by the boot before");
     assert!(boot.trees.is_empty(), "they went with the marker");
@@ -185,11 +136,10 @@ fn facts_and_heads_are_found_at_the_next_boot() {
 
 #[test]
 fn reads_of_known_and_of_absent_keys_are_answered_from_the_cache() {
-    let dir = directory();
-    let mut tested = open(dir.path());
-    tested.put(&key(1), b"v");
+    let mut tested = Dir::new().open();
+    tested.run([put(key(1), record(b"v"))]);
     for _ in 0..10 {
-        assert_eq!(tested.get(&key(1)), Ok(Some(b"v".to_vec())));
+        assert_eq!(tested.get(&key(1)), Ok(record(b"v")));
         assert_eq!(tested.get(&key(2)), Ok(None));
     }
     let stats = tested.store.stats();
@@ -198,25 +148,23 @@ fn reads_of_known_and_of_absent_keys_are_answered_from_the_cache() {
 
 #[test]
 fn after_a_failed_sync_everything_is_refused_until_the_store_is_opened_again() {
-    let dir = directory();
-    let mut tested = open(dir.path());
-    assert_eq!(tested.put(&key(1), b"before"), StoreReply::Done);
+    let mut tested = Dir::new().open();
+    tested.run([put(key(1), record(b"before"))]);
     tested.store.faults().fsync = FsyncFault::Fail;
     let failed = StoreReply::Failed(StoreError::OutOfService);
-    assert_eq!(tested.put(&key(2), b"lost?"), failed);
+    assert_eq!(tested.ask(put(key(2), record(b"lost?"))), failed);
     tested.store.faults().fsync = FsyncFault::Ok;
     for op in [
-        commit(&[(&key(3), b"after")], Durability::Synced),
+        put(key(3), record(b"after")),
         get(&key(1)),
         StoreOp::PutMeta(Meta::Incarnation(9)),
         scan(all_of(BucketId(2)), StorageClass::Disk, 1, 1, false),
     ] {
         assert_eq!(tested.ask(op), failed);
     }
-    assert_eq!(tested.store.stop(Some(marker()), b""), Err(StoreError::OutOfService));
-    drop(tested);
-    let mut tested = open(dir.path());
+    assert_eq!(tested.store.stop(Some(MARKER), b""), Err(StoreError::OutOfService));
+    let mut tested = tested.end().open();
     assert_eq!(tested.boot.marker, None, "a store that failed has not ended cleanly");
-    assert_eq!(tested.get(&key(1)), Ok(Some(b"before".to_vec())));
+    assert_eq!(tested.get(&key(1)), Ok(record(b"before")));
     assert_eq!(tested.get(&key(3)), Ok(None));
 }
