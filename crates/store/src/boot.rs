@@ -2,9 +2,7 @@
 //! marker is taken away in one durable commit, so that no crash lets a life go on that has not ended cleanly.
 
 use std::io;
-use std::ops::ControlFlow;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
 use torc_core::storage::{BootState, LINEAGE_MAX, Meta, StoreError};
 
@@ -23,11 +21,17 @@ pub(crate) fn boot(
     unflushed: &mut Unflushed,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
-    let facts = facts(dir, &shared.tables, unflushed)?;
+    // A read that merely fails is no damage: `--rebuild` would set sound data aside.
+    let unread = |error, what| match error {
+        StoreError::Damaged => OpenError::damaged(dir, what),
+        error => OpenError::io(dir)(io::Error::other(error)),
+    };
+    let facts = facts(&shared.tables, unflushed).map_err(|error| unread(error, "what the node knows of itself"))?;
     let (mut state, mut boots) = (facts.state, facts.boots);
     state.incarnation = state.incarnation.saturating_add(1);
     boots.sort_unstable();
-    boots.push((state.incarnation, random_nonce()));
+    let nonce = getrandom::u64().map_err(|error| OpenError::io(dir)(error.into()))?;
+    boots.push((state.incarnation, nonce | 1));
     boots.drain(..boots.len().saturating_sub(LINEAGE_MAX));
     state.lineage = boots.iter().map(|boot| boot.1).collect();
     let changed = [
@@ -40,27 +44,15 @@ pub(crate) fn boot(
         unflushed.insert(name, place);
     }
     let logs = unflushed.groups.read_all();
-    state.logs = logs.map_err(|_| OpenError::damaged(dir, "the log of a group"))?;
+    state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
     Ok(state)
 }
 
-fn facts(dir: &Path, tables: &Tables, unflushed: &Unflushed) -> Result<Facts, OpenError> {
+fn facts(tables: &Tables, unflushed: &Unflushed) -> Result<Facts, StoreError> {
     let mut facts = Facts::default();
-    let mut is_whole = true;
-    let all = Scan::new(meta::range(), u32::MAX, usize::MAX, unflushed);
-    let read = all.visit(tables, |name, value| {
-        is_whole &= facts.read(name, &value).is_some();
-        ControlFlow::Continue(())
-    });
-    match read {
-        Ok(()) if is_whole => Ok(facts),
-        Ok(()) | Err(StoreError::Damaged) => Err(OpenError::damaged(dir, "what the node knows of itself")),
-        Err(error) => Err(OpenError::io(dir)(io::Error::other(error))),
+    for item in Scan::new(meta::range(), u32::MAX, unflushed, tables).items {
+        let (name, value) = item?;
+        facts.read(&name, &value).ok_or(StoreError::Damaged)?;
     }
-}
-
-fn random_nonce() -> u64 {
-    // Two boots of one disk must differ, and no more.
-    let time = || UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as u64);
-    getrandom::u64().unwrap_or_else(|_| time()) | 1
+    Ok(facts)
 }

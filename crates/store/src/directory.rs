@@ -7,7 +7,7 @@
 //! ```
 
 use std::fs::{File, TryLockError};
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
@@ -20,7 +20,7 @@ const FORMAT: u32 = 5;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
-/// Its name while a store is being made. What a start leaves that does not come to its end is made anew.
+/// Its name while a store is being made. A start that finds it makes the store anew.
 const UNFINISHED: &str = "identity.new";
 const STORE: &str = "store";
 
@@ -45,11 +45,11 @@ pub(crate) struct Directory {
 
 /// The locked file.
 #[derive(Debug)]
-struct Lock(File);
+pub(crate) struct Lock(File);
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // To close it does not do if a child that this process has just forked still has it open.
+        // Closing is not enough: a child that was just forked may still have the file open.
         let _ = self.0.unlock();
     }
 }
@@ -67,7 +67,8 @@ impl Directory {
                     std::fs::remove_dir_all(dir.join(STORE))?;
                 }
                 let mut file = File::create(dir.join(UNFINISHED))?;
-                file.write_all(identity(options).as_bytes())?;
+                let identity = format!("torc-store\nformat {FORMAT}\n{}\n{}", options.cluster, options.node);
+                file.write_all(with_sum(&identity).as_bytes())?;
                 file.sync_all()?;
                 File::open(&dir)?.sync_all()
             };
@@ -111,11 +112,10 @@ pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
 /// start finds the directory empty, and fetches this node's copies from the others. Says where it went.
 ///
 /// # Errors
-/// `Locked` while a process has it open; the file system's.
+/// `NotOurs` while a process has it open; the file system's.
 pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let _lock = lock(dir)?;
-    let mut places = (1_u32..).map(|number| dir.join(format!("damaged-{number}")));
-    let aside = places.find(|aside| !aside.exists()).expect("not all numbers are taken");
+    let aside = next_aside(dir);
     let work = || -> io::Result<()> {
         std::fs::create_dir(&aside)?;
         // In this order: data whose owner is not known any more are refused, never taken for another's.
@@ -132,21 +132,24 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     Ok(aside)
 }
 
+pub(crate) fn next_aside(dir: &Path) -> PathBuf {
+    let mut places = (1_u32..).map(|number| dir.join(format!("damaged-{number}")));
+    places.find(|aside| !aside.exists()).expect("not all numbers are taken")
+}
+
 /// Opens a file to read and write it, and makes it if it is not there.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.create(true).truncate(false).read(true).write(true).open(path)
 }
 
-fn lock(dir: &Path) -> Result<Lock, OpenError> {
+pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let path = dir.join("lock");
     let mut file = open(&path).map_err(OpenError::io(&path))?;
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
-            let mut holder = String::new();
-            // What can't be read is not known.
-            let _ = file.read_to_string(&mut holder);
+            let holder = io::read_to_string(file).unwrap_or_default();
             let (holder, dir) = (holder.trim(), dir.to_owned());
             let holder = if holder.is_empty() { "another process" } else { holder };
             let why = format!("is in use by {holder}: stop that process, or choose another directory");
@@ -173,12 +176,6 @@ fn is_ours(options: &StoreOptions) -> Result<bool, OpenError> {
         }
         Err(_) => Ok(false),
     }
-}
-
-/// What the file says of a node.
-fn identity(options: &StoreOptions) -> String {
-    let StoreOptions { cluster, node, .. } = options;
-    with_sum(&format!("torc-store\nformat {FORMAT}\n{cluster}\n{node}"))
 }
 
 fn with_sum(text: &str) -> String {

@@ -15,9 +15,9 @@ use crate::unflushed::Part;
 
 /// How long after a failure it is tried again.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
-/// How often segments are looked for that nobody reads any more.
+/// The flusher looks this often for segments that nobody needs any more.
 const RELEASE_PERIOD: Duration = Duration::from_secs(1);
-/// How often it is looked whether tables are to be merged, beside after each flush.
+/// The merger looks for work after each flush, and this often.
 const MERGE_PERIOD: Duration = Duration::from_millis(500);
 /// The same after a failure.
 const FAILED_MERGE_PERIOD: Duration = Duration::from_secs(10);
@@ -30,7 +30,7 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
     loop {
         match parts.recv_timeout(RELEASE_PERIOD) {
             Ok(part) => {
-                if !has_table(shared, &part) {
+                if !write_tables(shared, &part) {
                     return;
                 }
                 lock(&shared.stats).flushes += 1;
@@ -48,9 +48,9 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
 }
 
 /// Tries to write tables until they are there; false if the store is being closed.
-fn has_table(shared: &Shared, part: &Part) -> bool {
+fn write_tables(shared: &Shared, part: &Part) -> bool {
     let mut is_told = false;
-    // Facts, and before them the records. While one kind can't be written, the other is not written again and again.
+    // Records first, then facts. If the facts fail, the records are not written again.
     let mut left = vec![meta::range().start, Bytes::new()];
     while let Some(from) = left.last() {
         if shared.queue.is_closed() {
@@ -89,24 +89,26 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     {
         let failure = merge().err();
         let kind = failure.as_ref().map(std::mem::discriminant);
+        let before = std::mem::replace(&mut told, kind);
         if let Some(error) = failure
-            && kind != told
+            && kind != before
         {
             tracing::error!(%error, "tables can't be merged for now");
-            if !matches!(error, TablesError::System(_)) {
-                find_damage(shared);
+            if !matches!(error, TablesError::System(_)) && find_damage(shared) {
+                // When that file is gone, the next failure has another cause.
+                told = None;
             }
         }
-        told = kind;
     }
 }
 
-/// The next scrub tells of the file that can't be merged.
-fn find_damage(shared: &Shared) {
+/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one.
+fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);
         shared.queue.is_closed()
     };
     let spoiled = Scrubber::default().first_spoiled(&shared.tables, must_stop);
-    shared.tables.add_spoiled(spoiled);
+    shared.tables.add_spoiled(spoiled.clone());
+    !spoiled.is_empty()
 }

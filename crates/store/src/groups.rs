@@ -1,5 +1,5 @@
-//! The logs that this node keeps as a member of groups. They are in the store's own log alone and never in tables, since most of
-//! an entry's life is over when its segment is full. What is needed longer is written to the log again, so that a group
+//! The logs that this node keeps as a member of groups. They are in the store's own log alone and never in tables, since most
+//! entries are dropped before their segment is full. What is needed longer is written to the log again, so that a group
 //! that has nothing to say holds no segment back. Used by the node's thread alone.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -9,6 +9,7 @@ use torc_core::id::GroupId;
 use torc_core::storage::{GroupLog, LogChange, StoreError};
 
 use crate::log::{Batch, Place};
+use crate::meta::without_sum;
 use crate::names::Name;
 use crate::unflushed::Found;
 
@@ -70,11 +71,7 @@ fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Place) {
 /// What was stored there, without its sum.
 fn read(found: &Found) -> Result<Bytes, StoreError> {
     let stored = found.read()?.ok_or(StoreError::Damaged)?;
-    let (body, sum) = stored.split_last_chunk().ok_or(StoreError::Damaged)?;
-    if crc_fast::crc32_iscsi(body) != u32::from_le_bytes(*sum) {
-        return Err(StoreError::Damaged);
-    }
-    Ok(stored.slice(..body.len()))
+    Ok(stored.slice_ref(without_sum(&stored).ok_or(StoreError::Damaged)?))
 }
 
 impl Groups {
@@ -99,7 +96,7 @@ impl Groups {
         written
     }
 
-    /// Something is durable.
+    /// Notes an item whose commit is durable.
     pub fn insert(&mut self, name: Name, found: Found) {
         if found.is_removal() {
             self.needed.remove(&name);
@@ -108,7 +105,7 @@ impl Groups {
         }
     }
 
-    /// Nothing but groups needs one more segment. What could not be copied before is tried again.
+    /// A segment was flushed. Lists what groups still need of all flushed segments.
     pub fn look_for_left(&mut self) {
         let left = self.needed.iter().filter(|(_, found)| found.is_left());
         let mut left: Vec<_> = left.map(|(name, found)| (found.segment(), name.clone())).collect();
@@ -121,7 +118,7 @@ impl Groups {
         !self.left.is_empty()
     }
 
-    /// Something that is to be written again, if there is any. What is being replaced or dropped just now must not be.
+    /// Reads the next items to copy. Skips names with a commit on its way: the copy would undo that commit.
     pub fn next_copies(&mut self, is_on_its_way: impl Fn(&Name) -> bool) -> Vec<(Name, Bytes)> {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while bytes < COPY_BYTES

@@ -1,8 +1,11 @@
-//! Torc's store: a log that every commit is written to first, sorted tables that flushes and merges make of it, a cache of
-//! records, and `memory` buckets that keep nothing on disk. It decides nothing about other nodes. See
-//! `docs/storage.md` for what is on disk and why.
+//! Torc's store keeps the records of one node. `docs/storage.md` has the pictures. Read the code in this order:
 //!
-//! To be read in this order: `log/`, `names.rs`, `unflushed.rs`, `groups.rs`, `flusher.rs`, `tables/`, `boot.rs`, `store.rs`.
+//! 1. **Log.** Every commit is written here first: `log/`. Beside records it holds facts (`meta`) and the logs of `groups`.
+//! 2. **Names** say where in the log a record is: `names`, `unflushed`.
+//! 3. **Tables** hold the records in order: `tables/`. Reads look at names first, then at tables: `loads`, `scan`.
+//! 4. **Flush.** A full segment of the log becomes a table, and tables are merged: `flusher`.
+//! 5. **Recovery.** A start: `directory`, `log/recovery`, `boot`. Damage: `scrub`, `tables/damage`, `salvage`.
+//! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
 mod boot;
 mod cache;
@@ -18,6 +21,7 @@ mod names;
 mod options;
 mod pace;
 mod readers;
+mod salvage;
 mod scan;
 mod scrub;
 mod shared;
@@ -25,12 +29,12 @@ mod stats;
 mod store;
 mod tables;
 mod unflushed;
-mod walk;
 mod watch;
 
 pub use directory::{check, set_aside};
 pub use error::OpenError;
 pub use options::{Budget, Faults, FsyncFault, StoreOptions};
+pub use salvage::salvage;
 pub use stats::{SYNC_BUCKET_BOUNDS_US, StoreStats, SyncTimes};
 pub use store::{Completions, Opened, Store};
 pub use tables::{OPEN_FILES_MAX, is_guarded};

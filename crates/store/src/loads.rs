@@ -1,5 +1,5 @@
-//! Records that are not in the cache: how they are read, and who waits for which. One that was asked for before it was written is
-//! an answer to those who asked before, and must not get into the cache.
+//! Records that are not in the cache: how they are read, and who waits for which. A load that a write overtakes still
+//! answers those who asked before the write, but must not get into the cache.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -12,7 +12,6 @@ use torc_core::map::FastMap;
 use torc_core::storage::StoreError;
 
 use crate::shared::{Shared, lock};
-use crate::tables::Tables;
 use crate::unflushed::Found;
 
 /// Who else waits for a record.
@@ -22,7 +21,7 @@ pub(crate) type Others = SmallVec<[Token; 2]>;
 #[derive(Debug, Default)]
 pub(crate) struct Loads {
     loads: FastMap<Token, (RecordKey, Others)>,
-    /// The load of each record since when it was not written.
+    /// The loads that no write has overtaken.
     newest: FastMap<RecordKey, Token>,
 }
 
@@ -67,22 +66,13 @@ impl Loads {
     }
 }
 
-/// The record under a name; `found` is what the log holds of it.
-pub(crate) fn read(tables: &Tables, key: &RecordKey, found: Option<&Found>) -> Result<Option<Arc<Record>>, StoreError> {
-    let stored = match found {
-        Some(found) => found.read()?,
-        None => tables.get(key.as_bytes())?,
-    };
-    let decoded = stored.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
-    decoded.map_err(|_| StoreError::Damaged)
-}
-
-/// The same for a client. Notes how long it took.
+/// Reads a record, and notes how long that took. `found` is what the log holds of it.
 pub(crate) fn load(shared: &Shared, key: &RecordKey, found: Option<&Found>) -> Result<Option<Arc<Record>>, StoreError> {
     let begun = Instant::now();
-    let loaded = read(&shared.tables, key, found);
+    let stored = found.map_or_else(|| shared.tables.get(key.as_bytes()), Found::read);
     let delay = lock(&shared.faults).read_delay;
     std::thread::sleep(delay);
     shared.pace.note(begun.elapsed());
-    loaded
+    let decoded = stored?.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
+    decoded.map_err(|_| StoreError::Damaged)
 }

@@ -2,7 +2,6 @@
 //! writes of such buckets are answered at once.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +10,7 @@ use torc_core::key::RecordKey;
 use torc_core::storage::{Page, Range};
 
 use crate::cache::{copy_record, weight_of};
-use crate::walk::{of_range, within_bucket};
+use crate::scan::{is_before_end, within_bucket};
 
 /// All of them, in key order.
 #[derive(Debug, Default)]
@@ -44,15 +43,12 @@ impl MemoryRecords {
         self.bytes
     }
 
-    pub fn len(&self) -> usize {
-        self.records.len()
-    }
-
     pub fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> Page {
         let mut page = Page::default();
         let mut bytes = 0;
-        let from = |name: &[u8]| self.records.range::<[u8], _>((Bound::Included(name), Bound::Unbounded));
-        for (name, record) in of_range(&within_bucket(range), from) {
+        let range = within_bucket(range);
+        let records = self.records.range(range.start.clone()..);
+        for (name, record) in records.take_while(|(name, _)| is_before_end(name, &range)) {
             if !page.records.is_empty() && (page.records.len() >= records_max as usize || bytes >= bytes_max) {
                 page.next = Some(name.clone());
                 break;

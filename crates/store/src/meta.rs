@@ -39,8 +39,8 @@ const FACTS: [u8; 4] = [0xff; 4];
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Stored {
     name: Vec<u8>,
-    /// `None`: no longer so.
-    value: Option<Vec<u8>>,
+    /// Empty: the fact is removed.
+    value: Vec<u8>,
 }
 
 impl Stored {
@@ -48,26 +48,20 @@ impl Stored {
         let mut value = vec![VERSION, words.len() as u8];
         value.extend(words.iter().flat_map(|word| word.to_le_bytes()));
         value.extend_from_slice(rest);
-        let sum = crc_fast::crc32_iscsi(&value);
-        value.extend_from_slice(&sum.to_le_bytes());
+        value.extend(crc_fast::crc32_iscsi(&value).to_le_bytes());
         let name = [&FACTS[..], &[kind], of_what].concat();
-        Self {
-            name,
-            value: Some(value),
-        }
+        Self { name, value }
     }
 
     /// The fact is no longer so.
-    fn removed(self) -> Self {
-        Self { value: None, ..self }
+    fn removed(mut self) -> Self {
+        self.value.clear();
+        self
     }
 
     /// Adds it to a batch of the log.
     pub fn write(&self, batch: &mut Batch) -> (Name, Place) {
-        let place = match &self.value {
-            Some(value) => batch.store(&self.name, |stored| stored.extend_from_slice(value)),
-            None => batch.remove(&self.name),
-        };
+        let place = batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
         (Name::from_slice(&self.name), place)
     }
 }
@@ -95,16 +89,15 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
             let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
             Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
         }
-        Meta::Holding(partition, bucket, holding) => {
-            let of_what = of_place((*partition, *bucket));
+        Meta::Holding(partition, bucket, None) => Stored::new(b'c', &of_place(*partition, *bucket), &[], &[]).removed(),
+        Meta::Holding(partition, bucket, Some(holding)) => {
             let number = match holding {
-                Some(Holding::Complete) => 1,
-                Some(Holding::Rebuilding) => 2,
-                Some(Holding::Copying) => 3,
-                Some(Holding::Clearing) => 4,
-                None => return Stored::new(b'c', &of_what, &[], &[]).removed(),
+                Holding::Complete => 1,
+                Holding::Rebuilding => 2,
+                Holding::Copying => 3,
+                Holding::Clearing => 4,
             };
-            Stored::new(b'c', &of_what, &[number], &[])
+            Stored::new(b'c', &of_place(*partition, *bucket), &[number], &[])
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
@@ -113,7 +106,7 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
         Meta::Delivered(home, key) => Stored::new(b'k', &of_hint(*home, key), &[], &[]).removed(),
         Meta::Reaped(partition, bucket, generation) => {
             let words = [generation.pinned, generation.reaped, generation.epoch.0];
-            Stored::new(b'g', &of_place((*partition, *bucket)), &words, &[])
+            Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
         }
         Meta::Scrub(memory) => {
             let words = [memory.begun.0, memory.ended.map_or(u64::MAX, |ended| ended.0)];
@@ -149,7 +142,7 @@ pub(crate) fn stored_head(head: &Write) -> Stored {
     }
 }
 
-fn of_place((partition, bucket): id::Place) -> Vec<u8> {
+fn of_place(partition: PartitionId, bucket: BucketId) -> Vec<u8> {
     [&partition.0.to_be_bytes()[..], &bucket.0.to_be_bytes()].concat()
 }
 
@@ -239,14 +232,18 @@ impl Facts {
     }
 }
 
+/// The bytes before a final CRC32C, if it is right.
+pub(crate) fn without_sum(stored: &[u8]) -> Option<&[u8]> {
+    let (body, sum) = stored.split_last_chunk()?;
+    (crc_fast::crc32_iscsi(body) == u32::from_le_bytes(*sum)).then_some(body)
+}
+
 /// The words of a value and what follows them, if it is whole.
 fn opened(value: &[u8]) -> Option<(Vec<u64>, &[u8])> {
-    let (body, sum) = value.split_last_chunk()?;
-    let (&[version, count], body) = body.split_first_chunk()?;
-    let is_whole = u32::from_le_bytes(*sum) == crc_fast::crc32_iscsi(&value[..value.len() - 4]);
+    let (&[version, count], body) = without_sum(value)?.split_first_chunk()?;
     let (words, rest) = body.split_at_checked(usize::from(count) * 8)?;
     let words = words.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
-    (is_whole && version == VERSION).then(|| (words.collect(), rest))
+    (version == VERSION).then(|| (words.collect(), rest))
 }
 
 #[cfg(test)]
@@ -256,7 +253,7 @@ mod tests {
     #[test]
     fn facts_have_these_bytes_for_ever_and_each_flipped_bit_is_noticed() {
         let stored = stored(&Meta::Incarnation(7));
-        let good = stored.value.expect("a fact");
+        let good = stored.value;
         assert_eq!(stored.name, b"\xff\xff\xff\xffi");
         assert_eq!(good, b"\x01\x01\x07\0\0\0\0\0\0\0\x82\x58\xec\x26");
         assert_eq!(Facts::default().read(&stored.name, &good), Some(()));

@@ -46,7 +46,7 @@ fn first_of(name: &[u8]) -> u128 {
     u128::from_be_bytes(first)
 }
 
-/// Names that begin alike: nearly always one, but those of a hash's fields.
+/// Names that begin alike: one, unless they are the fields of a hash.
 #[derive(Debug)]
 enum Alike {
     One(Name, Place),
@@ -90,8 +90,8 @@ impl Alike {
     }
 }
 
-/// See the module. A search compares numbers that lie side by side, and looks at one name: on its way through a large tree it
-/// would wait for the memory of each.
+/// See the module. A search compares numbers that lie side by side, and then one name. Comparing names all the way would miss
+/// the processor's cache at each step.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     places: BTreeMap<u128, Alike>,

@@ -9,7 +9,7 @@ const MEMORY_BYTES_LEAST: u64 = 8 << 20;
 const BESIDE_BYTES: u64 = 64 << 20;
 
 /// What [`crate::Store::open`] needs to know.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct StoreOptions {
     /// The data directory; created if it is missing. Other files may live in it.
     pub dir: PathBuf,
@@ -55,14 +55,12 @@ pub struct Faults {
 /// of the log get a sixteenth each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
-    /// Decoded records, keys and bookkeeping counted.
+    /// Decoded records with keys and bookkeeping. `memory` buckets take from it; if they need more, the store is full.
     pub record_cache: u64,
     /// Blocks of tables.
     pub block_cache: u64,
     /// Names of one segment of the log; the writer waits before a fifth would exist.
     pub names: usize,
-    /// Records of `memory` buckets: past this the store reports itself full.
-    pub memory_buckets: u64,
 }
 
 impl Budget {
@@ -71,14 +69,10 @@ impl Budget {
     pub fn split(memory_bytes_max: u64) -> Self {
         let whole = memory_bytes_max.max(MEMORY_BYTES_LEAST);
         let total = whole - (whole / 8).max(BESIDE_BYTES.min(whole / 4));
-        let budget = Self {
+        Self {
             record_cache: total / 2,
             block_cache: total / 4,
             names: (total / 16) as usize,
-            memory_buckets: total / 2,
-        };
-        let shares = budget.record_cache + budget.block_cache + 4 * budget.names as u64;
-        assert!(shares <= total, "the shares stay within the budget: {budget:?}");
-        budget
+        }
     }
 }

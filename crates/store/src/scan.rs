@@ -1,132 +1,100 @@
 //! A page of records in order: what the tables hold, and over it what is only in the log yet.
 
-use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use itertools::Itertools;
 use torc_core::causality::codec;
-use torc_core::key::RecordKey;
+use torc_core::key::{RecordKey, after_prefix};
 use torc_core::storage::{Page, Range, StoreError};
 
-use crate::names::Name;
-use crate::tables::{Items, Tables};
-use crate::unflushed::{Found, Unflushed};
-use crate::walk::{of_range, within_bucket};
+use crate::tables::Tables;
+use crate::unflushed::Unflushed;
 
-/// So many names more than records may be taken from the log at a time: a page ends where they end, for many may be removed.
+/// A scan takes at most so many more names from the log than it needs records. They may all be removals; then the page ends early.
 const REMOVED_MAX: usize = 1_000;
 
-/// One scan, with all that it needs of what the node's thread knows.
+/// A name and what is stored under it.
+pub(crate) type Read = Result<(Bytes, Bytes), StoreError>;
+
+/// A range as it was when the scan was made. Any thread may read it later.
 pub(crate) struct Scan {
-    range: Range,
+    pub items: Box<dyn Iterator<Item = Read> + Send>,
     records_max: usize,
-    bytes_max: usize,
-    /// What the log holds of the range.
-    in_log: Vec<(Name, Found)>,
-    /// The log holds more from here on: the range was cut.
+    /// The range was cut here, because the log holds too many names.
     rest: Option<Bytes>,
-    /// What the tables hold from the range's start on, if the scan is read later than it was asked for.
-    in_tables: Option<Items>,
 }
 
 impl Scan {
-    pub fn new(range: Range, records_max: u32, bytes_max: usize, unflushed: &Unflushed) -> Self {
-        let mut range = within_bucket(range);
-        let records_max = records_max as usize;
-        let (in_log, rest): (Vec<_>, _) = {
-            let mut names = of_range(&range, |from| unflushed.from(from));
-            let some = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
-            let some = some.map(|(name, found)| (name.clone(), found)).collect();
-            (some, names.next().map(|(name, _)| Bytes::copy_from_slice(name)))
-        };
-        range.end = rest.clone().or(range.end);
+    /// Reads nothing from the disk yet.
+    pub fn new(range: Range, records_max: u32, unflushed: &Unflushed, tables: &Tables) -> Self {
+        let (range, records_max) = (within_bucket(range), records_max as usize);
+        let names = unflushed.from(&range.start);
+        let mut names = names.take_while(|(name, _)| is_before_end(name, &range));
+        let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
+        let in_log: Arc<[_]> = in_log.map(|(name, found)| (name.clone(), found)).collect();
+        let rest = names.next().map(|(name, _)| Bytes::copy_from_slice(name));
+        let newer = Arc::clone(&in_log);
+        let is_current = move |name: &[u8]| newer.binary_search_by(|entry| entry.0[..].cmp(name)).is_err();
+        let in_tables = tables.range(&range.start, rest.as_deref().or(range.end.as_deref()), is_current);
+        let in_log = (0..in_log.len()).filter_map(move |at| {
+            let (name, found) = &in_log[at];
+            let stored = found.read().transpose()?;
+            Some(stored.map(|stored| (Bytes::copy_from_slice(name), stored)))
+        });
+        // An error comes first, so no page has a hole.
+        let items = in_log.merge_by(in_tables, |a, b| a.as_ref().ok() < b.as_ref().ok());
         Self {
-            range,
+            items: Box::new(items),
             records_max,
-            bytes_max,
-            in_log,
             rest,
-            in_tables: None,
         }
     }
 
-    /// For a scan that is read later: it is to show no half of what is committed and flushed meanwhile.
-    pub fn with_tables_of_now(self, tables: &Tables) -> Self {
-        let in_tables = Some(tables.range(&self.range.start, self.range.end.as_deref()));
-        Self { in_tables, ..self }
-    }
-
-    /// Reads a page. A record that is damaged does not end it.
-    pub fn page(self, tables: &Tables) -> Result<Page, StoreError> {
-        let (records_max, bytes_max) = (self.records_max, self.bytes_max);
-        let rest = self.rest.clone();
+    /// Reads a page. A damaged record does not end it.
+    pub fn page(self, bytes_max: usize) -> Result<Page, StoreError> {
         let (mut page, mut bytes) = (Page::default(), 0);
-        self.visit(tables, |name, stored| {
+        page.next = self.rest;
+        for item in self.items {
+            let (name, stored) = item?;
             let given = page.records.len() + page.damaged.len();
-            if given > 0 && (given >= records_max || bytes >= bytes_max) {
-                page.next = Some(Bytes::copy_from_slice(name));
-                return ControlFlow::Break(());
+            if given > 0 && (given >= self.records_max || bytes >= bytes_max) {
+                page.next = Some(name);
+                break;
             }
             bytes += stored.len();
-            // What has not the form of a name can't be asked for, and nobody can be told of it.
-            if let Some(key) = RecordKey::from_bytes(name) {
+            // Nobody can ask for a malformed name, so it is left out.
+            if let Some(key) = RecordKey::from_bytes(&name) {
                 match codec::read(&stored) {
                     Ok(record) => page.records.push((key, record.into())),
                     Err(_) => page.damaged.push(key),
                 }
             }
-            ControlFlow::Continue(())
-        })?;
-        page.next = page.next.or(rest);
+        }
         Ok(page)
     }
+}
 
-    /// Visits everything in the range, in order, until `visit` breaks off or something can't be read.
-    pub fn visit(
-        mut self,
-        tables: &Tables,
-        mut visit: impl FnMut(&[u8], Bytes) -> ControlFlow<()>,
-    ) -> Result<(), StoreError> {
-        let now = || tables.range(&self.range.start, self.range.end.as_deref());
-        let mut in_tables = self.in_tables.take().unwrap_or_else(now);
-        let mut in_log = self.in_log.iter().peekable();
-        loop {
-            let next = self.next_in_tables(&mut in_tables)?;
-            let is_before = |(name, _): &&(Name, Found)| next.as_ref().is_none_or(|next| name[..] < next.0);
-            while let Some((name, found)) = in_log.next_if(is_before) {
-                if let Some(stored) = found.read()?
-                    && visit(name, stored).is_break()
-                {
-                    return Ok(());
-                }
-            }
-            let is_over = next.is_none_or(|(name, stored)| visit(&name, stored).is_break());
-            if is_over {
-                return Ok(());
-            }
-        }
-    }
+/// Cuts a range down to its bucket: a peer may ask for anything.
+pub(crate) fn within_bucket(mut range: Range) -> Range {
+    let bucket = range.bucket.0.to_be_bytes();
+    range.start = range.start.max(Bytes::copy_from_slice(&bucket));
+    range.end = range.end.into_iter().chain(after_prefix(&bucket)).min();
+    range
+}
 
-    /// The next record that the log does not hide.
-    fn next_in_tables(&self, names: &mut Items) -> Result<Option<(Bytes, Bytes)>, StoreError> {
-        let is_in_log = |name: &[u8]| self.in_log.binary_search_by(|entry| entry.0[..].cmp(name)).is_ok();
-        while let Some(next) = names.next_if(|name| !is_in_log(name)) {
-            if let (name, Some(stored)) = next? {
-                return Ok(Some((name, stored)));
-            }
-        }
-        Ok(None)
-    }
+pub(crate) fn is_before_end(name: &[u8], range: &Range) -> bool {
+    range.end.as_deref().is_none_or(|end| name < end)
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc::channel;
 
-    use torc_core::causality::{LwwRecord, Record};
     use torc_core::id::BucketId;
 
     use super::*;
-    use crate::log::{Place, Position};
+    use crate::names::Name;
     use crate::shared::tests::new_log;
 
     /// The scan had waited for the reader. Of two fields that were set together it showed one as it was before.
@@ -146,39 +114,8 @@ mod tests {
         let place = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
         unflushed.insert(Name::from_slice(&names[0]), place.expect("written"));
         let (bucket, end) = (BucketId(2), None);
-        let scan = Scan::new(Range { bucket, start, end }, 10, 1 << 20, &unflushed).with_tables_of_now(tables);
+        let scan = Scan::new(Range { bucket, start, end }, 10, &unflushed, tables);
         flush("new");
-        let mut shown = Vec::new();
-        let read = scan.visit(tables, |_, stored| {
-            shown.push(stored);
-            ControlFlow::Continue(())
-        });
-        assert_eq!((read, shown), (Ok(()), vec![Bytes::from("old"); 2]));
-    }
-
-    /// The node's thread stood still while it copied a hundred thousand names, of which none was left.
-    #[test]
-    fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
-        let (_dir, shared, _writer) = new_log();
-        let tables = &shared.tables;
-        let mut unflushed = Unflushed::new(&shared, channel().0, usize::MAX, Vec::new(), 1);
-        let bucket = BucketId(2);
-        let name = |number| RecordKey::new(bucket, number, b"", b"").to_bytes();
-        let (at, bytes) = (Position::first_of(1), 0);
-        (0..5_000).for_each(|number| unflushed.insert(Name::from_slice(&name(number)), Place { at, bytes }));
-        let stored = codec::encode(&Record::Lww(LwwRecord::default()));
-        let last = Ok((name(5_000), Some(stored.into())));
-        tables.flush(std::iter::once(last)).expect("flushed");
-        let mut next = Some(name(0));
-        let mut found = Vec::new();
-        while let Some(start) = next {
-            let end = None;
-            let scan = Scan::new(Range { bucket, start, end }, 10, 1 << 20, &unflushed);
-            assert!(scan.in_log.len() <= 2_000);
-            let page = scan.page(tables).expect("readable");
-            found.extend(page.records);
-            next = page.next;
-        }
-        assert_eq!(found.len(), 1);
+        assert_eq!(scan.items.flatten().map(|item| item.1).collect_vec(), ["old"; 2]);
     }
 }

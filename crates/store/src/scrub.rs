@@ -6,6 +6,7 @@
 //!           | 0x02 | name |            the record or fact to begin with
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 
@@ -16,6 +17,7 @@ use torc_core::storage::{Scrubbed, Spoiled, StoreError, StoreReply};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::meta::{self, Facts};
+use crate::shared::lock;
 use crate::tables::{TableFile, Tables};
 
 const FILES: u8 = 1;
@@ -43,7 +45,7 @@ impl Scrubber {
             Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
             None => self.files(tables, 0, bytes_max)?,
         };
-        part.spoiled.append(&mut tables.spoiled());
+        part.spoiled.append(&mut lock(&tables.spoiled));
         Ok(part)
     }
 
@@ -73,9 +75,7 @@ impl Scrubber {
                 }
             }
         }
-        let all: u64 = files.values().map(|file| file.bytes).sum();
-        let done: u64 = files.range(..next).map(|(_, file)| file.bytes).sum();
-        part.done_per_mille = (done * 500).checked_div(all).unwrap_or(500) as u16;
+        part.done_per_mille = per_mille(&files, |number, _| number < next) / 2;
         let next = files.range(next..).next();
         let next = next.map_or(vec![RECORDS], |(next, _)| [&[FILES], &next.to_be_bytes()[..]].concat());
         part.next = Some(next.into());
@@ -121,16 +121,12 @@ impl Scrubber {
 
 /// Gives up a damaged file.
 pub(crate) fn discard(tables: &Tables, spoiled: &Spoiled) -> Result<StoreReply, StoreError> {
-    match tables.discard(spoiled) {
-        Ok(()) => {
-            tracing::warn!(file = spoiled.file, "a damaged file was given up");
-            Ok(StoreReply::Done)
-        }
-        Err(error) => {
-            tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up");
-            Err(StoreError::Unreadable)
-        }
+    if let Err(error) = tables.discard(spoiled) {
+        tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up");
+        return Err(StoreError::Unreadable);
     }
+    tracing::warn!(file = spoiled.file, "a damaged file was given up");
+    Ok(StoreReply::Done)
 }
 
 /// Verifies the checksum of each record from a name on, and behind the last one those of the facts.
@@ -138,12 +134,13 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     let mut part = Scrubbed::default();
     let mut next = (!meta::is_fact(from)).then(|| meta::range().start);
     let mut at = Bytes::copy_from_slice(from);
-    for item in tables.range(from, None) {
+    for item in tables.range(from, None, |_| true) {
         let (name, stored) = match item {
             Ok(item) => item,
-            // The files were sound a while ago. Which of them it is, the next pass will say.
+            // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the names.
             Err(StoreError::Damaged) if !meta::is_fact(from) => {
-                let slice = slice_of(&at);
+                // The bucket and the first byte of the hash.
+                let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
                 next = after_prefix(&slice);
                 part.spoiled.push(Spoiled {
                     first: at,
@@ -163,7 +160,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
         at = name;
     }
     part.done_per_mille = match &next {
-        Some(next) => 500 + per_mille_before(tables, next) / 2,
+        Some(next) => 500 + per_mille(&tables.files(), |_, file| file.names.iter().all(|names| names.1 < next)) / 2,
         None => 1_000,
     };
     part.next = next.map(|next| Bytes::from([&[RECORDS], &next[..]].concat()));
@@ -184,21 +181,11 @@ fn verify(name: &Bytes, stored: &Bytes, part: &mut Scrubbed) {
     }
 }
 
-/// What is given up together where a table can't be read: a bucket's records whose hashes begin with the same byte.
-fn slice_of(name: &[u8]) -> [u8; 5] {
-    let mut slice = [0; 5];
-    let given = name.len().min(slice.len());
-    slice[..given].copy_from_slice(&name[..given]);
-    slice
-}
-
-/// How much of the tables lies before a name, in thousandths.
-fn per_mille_before(tables: &Tables, name: &Bytes) -> u16 {
-    let files = tables.files();
-    let is_before = |file: &&TableFile| file.names.iter().all(|(_, last)| last < name);
+/// The share of the files' bytes that is done, in thousandths.
+fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile) -> bool) -> u16 {
     let all: u64 = files.values().map(|file| file.bytes).sum();
-    let before: u64 = files.values().filter(is_before).map(|file| file.bytes).sum();
-    (before * 1_000).checked_div(all).unwrap_or(0) as u16
+    let done = files.iter().filter(|(number, file)| is_done(**number, file));
+    (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
 }
 
 fn is_damage(error: &io::Error) -> bool {

@@ -98,9 +98,10 @@ pub(crate) mod tests {
         let dir = directory();
         let found = recover(&dir.path().join("log")).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
-        let queue = Queue::new(Position::first_of(found.next));
+        let next = found.end.segment() + 1;
+        let queue = Queue::new(Position::first_of(next));
         let shared = Arc::new(Shared::new(found.log, queue, tables, Arc::new(Nobody)));
-        let writer = Writer::new(&shared, Duration::ZERO, found.next, found.end);
+        let writer = Writer::new(&shared, Duration::ZERO, next, found.end);
         (dir, shared, writer.expect("writable"))
     }
 }

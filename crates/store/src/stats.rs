@@ -12,12 +12,8 @@ pub const SYNC_BUCKET_BOUNDS_US: [u64; 15] = [
 pub struct SyncTimes {
     /// Batches per bucket of [`SYNC_BUCKET_BOUNDS_US`]; not cumulative.
     pub buckets: [u64; 16],
-    /// All batches.
-    pub count: u64,
     /// Their time together, in microseconds.
     pub sum_us: u64,
-    /// The longest, in microseconds.
-    pub max_us: u64,
 }
 
 /// What a store has done since it was opened, and how it is.
@@ -41,8 +37,6 @@ pub struct StoreStats {
     pub cache_misses: u64,
     /// Weight of the records of `memory` buckets, in bytes.
     pub memory_bytes: u64,
-    /// Records of `memory` buckets.
-    pub memory_entries: u64,
     /// Names that are in no table yet, in bytes.
     pub names_bytes: u64,
     /// Commits and facts answered as done.
@@ -78,8 +72,6 @@ impl SyncTimes {
     pub(crate) fn note(&mut self, took: Duration) {
         let us = took.as_micros() as u64;
         self.buckets[SYNC_BUCKET_BOUNDS_US.partition_point(|&bound| bound < us)] += 1;
-        self.count += 1;
         self.sum_us += us;
-        self.max_us = self.max_us.max(us);
     }
 }

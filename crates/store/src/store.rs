@@ -38,10 +38,10 @@ use crate::watch::Watch;
 /// between threads.
 const ON_THE_SPOT_RECORDS: u32 = 64;
 
-/// Whom the core never asks to be answered.
+/// The token of the store's own commits. The core never uses it.
 const NOBODY: Token = Token(0);
 
-/// A third of the processor time of others that want it too: behind for good, it would hold up commits.
+/// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
 const BACKGROUND_NICENESS: i32 = 5;
 
 /// Where answers go; called from the store's threads.
@@ -67,11 +67,11 @@ pub struct Store {
     shared: Arc<Shared>,
     cache: RecordCache,
     loads: Loads,
-    /// What was shown last: the cache need not keep it.
+    /// Keeps the record that `at_hand` has lent out: the cache may drop it.
     shown: Option<Arc<Record>>,
     memory: MemoryRecords,
     budget: Budget,
-    /// Reads that give up records which the cache may hold.
+    /// Discards under way. When one ends, the cache is emptied.
     discards: Vec<Token>,
     /// Dropped to end the watch.
     watched: Option<Sender<()>>,
@@ -95,16 +95,18 @@ impl Store {
         let budget = Budget::split(options.memory_bytes_max);
         let found = log::recover(&log_dir(dir))?;
         let tables_dir = tables_dir(dir);
-        if !directory.is_new && (found.segments.is_empty() || !Tables::exist(&tables_dir)) {
+        let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
+        if !directory.is_new && (found.segments.is_empty() || !has_tables) {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        let queue = Queue::new(Position::first_of(found.next));
+        let next = found.end.segment() + 1;
+        let queue = Queue::new(Position::first_of(next));
         let shared = Arc::new(Shared::new(found.log, queue, tables, completions));
-        let writer = Writer::new(&shared, options.sync_interval, found.next, found.end);
+        let writer = Writer::new(&shared, options.sync_interval, next, found.end);
         let mut writer = writer.map_err(OpenError::io(dir))?;
         let (flusher, parts) = channel();
-        let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, found.next);
+        let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, next);
         let boot = boot(dir, &shared, &mut unflushed, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
@@ -136,17 +138,14 @@ impl Store {
         let (watched, open) = channel();
         let watch = Watch {
             shared: shared(),
-            dir: options.dir.clone(),
-            free_space_bytes_min: options.free_space_bytes_min,
-            memory_bytes_max: self.budget.memory_buckets,
-            open,
+            options: options.clone(),
         };
         let flush = move || flusher::flush(&flushing, &parts, &to_merger);
         let merge = move || flusher::merge(&merging, &flushed);
         let mut threads = vec![
             spawn("torc-flusher", in_background(flush))?,
             spawn("torc-merger", in_background(merge))?,
-            spawn("torc-watch", || watch.run())?,
+            spawn("torc-watch", move || watch.run(&open))?,
         ];
         for _ in 0..self.shared.loaders.threads {
             let shared = shared();
@@ -266,7 +265,6 @@ impl Store {
             cache_entries: self.cache.len() as u64,
             cache_hits: self.cache_hits,
             cache_misses: self.cache_misses,
-            memory_entries: self.memory.len() as u64,
             names_bytes: self.unflushed.bytes() as u64,
             records_written: self.records_written,
             queue_depth: self.shared.queue.len() as u64,
@@ -352,14 +350,14 @@ impl Store {
         // Names begin with bucket and hash.
         if !may_wait && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
-            let page = Scan::new(range.clone(), few, bytes_max, &self.unflushed).page(&self.shared.tables);
+            let page = Scan::new(range.clone(), few, &self.unflushed, &self.shared.tables).page(bytes_max);
             let is_cut = |page: &Page| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
         }
-        let scan = Scan::new(range, records_max, bytes_max, &self.unflushed).with_tables_of_now(&self.shared.tables);
-        let read = move |shared: &Shared| scan.page(&shared.tables).map(StoreReply::Page);
+        let scan = Scan::new(range, records_max, &self.unflushed, &self.shared.tables);
+        let read = move |_: &Shared| scan.page(bytes_max).map(StoreReply::Page);
         self.shared.reader.push(token, read);
         None
     }

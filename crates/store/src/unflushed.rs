@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
+use itertools::Itertools;
 use torc_core::id::Token;
 use torc_core::storage::StoreError;
 
@@ -28,6 +29,11 @@ impl Part {
         let segment = segment.expect("it is written before a commit in it is answered");
         let names = Names::default();
         Self { segment, names }
+    }
+
+    fn found(&self, place: Place) -> Found {
+        let segment = Arc::clone(&self.segment);
+        Found { segment, place }
     }
 }
 
@@ -121,7 +127,7 @@ impl Unflushed {
         self.written.push_back(Written { commit, name, place });
     }
 
-    /// Something is answered: if it is the next commit, its names are shown from now on.
+    /// If the answer is that of the next commit, reads see its names from now on.
     pub fn answered(&mut self, token: Token, is_done: bool) {
         while let Some(written) = self.written.pop_front_if(|written| written.commit == token) {
             if is_done {
@@ -138,8 +144,7 @@ impl Unflushed {
             self.flush(written);
         }
         if is_of_group(&name) {
-            let segment = Arc::clone(&self.active.segment);
-            return self.groups.insert(name, Found { segment, place });
+            return self.groups.insert(name, self.active.found(place));
         }
         self.active.names.insert(name, place);
         if self.active.names.bytes() > self.names_bytes_max {
@@ -168,8 +173,7 @@ impl Unflushed {
         }
     }
 
-    /// What groups need of segments that could go but for that: it is to be written again by this commit. A part at a time, once the
-    /// one before is answered.
+    /// The next items of groups that `commit` is to write again, so that flushed segments can go. None until the last ones are durable.
     pub fn next_copies(&mut self, commit: Token) -> Vec<(Name, Bytes)> {
         let written = &self.written;
         if !self.groups.has_left() || written.iter().any(|written| written.commit == commit) {
@@ -181,42 +185,27 @@ impl Unflushed {
 
     /// What the log holds of a name; `None`: the tables say.
     pub fn find(&self, name: &[u8]) -> Option<Found> {
-        let found = |part: &Part| {
-            let place = part.names.get(name)?;
-            let segment = Arc::clone(&part.segment);
-            Some(Found { segment, place })
-        };
-        found(&self.active).or_else(|| self.sealed.iter().rev().find_map(|part| found(part)))
+        self.parts().find_map(|part| Some(part.found(part.names.get(name)?)))
     }
 
     /// Everything from a name on, in order, each name once.
-    pub fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
-        let newest_first = std::iter::once(&self.active).chain(self.sealed.iter().rev().map(|part| &**part));
-        let mut parts = Vec::with_capacity(1 + self.sealed.len());
-        for part in newest_first {
-            parts.push((part, part.names.from(name).peekable()));
-        }
-        std::iter::from_fn(move || {
-            let heads = parts
-                .iter_mut()
-                .filter_map(|(_, names)| names.peek().map(|entry| entry.0));
-            let least = heads.min()?;
-            let mut newest = None;
-            for (part, names) in &mut parts {
-                if let Some((_, place)) = names.next_if(|entry| entry.0 == least) {
-                    newest = newest.or_else(|| {
-                        let segment = Arc::clone(&part.segment);
-                        Some(Found { segment, place })
-                    });
-                }
-            }
-            Some((least, newest?))
-        })
+    pub fn from<'a>(&'a self, name: &'a [u8]) -> impl Iterator<Item = (&'a Name, Found)> + use<'a> {
+        let of_part = |part: &'a Part| part.names.from(name).map(|(name, place)| (name, part.found(place)));
+        // Of equal names the newest comes first, and stays.
+        let all = self
+            .parts()
+            .map(of_part)
+            .kmerge_by(|a, b| (a.0, b.1.segment()) < (b.0, a.1.segment()));
+        all.dedup_by(|a, b| a.0 == b.0)
     }
 
     /// What the names take in memory, about.
     pub fn bytes(&self) -> usize {
-        let sealed = self.sealed.iter().map(|part| part.names.bytes());
-        self.active.names.bytes() + sealed.sum::<usize>()
+        self.parts().map(|part| part.names.bytes()).sum()
+    }
+
+    /// The newest first.
+    fn parts(&self) -> impl Iterator<Item = &Part> {
+        std::iter::once(&self.active).chain(self.sealed.iter().rev().map(Arc::as_ref))
     }
 }

@@ -1,13 +1,13 @@
 //! The thread that watches free space and the age of the current batch, and tells when the store's health changes. A
 //! thread of its own, because a writer that hangs in a sync can't tell anybody.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use torc_core::storage::{Room, StoreHealth};
 
+use crate::options::{Budget, StoreOptions};
 use crate::shared::{Shared, lock};
 
 /// How often health is looked at.
@@ -24,16 +24,12 @@ const SPARE_BYTES: u64 = 32 << 20;
 /// What is watched.
 pub(crate) struct Watch {
     pub shared: Arc<Shared>,
-    pub dir: PathBuf,
-    pub free_space_bytes_min: u64,
-    pub memory_bytes_max: u64,
-    /// The store is closed when nobody holds the other end any more.
-    pub open: Receiver<()>,
+    pub options: StoreOptions,
 }
 
 impl Watch {
-    /// Watches until the store is closed.
-    pub fn run(self) {
+    /// Watches until the store drops the other end of `open`.
+    pub fn run(self, open: &Receiver<()>) {
         let mut told = StoreHealth::default();
         let mut slow_until = Instant::now();
         loop {
@@ -44,14 +40,13 @@ impl Watch {
             let now = StoreHealth {
                 room: self.room(told.room),
                 slow: Instant::now() < slow_until || self.shared.is_out_of_service(),
-                is_damaged: !self.shared.tables.spoiled().is_empty(),
-                // Asked for where it is needed: adding it up takes longer than the rest.
+                is_damaged: !lock(&self.shared.tables.spoiled).is_empty(),
             };
             if now != told {
                 told = now;
                 self.shared.completions.health(now);
             }
-            if self.open.recv_timeout(PERIOD) != Err(RecvTimeoutError::Timeout) {
+            if open.recv_timeout(PERIOD) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
         }
@@ -61,7 +56,7 @@ impl Watch {
         let since = *lock(&self.shared.batch_since);
         if self.shared.tables.are_full() || since.is_some_and(|since| since.elapsed() > WAIT_MAX) {
             if before != Room::Gone {
-                tracing::error!("nothing can be written for now: what was said before tells why");
+                tracing::error!("nothing can be written for now: earlier errors in this log say why");
             }
             return Room::Gone;
         }
@@ -70,10 +65,10 @@ impl Watch {
         let mut stats = lock(&self.shared.stats);
         let mut now = Room::Enough;
         if let Some((free, needed)) = look {
-            (stats.free_bytes, stats.free_bytes_min) = (free, needed + self.free_space_bytes_min);
-            now = room(free, needed, self.free_space_bytes_min, before);
+            (stats.free_bytes, stats.free_bytes_min) = (free, needed + self.options.free_space_bytes_min);
+            now = room(free, needed, self.options.free_space_bytes_min, before);
         }
-        let memory_is_full = stats.memory_bytes > self.memory_bytes_max;
+        let memory_is_full = stats.memory_bytes > Budget::split(self.options.memory_bytes_max).record_cache;
         match now {
             Room::Enough if memory_is_full => Room::Scarce,
             now => now,
@@ -84,8 +79,9 @@ impl Watch {
     fn free_and_needed(&self) -> Option<(u64, u64)> {
         loop {
             let free = self.free()?;
-            let needed = SPARE_BYTES + self.shared.log.unflushed_bytes() + self.shared.tables.merge_bytes_max();
-            if room(free, needed, self.free_space_bytes_min, Room::Scarce) == Room::Enough {
+            let unflushed = self.shared.log.bytes_of(|segment| !segment.is_flushed());
+            let needed = SPARE_BYTES + unflushed + self.shared.tables.merge_bytes_max();
+            if room(free, needed, self.options.free_space_bytes_min, Room::Scarce) == Room::Enough {
                 return Some((free, needed));
             }
             // A merge that is under way has taken a part of it already.
@@ -98,7 +94,7 @@ impl Watch {
     }
 
     fn free(&self) -> Option<u64> {
-        let stat = rustix::fs::statvfs(&self.dir).ok()?;
+        let stat = rustix::fs::statvfs(&self.options.dir).ok()?;
         Some(stat.f_bavail.saturating_mul(stat.f_frsize))
     }
 }
@@ -125,8 +121,6 @@ fn room(free: u64, needed: u64, kept: u64, before: Room) -> Room {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
-
     use super::*;
     use crate::shared::tests::new_log;
     use crate::tables::UNMERGED_RUNS_MAX;
@@ -145,14 +139,11 @@ mod tests {
     /// Merges had failed for days. Then commits waited, without end, and nobody was told why.
     #[test]
     fn there_is_no_room_while_nothing_can_be_written() {
-        let (dir, shared, _writer) = new_log();
+        let (_dir, shared, _writer) = new_log();
         lock(&shared.faults).free_bytes = Some(1 << 40);
         let watch = Watch {
             shared: Arc::clone(&shared),
-            dir: dir.path().to_owned(),
-            free_space_bytes_min: 0,
-            memory_bytes_max: u64::MAX,
-            open: channel().1,
+            options: StoreOptions::default(),
         };
         for _ in 0..UNMERGED_RUNS_MAX {
             assert_eq!(watch.room(Room::Enough), Room::Enough);

@@ -32,7 +32,7 @@ pub(crate) use writer::Writer;
 use crate::directory::open;
 use crate::shared::lock;
 
-/// A segment ends with the batch that reaches this. Fewer would hold back more flushes at a time, more make a start longer.
+/// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start longer.
 const SEGMENT_BYTES: u64 = 64 << 20;
 
 /// A segment that is written, or holds what is in no table yet. Whoever may read it holds it.
@@ -92,13 +92,14 @@ impl Log {
     /// Begins a segment. Everything before it must be on the disk; may be called again if it fails.
     fn begin(&self, number: u32, end_before: Position) -> io::Result<Arc<Segment>> {
         let path = Segment::path(&self.dir, number);
-        if let Some(spare) = lock(&self.spare).take()
+        if !path.try_exists()?
+            && let Some(spare) = lock(&self.spare).take()
             && std::fs::rename(&spare, &path).is_err()
         {
-            // Another file does as well. Nobody would look for this one again.
+            // A new file will do. Nothing else would remove the spare.
             let _ = std::fs::remove_file(spare);
         }
-        // One that was begun before, and never finished, is begun anew.
+        // The file of a failed try is used again: the segment before may point to it already.
         let file = open(&path)?;
         file.write_all_at(&mark(Position::new(number, 0), end_before), 0)?;
         file.sync_all()?;
@@ -106,7 +107,7 @@ impl Log {
         let segment = Arc::new(Segment::new(number, file));
         let before = lock(&self.segments).back().cloned();
         if let Some(before) = before {
-            // Now the new file is missed if it is lost.
+            // With this mark a start notices if the new file is lost.
             let mark = mark(end_before, Position::first_of(number));
             before.file.write_all_at(&mark, end_before.offset())?;
             before.file.sync_data()?;
@@ -126,7 +127,7 @@ impl Log {
     pub fn release(&self) -> io::Result<()> {
         while let Some(segment) = self.next_free() {
             if let Err(error) = self.give_up(segment.number) {
-                // It is the next one again: without it, but with an older one, no start takes the log.
+                // No later segment may go before it: a start refuses a log with a gap.
                 lock(&self.segments).push_front(segment);
                 return Err(error);
             }
@@ -138,8 +139,8 @@ impl Log {
     fn give_up(&self, number: u32) -> io::Result<()> {
         let next = lock(&self.segments).front().cloned();
         if let Some(next) = next {
-            // A start takes no log whose first segment says that there was one before. Through a handle of its own: the system tells
-            // each once that something is not on the disk, and the writer must hear it.
+            // The next segment must say that it is the first now. This takes a handle of its own: the system reports a failed write
+            // once per handle, and the writer must get that report.
             let path = Segment::path(&self.dir, next.number);
             let file = File::options().write(true).open(path)?;
             file.write_all_at(&mark(Position::new(next.number, 0), Position::default()), 0)?;
@@ -153,7 +154,7 @@ impl Log {
         } else {
             std::fs::remove_file(&path)
         };
-        gone.or_else(|error| if path.exists() { Err(error) } else { Ok(()) })?;
+        gone.or_else(|error| if path.try_exists()? { Err(error) } else { Ok(()) })?;
         self.directory.sync_all()?;
         lock(&self.spare).get_or_insert(spare);
         Ok(())
@@ -165,28 +166,24 @@ impl Log {
         segments.front().is_some_and(is_free).then(|| segments.pop_front())?
     }
 
-    /// How many segments are not in tables, the one that is written among them.
+    /// The segments that are not in tables, with the one that is being written.
     fn unflushed(&self) -> usize {
         let segments = lock(&self.segments);
         segments.iter().filter(|segment| !segment.is_flushed()).count()
     }
 
-    /// The lengths of these; or of all.
-    fn lengths(&self, and_flushed: bool) -> Vec<u64> {
+    /// The length of these segments' files together.
+    pub fn bytes_of(&self, counts: impl Fn(&Segment) -> bool) -> u64 {
         let segments = lock(&self.segments);
-        let counted = segments.iter().filter(|segment| and_flushed || !segment.is_flushed());
-        let lengths = counted.map(|segment| segment.file.metadata().map_or(0, |file| file.len()));
-        lengths.collect()
-    }
-
-    /// What must still be written to tables, at most.
-    pub fn unflushed_bytes(&self) -> u64 {
-        self.lengths(false).iter().sum()
+        let counted = segments.iter().filter(|segment| counts(segment));
+        counted
+            .filter_map(|segment| Some(segment.file.metadata().ok()?.len()))
+            .sum()
     }
 
     /// What its files take on disk.
     pub fn disk_bytes(&self) -> u64 {
         let spare = lock(&self.spare).as_ref().and_then(|spare| spare.metadata().ok());
-        self.lengths(true).iter().sum::<u64>() + spare.map_or(0, |spare| spare.len())
+        self.bytes_of(|_| true) + spare.map_or(0, |spare| spare.len())
     }
 }

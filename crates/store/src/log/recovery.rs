@@ -21,9 +21,7 @@ pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
     pub segments: Vec<(Arc<Segment>, Names)>,
-    /// The number of the segment that comes next.
-    pub next: u32,
-    /// Where the last one ends.
+    /// Where the last one ends. The next segment has the next number.
     pub end: Position,
 }
 
@@ -35,37 +33,35 @@ pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
     let mut segments: Vec<(Arc<Segment>, Names)> = Vec::with_capacity(numbers.len());
-    let mut next = 1;
     // Where the log ends, and up to where it was on the disk, as far as it is read.
     let (mut end, mut durable) = (Position::default(), Position::default());
+    let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
     for &number in &numbers {
         let path = Segment::path(dir, number);
-        let damaged = |offset, what| damaged(dir, number, offset, what);
         let (is_oldest, is_newest) = (segments.is_empty(), Some(&number) == numbers.last());
         let bytes = std::fs::read(&path).map_err(OpenError::io(&path))?;
-        let found = walk(&bytes, number).map_err(|offset| damaged(offset, "an item makes no sense"))?;
+        let found = walk(&bytes, number).map_err(|offset| damaged(number, offset, "an item makes no sense"))?;
         if last_mark_behind(&bytes, found.end) > Some(found.end) {
             let what = "it was on the disk before what follows was written";
-            return Err(damaged(found.end.offset(), what));
+            return Err(damaged(number, found.end.offset(), what));
         }
         if found.end.offset() == 0 {
-            if !is_newest || durable > end {
-                return Err(damaged(0, "its beginning makes no sense"));
+            if !is_newest || durable > end || number != end.segment() + 1 {
+                return Err(damaged(number, 0, "its beginning makes no sense"));
             }
             // It was being begun when the node stopped, and is begun anew.
-            next = number;
             break;
         }
-        if !is_oldest && number != next || is_oldest && found.begin != Position::default() {
-            return Err(damaged(0, "the segment before it is missing"));
+        if !is_oldest && number != end.segment() + 1 || is_oldest && found.begin != Position::default() {
+            return Err(damaged(number, 0, "the segment before it is missing"));
         }
         if found.begin > end {
             let what = "it was whole when the next one began";
-            return Err(self::damaged(dir, number - 1, end.offset(), what));
+            return Err(damaged(number - 1, end.offset(), what));
         }
         (end, durable) = (found.end, found.durable);
         if is_newest && durable > end {
-            return Err(damaged(end.offset(), "the segment after it is missing"));
+            return Err(damaged(number, end.offset(), "the segment after it is missing"));
         }
         let file = open(&path).map_err(OpenError::io(&path))?;
         if is_newest {
@@ -77,7 +73,6 @@ pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
             written.map_err(OpenError::io(&path))?;
         }
         segments.push((Arc::new(Segment::new(number, file)), found.names));
-        next = number + 1;
     }
     let log = Log {
         dir: dir.to_owned(),
@@ -85,16 +80,7 @@ pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
         segments: Mutex::new(segments.iter().map(|found| Arc::clone(&found.0)).collect()),
         spare: Mutex::default(),
     };
-    Ok(Recovered {
-        log,
-        segments,
-        next,
-        end,
-    })
-}
-
-fn damaged(dir: &Path, number: u32, offset: u64, what: &str) -> OpenError {
-    OpenError::damaged(Segment::path(dir, number), format!("at byte {offset}: {what}"))
+    Ok(Recovered { log, segments, end })
 }
 
 /// The numbers of the segments in `dir`, in order. Files that were kept for later segments are removed.

@@ -162,7 +162,7 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
     for head in [vec![], vec![0; 100], write(3, Position::default(), 9, 0).bytes] {
         std::fs::write(Segment::path(dir.path(), 8), head).expect("writable");
         assert_eq!(names_in(dir.path()).expect("sound"), [5]);
-        assert_eq!(recover(dir.path()).expect("sound").next, 8);
+        assert_eq!(recover(dir.path()).expect("sound").end.segment(), 7);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What went wrong in the tables, and what that proves: damage is said of data alone that were read and are wrong.
+//! What went wrong in the tables. Only data that were read and are wrong count as damaged.
 
 use std::cell::Cell;
 use std::io::{self, ErrorKind};
@@ -56,8 +56,8 @@ fn is_damage(error: &Error) -> bool {
 }
 
 impl TablesError {
-    /// A record that can't be read is unknown, whatever the cause. Only what is proven to be damaged may ever be overwritten
-    /// unseen: what failed for want of a file handle or for the disk's mood may be there the next time.
+    /// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
+    /// after any other failure the next read may succeed.
     pub(super) fn of_read(self) -> StoreError {
         tracing::error!(error = %self, "a read of the tables failed");
         match self {
@@ -104,4 +104,11 @@ pub(super) fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> Result<T, 
             Err(TablesError::Unusable(text.unwrap_or("a panic").to_owned()))
         }
     }
+}
+
+/// Guards each step of an iterator.
+pub(super) fn guarded<T>(
+    mut items: impl Iterator<Item = lsm_tree::Result<T>>,
+) -> impl Iterator<Item = Result<T, TablesError>> {
+    std::iter::from_fn(move || guard(|| items.next().transpose()).transpose())
 }

@@ -65,14 +65,22 @@ impl Tables {
 fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
     let version = tree.read().tree.current_version();
     let mut files = BTreeMap::new();
-    let mut names_of_blobs: BTreeMap<u64, Vec<(Bytes, Bytes)>> = BTreeMap::new();
+    for blobs in version.blob_files.iter() {
+        let file = TableFile {
+            path: blobs.path().to_path_buf(),
+            sum: blobs.checksum().into_u128(),
+            bytes: std::fs::metadata(blobs.path()).map_or(0, |metadata| metadata.len()),
+            names: Vec::new(),
+        };
+        files.insert(BLOBS | blobs.id(), file);
+    }
     for table in version.iter_tables() {
         let range = &table.metadata.key_range;
         let names = (Bytes::copy_from_slice(range.min()), Bytes::copy_from_slice(range.max()));
         let linked = guard(|| table.list_blob_file_references()).ok().flatten();
         for linked in linked.unwrap_or_default() {
-            let names_of_linked = names_of_blobs.entry(linked.blob_file_id).or_default();
-            names_of_linked.push(names.clone());
+            let blobs = files.entry(BLOBS | linked.blob_file_id);
+            blobs.and_modify(|blobs| blobs.names.push(names.clone()));
         }
         let file = TableFile {
             path: table.path.to_path_buf(),
@@ -81,15 +89,6 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
             names: vec![names],
         };
         files.insert(table.id(), file);
-    }
-    for blobs in version.blob_files.iter() {
-        let file = TableFile {
-            path: blobs.path().to_path_buf(),
-            sum: blobs.checksum().into_u128(),
-            bytes: std::fs::metadata(blobs.path()).map_or(0, |metadata| metadata.len()),
-            names: names_of_blobs.remove(&blobs.id()).unwrap_or_default(),
-        };
-        files.insert(BLOBS | blobs.id(), file);
     }
     files
 }

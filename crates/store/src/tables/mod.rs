@@ -2,9 +2,9 @@
 //! place that knows the crate `lsm-tree`. Facts have tables of their own: a damaged table of records may be given up.
 
 mod brake;
+mod damage;
 mod error;
 mod files;
-mod items;
 mod runs;
 #[cfg(test)]
 mod tests;
@@ -12,40 +12,36 @@ mod tree;
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
-use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
+use lsm_tree::{AbstractTree, AnyTree, Cache, Guard, InternalValue, SeqNo, ValueType};
 use torc_core::storage::{Spoiled, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
+use crate::scan::Read;
 use crate::shared::lock;
 pub(crate) use error::TablesError;
 pub use error::is_guarded;
-use error::{guard, is_lost};
+use error::{guard, guarded};
 pub(crate) use files::TableFile;
-pub(crate) use items::Items;
-use runs::Among;
 use tree::Tree;
 
 /// The most files that a store has open: those that stay open for later reads, the log, and what flushes, merges and readers are
 /// at.
 pub const OPEN_FILES_MAX: usize = 512;
-/// Whoever reads holds the files that it reads, so no number is needed to keep old versions: all that is below is dead.
+/// Reads see the newest version of a name, and merges drop all older ones. A scan keeps its view by holding the files.
 const NEWEST: SeqNo = SeqNo::MAX;
-/// With so many sets of tables that no merge has taken, commits wait.
+/// A flush writes one run: tables whose names do not overlap. With so many unmerged runs, commits wait.
 const RUNS_MAX: usize = 26;
-/// Merges may fail, or wait for a damaged file to be given up. Then nobody waits, and there is room for so many.
+/// Merges may fail, or wait for a damaged file to be given up. Then commits go on, up to so many runs.
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
-/// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
-const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
-/// What is written anew in all. It needs room on the disk and in the manifest, and flushes wait meanwhile.
-const SAVED_BYTES_MAX: usize = 1 << 30;
-/// What a manifest has room for.
+/// A manifest counts the runs of a level in one byte.
 const MANIFEST_RUNS_MAX: usize = 255;
 
 /// A name and what is stored under it.
@@ -59,10 +55,10 @@ pub(crate) struct Tables {
     is_damaged: AtomicBool,
     /// The last merge of records failed.
     merges_fail: AtomicBool,
-    /// Held by whoever flushes: what is stored later has the higher number.
+    /// One flush runs at a time, so later data get higher numbers.
     flushing: Mutex<()>,
-    /// What a scrub is to tell of first.
-    spoiled: Mutex<Vec<Spoiled>>,
+    /// Damage that a merge has met. The next part of a scrub reports it.
+    pub spoiled: Mutex<Vec<Spoiled>>,
 }
 
 impl Tables {
@@ -85,8 +81,8 @@ impl Tables {
     }
 
     /// True if tables were made in `dir`, completely.
-    pub fn exist(dir: &Path) -> bool {
-        tree::exists(&dir.join("records")) && tree::exists(&dir.join("facts"))
+    pub fn exist(dir: &Path) -> io::Result<bool> {
+        Ok(tree::exists(&dir.join("records"))? && tree::exists(&dir.join("facts"))?)
     }
 
     fn tree_of(&self, name: &[u8]) -> &Tree {
@@ -96,14 +92,22 @@ impl Tables {
 
     /// What is stored under a name: a copy of its exact size.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let stored = guard(|| self.tree_of(name).get(name)).map_err(TablesError::of_read)?;
-        Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
+        guard(|| self.tree_of(name).get(name)).map_err(TablesError::of_read)
     }
 
-    /// The names from `from` on and before `end`, in order, as they are now: all records, or all facts. Reads nothing until it
-    /// is asked.
-    pub fn range(&self, from: &[u8], end: Option<&[u8]>) -> Items {
-        Items::new(&self.tree_of(from).read().tree, from, end)
+    /// The records or the facts from `from` up to `end`, as they are now. It reads nothing before it is asked, and no value of a name
+    /// that is not wanted.
+    pub fn range<F>(&self, from: &[u8], end: Option<&[u8]>, is_wanted: F) -> impl Iterator<Item = Read> + use<F>
+    where
+        F: Fn(&[u8]) -> bool,
+    {
+        let range = (Included(from), end.map_or(Unbounded, Excluded));
+        let items = self.tree_of(from).read().tree.range::<&[u8], _>(range, NEWEST, None);
+        let items = guarded(items.map(move |item| item.into_inner_if(|name| is_wanted(name))));
+        items.filter_map(|item| match item {
+            Ok((name, stored)) => Some(Ok((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?)))),
+            Err(error) => Some(Err(error.of_read())),
+        })
     }
 
     /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records, or facts.
@@ -157,71 +161,6 @@ impl Tables {
     pub fn stop(&self) {
         self.records.brake.must_stop.store(true, Relaxed);
     }
-
-    /// A merge has met these: the next scrub is to tell of them, and there are no merges until they are given up.
-    pub fn add_spoiled(&self, spoiled: Vec<Spoiled>) {
-        self.is_damaged.store(!spoiled.is_empty(), Relaxed);
-        *self.spoiled() = spoiled;
-    }
-
-    /// What no scrub has told of yet.
-    pub fn spoiled(&self) -> MutexGuard<'_, Vec<Spoiled>> {
-        lock(&self.spoiled)
-    }
-
-    /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
-    /// between them, which may be the last copy. It removes the other names, or older tables would show what was replaced since.
-    pub fn discard(&self, spoiled: &Spoiled) -> Result<(), TablesError> {
-        let _alone = lock(&self.flushing);
-        let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
-        // If that failed, the next merge meets the damage again, and tells of it.
-        self.is_damaged.store(false, Relaxed);
-        given_up
-    }
-
-    fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> Result<(), TablesError> {
-        let records = &self.records;
-        // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
-        records.brake.must_stop.store(true, Relaxed);
-        let _no_merge = lock(&records.merging);
-        records.brake.must_stop.store(false, Relaxed);
-        let [mut all, mut wider] =
-            [Among::All, Among::Wider].map(|among| records.read().runs.names(first, last, among));
-        let mut saved = Bytes::new();
-        let mut next = || {
-            if room == 0 {
-                let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved));
-                return Ok(name.transpose()?.map(|name| (name, None)));
-            }
-            let Some(name) = all.next().transpose()? else {
-                return Ok(None);
-            };
-            let stored = records
-                .get(&name)
-                .or_else(|error| if is_lost(&error) { Ok(None) } else { Err(error) })?;
-            saved = name.clone();
-            let item = (name, stored.map(|stored| Bytes::copy_from_slice(&stored)));
-            room = room.saturating_sub(weight(&item));
-            Ok(Some(item))
-        };
-        let mut items = std::iter::from_fn(|| guard(&mut next).map_err(io::Error::other).transpose()).peekable();
-        // No record has this name. A table that reaches up to it does not lie between the two, and stays.
-        let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
-        while items.peek().is_some() {
-            let mut bytes = 0;
-            let table = std::iter::from_fn(|| {
-                let item = items.next_if(|_| bytes < SAVED_TABLE_BYTES_MAX)?;
-                bytes += item.as_ref().map_or(0, weight);
-                Some(item)
-            });
-            flush(records, table.chain([Ok((beyond.clone(), None))]))?;
-        }
-        records.write(|tree| tree.drop_range(&first[..]..=&last[..]))
-    }
-}
-
-fn weight((name, stored): &(Bytes, Option<Bytes>)) -> usize {
-    name.len() + stored.as_ref().map_or(0, Bytes::len)
 }
 
 fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> Result<bool, TablesError> {
@@ -262,7 +201,7 @@ fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> Result<(), TablesErr
     })
 }
 
-/// `lsm-tree` syncs files with separated values, but not that they are there.
+/// `lsm-tree` syncs files with separated values, but not their directory.
 fn sync_blobs(tree: &AnyTree) -> io::Result<()> {
     File::open(tree.tree_config().path.join("blobs"))?.sync_all()
 }

@@ -1,12 +1,10 @@
 //! The tables of a tree as they were after its last change. `lsm-tree` has its own list, and keeps it locked while it syncs a new
 //! manifest to the disk: for a tenth of a second and more under load, in which every read would wait.
 
-use std::io;
-
 use bytes::Bytes;
 use lsm_tree::merge::Merger;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Table};
+use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Result, Table};
 
 use super::NEWEST;
 use super::error::is_lost;
@@ -30,7 +28,7 @@ impl Runs {
     }
 
     /// The newest state of a name, which may be that it was removed.
-    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
+    pub fn get(&self, name: &[u8]) -> Result<Option<InternalValue>> {
         let hash = Builder::get_hash(name);
         for run in &self.0 {
             let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
@@ -44,9 +42,8 @@ impl Runs {
         Ok(None)
     }
 
-    /// The names between two, in order. Damaged blocks and lost files are passed over: what older tables hold under them comes from
-    /// these.
-    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
+    /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost files.
+    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = Result<Bytes>> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
         let items = self.0.iter().flatten().filter(is_among).map(|table| {
@@ -56,15 +53,6 @@ impl Runs {
             let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
             items.filter(|item| !item.as_ref().is_err_and(is_lost))
         });
-        let names = Merger::new(items.collect()).map(|item| match item {
-            Ok(item) => Ok(Bytes::copy_from_slice(&item.key.user_key)),
-            Err(error) => Err(io::Error::other(error)),
-        });
-        let mut before = Bytes::new();
-        names.filter(move |name| {
-            !name
-                .as_ref()
-                .is_ok_and(|name| std::mem::replace(&mut before, name.clone()) == name)
-        })
+        Merger::new(items.collect()).map(|item| Ok(Bytes::copy_from_slice(&item?.key.user_key)))
     }
 }

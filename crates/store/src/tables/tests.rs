@@ -22,6 +22,7 @@ use super::brake::PAUSE;
 use super::error::guard;
 use super::{Item, RUNS_MAX, Tables, TablesError, is_guarded, merge};
 use crate::flusher;
+use crate::shared::lock;
 use crate::shared::tests::{directory, new_log};
 
 const CACHE_BYTES: u64 = 1 << 20;
@@ -45,7 +46,7 @@ fn flush(tables: &Tables, text: &str) {
 /// All that is there, in the same form.
 fn all(tables: &Tables) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let items = tables.range(b"", None).map(|item| item.expect("readable"));
+    let items = tables.range(b"", None, |_| true).map(|item| item.expect("readable"));
     let items = items.map(|(name, stored)| format!("{} {}", text(&name), text(&stored)));
     items.collect::<Vec<_>>().join(", ")
 }
@@ -93,7 +94,7 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
         }
         let written = (0..40).flat_map(|round| documents(round, length));
         let written: BTreeMap<_, _> = written.map(|item| item.expect("one")).collect();
-        let found = tables.range(b"", None).map(|item| item.expect("readable"));
+        let found = tables.range(b"", None, |_| true).map(|item| item.expect("readable"));
         assert!(found.map(|(name, stored)| (name, Some(stored))).eq(written));
     }
 }
@@ -223,14 +224,13 @@ fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_record
 /// its place, nobody looked for the damage.
 #[test]
 fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
-    let (_dir, shared, _writer) = new_log();
+    let (dir, shared, _writer) = new_log();
     let tables = &shared.tables;
     (0..RUNS_MAX).for_each(|_| flush(tables, "a 1, b 1"));
     assert!(tables.is_behind());
-    let (_, table) = tables.files().pop_first().expect("a table");
-    let sound = std::fs::read(&table.path).expect("readable");
-    std::fs::remove_file(&table.path).expect("removed");
-    std::fs::create_dir(&table.path).expect("made");
+    let (table, aside) = (&tables.files()[&0].path, dir.path().join("aside"));
+    std::fs::rename(table, &aside).expect("renamed");
+    std::fs::create_dir(table).expect("made");
     let (flushed, merger) = channel();
     let until = |is_so: &dyn Fn() -> bool| {
         let begun = Instant::now();
@@ -242,10 +242,15 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     let merging = Arc::clone(&shared);
     std::thread::spawn(move || flusher::merge(&merging, &merger));
     until(&|| !tables.is_behind());
-    std::fs::remove_dir(&table.path).expect("removed");
-    std::fs::write(&table.path, [&[0; 40], &sound[40..]].concat()).expect("writable");
-    flushed.send(()).expect("it listens");
-    until(&|| !tables.spoiled().is_empty());
+    std::fs::remove_dir(table).expect("removed");
+    damage(&aside);
+    std::fs::rename(aside, table).expect("renamed");
+    // The second round follows a discard that has failed.
+    for _ in 0..2 {
+        flushed.send(()).expect("it listens");
+        until(&|| !lock(&tables.spoiled).is_empty());
+        tables.add_spoiled(Vec::new());
+    }
 }
 
 /// The index of a table had gone bad while the node ran. After the next failure of any kind nothing could be flushed, nor the table be

@@ -9,12 +9,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use lsm_tree::config::{
     BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, RestartIntervalPolicy,
 };
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, Error, KvSeparationOptions,
-    SequenceNumberCounter, UserValue, ValueType,
+    SequenceNumberCounter, ValueType,
 };
 use twox_hash::XxHash3_128;
 
@@ -30,7 +31,7 @@ const SEPARATED_BYTES_MIN: u32 = 4 << 10;
 
 /// Says which manifest is in force.
 const CURRENT: &str = "current";
-/// Says which one was before the change that is under way.
+/// Names the manifest that was in force before the change under way.
 const BEFORE: &str = "before";
 
 /// See the module.
@@ -41,7 +42,7 @@ pub(super) struct Tree {
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
     current: RwLock<Arc<Current>>,
-    /// Held by whoever finds out what is current.
+    /// Held while `current` is replaced.
     looking: Mutex<()>,
     /// Held by whoever merges, or must not meet a merge.
     pub merging: Mutex<()>,
@@ -68,13 +69,16 @@ impl Current {
 impl Tree {
     /// So many of its files stay open for later reads.
     pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize) -> Result<Self, TablesError> {
-        if exists(dir) {
+        if exists(dir)? {
             verify_manifest(dir)?;
         }
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
-        let config = config(dir, cache, open_files_max, &numbers, &brake);
-        let open = move || guard(|| config().open());
+        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
+        let open = move || {
+            let config = config(&path, &counter, open_files_max).use_cache(Arc::clone(&cache));
+            guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
+        };
         let tree = open()?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         brake.runs.store(tree.l0_run_count(), Relaxed);
@@ -98,23 +102,24 @@ impl Tree {
     }
 
     /// What is stored under a name.
-    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<UserValue>> {
+    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
         let current = self.read();
-        match current.runs.get(name)? {
+        let stored = match current.runs.get(name)? {
             // A separated value, which only the tree can find.
-            Some(found) if found.key.value_type == ValueType::Indirection => current.tree.get(name, NEWEST),
-            found => Ok(found.filter(|found| !found.is_tombstone()).map(|found| found.value)),
-        }
+            Some(found) if found.key.value_type == ValueType::Indirection => current.tree.get(name, NEWEST)?,
+            found => found.filter(|found| !found.is_tombstone()).map(|found| found.value),
+        };
+        Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
     }
 
     fn changed(&self, tree: AnyTree) {
-        // Of two changes at the same time, whoever looks last must be heard last.
+        // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
         self.brake.runs.store(tree.l0_run_count(), Relaxed);
         let now = Current::new(tree);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         drop(alone);
-        // Whoever lets go of it last removes the files that were replaced, which takes long: not a reader.
+        // The last owner of the old list deletes the replaced files. That takes long, so it must not be a reader.
         while Arc::strong_count(&before) > 1 {
             std::thread::sleep(Duration::from_micros(100));
         }
@@ -132,7 +137,7 @@ impl Tree {
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
                     Err(TablesError::System(error)) if is_for_want_of_room(&error) => return Err(error.into()),
-                    // A table that has gone bad since need not be opened: as it is known in memory it can be given up.
+                    // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
                 }
@@ -142,7 +147,7 @@ impl Tree {
         };
         let tree = self.read().tree.clone();
         self.forget_before();
-        // Whoever else writes now may have made the same one.
+        // A flush or merge beside this one may have made the link already.
         let _ = std::fs::hard_link(self.dir.join(CURRENT), self.dir.join(BEFORE));
         let done = guard(|| work(&tree));
         if done.is_ok() {
@@ -157,7 +162,7 @@ impl Tree {
 
     fn reopen(&self) -> Result<(), TablesError> {
         verify_manifest(&self.dir)?;
-        // A file that was replaced goes by its name, once its last reader has ended. Until then no new file may have that name.
+        // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let last_blobs = newest(&self.dir.join("blobs"))?.max(self.last_blobs.load(Relaxed));
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
@@ -183,24 +188,17 @@ impl Tree {
     }
 
     fn forget_before(&self) {
-        // One that stays is only taken if there is no better one.
+        // If the link stays, it is used only when the current manifest is broken.
         let _ = std::fs::remove_file(self.dir.join(BEFORE));
     }
 }
 
 /// True if a tree was made in `dir`, completely.
-pub(super) fn exists(dir: &Path) -> bool {
-    dir.join(CURRENT).exists()
+pub(super) fn exists(dir: &Path) -> std::io::Result<bool> {
+    dir.join(CURRENT).try_exists()
 }
 
-fn config(
-    dir: &Path,
-    cache: Arc<Cache>,
-    open_files_max: usize,
-    numbers: &SequenceNumberCounter,
-    brake: &Brake,
-) -> impl Fn() -> Config + Send + Sync + use<> {
-    let (dir, numbers, brake) = (dir.to_owned(), numbers.clone(), brake.clone());
+fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize) -> Config {
     let separation = KvSeparationOptions::default()
         .separation_threshold(SEPARATED_BYTES_MIN)
         .compression(CompressionType::Lz4)
@@ -208,16 +206,12 @@ fn config(
         .age_cutoff(1.0);
     let first = FilterPolicyEntry::Bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001));
     let others = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
-    move || {
-        Config::new(&dir, numbers.clone(), SequenceNumberCounter::default())
-            .use_cache(Arc::clone(&cache))
-            .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files_max))))
-            .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
-            .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
-            .filter_policy(FilterPolicy::new([first, others]))
-            .with_kv_separation(Some(separation.clone()))
-            .with_compaction_filter_factory(Some(Arc::new(brake.clone())))
-    }
+    Config::new(dir, numbers.clone(), SequenceNumberCounter::default())
+        .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files_max))))
+        .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
+        .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+        .filter_policy(FilterPolicy::new([first, others]))
+        .with_kv_separation(Some(separation))
 }
 
 /// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have failed, one of them

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use torc_core::bucket::StorageClass;
 use torc_core::key::RecordKey;
-use torc_core::storage::StoreReply;
+use torc_core::storage::{StoreOp, StoreReply};
 
 use crate::harness::{Dir, key, put, record};
 
@@ -35,6 +35,8 @@ fn child() {
         Ok(tested) => tested,
         Err(error) => return assert!(!error.is_damage(), "{error}"),
     };
+    // The next start has the log of a group to read.
+    tested.submit(StoreOp::ChangeLog(Box::default()));
     let mut round = 0;
     while exchange(&mut parent) {
         let puts = writes(tested.boot.incarnation, round).map(|(key, value)| put(key, record(&value)));
@@ -118,12 +120,13 @@ fn any_call_may_fail() {
     let changes = "openat pwrite64 write ftruncate fdatasync fsync /^rename /^link /^unlink".split(' ');
     let faults = itertools::iproduct!(changes, ["signal=KILL", "error=ENOSPC", "error=EIO"]);
     let reads = ["pread64", "read", "getdents64", "statx"].map(|call| (call, "error=EIO"));
-    for (call, fault) in faults.chain(reads).chain([("openat", "error=EMFILE")]) {
+    let faults = faults.chain(reads).chain([("openat", "error=EMFILE")]);
+    let try_all = &|(call, fault): (&str, &str)| {
         // Strace counts the calls of each thread. The start meets the fault at each of its calls in turn.
         let run = |when: &str, from_start| {
-            println!("{fault} at {when} of {call}, from the start: {from_start}");
             let dir = killed.copy();
             let rounds = traced(&dir, call, &format!("{fault}:when={when}"), from_start);
+            println!("{fault} at {when} of {call}, from the start: {from_start}, rounds: {rounds:?}");
             check(&dir, &[10, rounds.unwrap_or(0)]);
             assert!(
                 rounds.is_none_or(|rounds| rounds == ROUNDS)
@@ -138,6 +141,10 @@ fn any_call_may_fail() {
         for when in ["1", "2", "3", "4", "5..6", "7", "9", "14..16", "22", "35"] {
             run(when, false);
         }
+    };
+    // Most of the time passes in waits for the next try.
+    for some in Vec::from_iter(faults).chunks(4) {
+        std::thread::scope(|scope| some.iter().for_each(|&one| drop(scope.spawn(move || try_all(one)))));
     }
 }
 

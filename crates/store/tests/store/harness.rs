@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
@@ -27,17 +26,26 @@ pub const MARKER: CleanMarker = CleanMarker {
     incarnation: 1,
 };
 
-/// A data directory under `target/`. It is removed with its last clone.
+/// A data directory. It is removed with its last clone.
 #[derive(Clone)]
 pub struct Dir {
     pub options: StoreOptions,
-    _made: Rc<TempDir>,
+    _made: Arc<TempDir>,
 }
 
 impl Dir {
-    /// The store gets the least memory, so flushes come soon.
     pub fn new() -> Self {
-        let _made = Rc::new(TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("writable"));
+        Self::of(TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("writable"))
+    }
+
+    /// For small stores that start often: syncs cost nothing there.
+    pub fn in_memory() -> Self {
+        TempDir::new_in("/dev/shm").map_or_else(|_| Self::new(), Self::of)
+    }
+
+    /// The store gets the least memory, so flushes come soon.
+    fn of(made: TempDir) -> Self {
+        let _made = Arc::new(made);
         let options = StoreOptions {
             dir: _made.path().to_owned(),
             cluster: "test".into(),
@@ -83,7 +91,7 @@ impl Dir {
 
     /// What a kill would leave now.
     pub fn copy(&self) -> Self {
-        let (copy, mut command) = (Self::new(), Command::new("cp"));
+        let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
         command.arg("-rT").args([self.join(""), copy.join("")]);
         assert!(command.status().expect("starts").success());
         copy

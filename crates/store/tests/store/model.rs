@@ -62,7 +62,7 @@ proptest! {
 
     #[test]
     fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
-        let mut tested = Dir::new().open();
+        let mut tested = Dir::in_memory().open();
         let (mut model, mut commits) = (BTreeMap::new(), Vec::new());
         for step in steps.into_iter().chain([Step::Scan(7, 20_000)]) {
             if !matches!(step, Step::Commit(..)) {

@@ -39,6 +39,18 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
     }
 }
 
+/// The node's thread stood still while it copied a hundred thousand removed names.
+#[test]
+fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
+    let mut tested = Dir::new().open();
+    let name = |number| RecordKey::new(BUCKET, number, b"k", b"");
+    tested.run([put(name(3_000), record(b"v"))]);
+    let mut tested = tested.stop().flush().open();
+    tested.run((0..3_000).map(|number| put(name(number), None)));
+    let page = tested.page(scan(all_of(BUCKET), StorageClass::Disk, 10, 1 << 20, false));
+    assert_eq!((page.records.len(), page.next), (0, Some(name(1_010).to_bytes())));
+}
+
 #[test]
 fn memory_buckets_are_read_and_scanned_as_well_and_keep_nothing() {
     let mut tested = Dir::new().open();
@@ -132,6 +144,18 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     assert_eq!(boot.incarnation, 43);
     assert_eq!(boot.marker, None, "taken by the boot before");
     assert!(boot.trees.is_empty(), "they went with the marker");
+}
+
+/// Reads and scans walked over every old version of a field, or of a head that FLUSHALL writes.
+#[test]
+fn a_record_that_is_written_a_hundred_thousand_times_has_one_name() {
+    let mut tested = Dir::new().open();
+    let write = write(key(1), record(b"v"), StorageClass::Disk);
+    let [once, often] = [1, 100_000].map(|times| {
+        tested.run([commit(vec![write.clone(); times], Durability::Buffered)]);
+        tested.store.stats().names_bytes
+    });
+    assert_eq!(once, often);
 }
 
 #[test]

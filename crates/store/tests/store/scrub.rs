@@ -201,4 +201,8 @@ fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
     let mut tested = dir.open();
     assert_eq!(tested.get(&head), Err(StoreError::Damaged));
     assert_eq!(tested.boot.cleared, [(head.clone(), Hlc(7))]);
+    drop(tested.store);
+    let salvaged = torc_store::salvage(&dir.options.dir, &tested.boot).expect("writable");
+    assert_eq!(salvaged, Some((dir.join("damaged-1"), 1)));
+    assert_eq!(dir.open().get(&head), Ok(record));
 }

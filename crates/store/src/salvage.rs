@@ -1,0 +1,47 @@
+//! The way out for damaged tables of which no other node has copies. An operator must ask for it, since it loses records.
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use torc_core::causality::{Record, codec};
+use torc_core::storage::BootState;
+
+use crate::directory::{lock, next_aside, tables_dir};
+use crate::error::OpenError;
+use crate::scrub::Scrubber;
+use crate::tables::Tables;
+
+const CACHE_BYTES: u64 = 8 << 20;
+
+/// Replaces damaged tables by a copy of their readable records. The store must have been opened with `boot`, and dropped: so the
+/// next start takes a new life. Says where the old tables went and how many entries had no readable name; `None` if all is sound.
+///
+/// # Errors
+/// The file system's. The store has all old tables then, or all new ones.
+pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>, OpenError> {
+    let _lock = lock(dir)?;
+    let (tables, aside) = (tables_dir(dir), next_aside(dir));
+    let old = Tables::open(&tables, CACHE_BYTES)?;
+    if Scrubber::default().first_spoiled(&old, || false).is_empty() {
+        return Ok(None);
+    }
+    let new = Tables::open(&aside, CACHE_BYTES)?;
+    let replace = || -> io::Result<usize> {
+        let unread = old.copy_readable(&new).map_err(io::Error::other)?;
+        // A node that joins later learns of a FLUSHDB from the heads, so none may be missing.
+        let head = |at| Some(codec::encode(&Record::partition_head(at)).into());
+        let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
+        new.flush(heads).map_err(io::Error::other)?;
+        drop((old, new));
+        let [old, new] = [&tables, &aside].map(|dir| dir.join("records"));
+        renameat_with(CWD, old, CWD, new, RenameFlags::EXCHANGE)?;
+        for changed in [dir, &aside, &tables] {
+            File::open(changed)?.sync_all()?;
+        }
+        Ok(unread)
+    };
+    let unread = replace().map_err(OpenError::io(&aside))?;
+    Ok(Some((aside, unread)))
+}

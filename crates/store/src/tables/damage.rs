@@ -1,0 +1,104 @@
+//! Two ways to get rid of a damaged table. Both keep what can be read, and let no older version take the place of a lost one.
+
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use itertools::Itertools;
+use lsm_tree::AbstractTree;
+use lsm_tree::compaction::MoveDown;
+use torc_core::key::RecordKey;
+use torc_core::storage::Spoiled;
+
+use super::error::{guarded, is_lost};
+use super::runs::Among;
+use super::{Tables, TablesError, flush, merge};
+use crate::meta;
+use crate::shared::lock;
+
+/// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
+const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
+/// What is written anew in all. It needs room on the disk and in the manifest, and flushes wait meanwhile.
+const SAVED_BYTES_MAX: usize = 1 << 30;
+
+impl Tables {
+    /// A merge has met these: the next scrub is to tell of them, and there are no merges until they are given up.
+    pub fn add_spoiled(&self, spoiled: Vec<Spoiled>) {
+        self.is_damaged.store(!spoiled.is_empty(), Relaxed);
+        *lock(&self.spoiled) = spoiled;
+    }
+
+    /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
+    /// between them, which may be the last copy. It removes the other names, or older tables would show what was replaced since.
+    pub fn discard(&self, spoiled: &Spoiled) -> Result<(), TablesError> {
+        let _alone = lock(&self.flushing);
+        let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
+        // If that failed, the next merge meets the damage again, and tells of it.
+        self.is_damaged.store(false, Relaxed);
+        given_up
+    }
+
+    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> Result<(), TablesError> {
+        let records = &self.records;
+        // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
+        records.brake.must_stop.store(true, Relaxed);
+        let _no_merge = lock(&records.merging);
+        records.brake.must_stop.store(false, Relaxed);
+        let names = |among| distinct(records.read().runs.names(first, last, among));
+        let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
+        let mut saved = Bytes::new();
+        let items = std::iter::from_fn(|| {
+            if room == 0 {
+                let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved))?;
+                return Some(name.map(|name| (name, None)));
+            }
+            let item = all.next()?.and_then(|name| self.rescue(name));
+            Some(item.inspect(|item| (saved, room) = (item.0.clone(), room.saturating_sub(weight(item)))))
+        });
+        let mut items = guarded(items).map(|item| item.map_err(io::Error::other)).peekable();
+        // No record has this name. A table that reaches up to it does not lie between the two, and stays.
+        let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
+        while items.peek().is_some() {
+            let mut bytes = 0;
+            let table = std::iter::from_fn(|| {
+                let item = items.next_if(|_| bytes < SAVED_TABLE_BYTES_MAX)?;
+                bytes += item.as_ref().map_or(0, weight);
+                Some(item)
+            });
+            flush(records, table.chain([Ok((beyond.clone(), None))]))?;
+        }
+        records.write(|tree| tree.drop_range(&first[..]..=&last[..]))
+    }
+
+    /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.
+    pub fn copy_readable(&self, to: &Self) -> Result<usize, TablesError> {
+        let current = self.records.read();
+        let mut unread = current.tree.approximate_len();
+        let names = current.runs.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
+        let items = guarded(distinct(names).map(|name| self.rescue(name?))).filter_ok(|item| item.1.is_some());
+        flush(&to.records, items.map(|item| item.map_err(io::Error::other)))?;
+        // In the last level no merge has to take them all at once.
+        merge(&to.records, MoveDown(0, 6))?;
+        Ok(unread)
+    }
+
+    /// The name with its record; without one if it was removed or is lost.
+    fn rescue(&self, name: Bytes) -> lsm_tree::Result<(Bytes, Option<Bytes>)> {
+        match self.records.get(&name) {
+            Err(error) if is_lost(&error) => {
+                let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
+                tracing::warn!(key, "a record can't be read and is removed from this node's tables");
+                Ok((name, None))
+            }
+            stored => Ok((name, stored?)),
+        }
+    }
+}
+
+fn distinct<E>(names: impl Iterator<Item = Result<Bytes, E>>) -> impl Iterator<Item = Result<Bytes, E>> {
+    names.dedup_by(|a, b| matches!((a, b), (Ok(a), Ok(b)) if a == b))
+}
+
+fn weight((name, stored): &(Bytes, Option<Bytes>)) -> usize {
+    name.len() + stored.as_ref().map_or(0, Bytes::len)
+}
