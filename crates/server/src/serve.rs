@@ -17,6 +17,8 @@ pub enum Rebuild {
     Damaged,
     /// Whatever it holds, unless its copies are being rebuilt already.
     Always,
+    /// For a cluster of one node: keep what can be read of damaged tables, and lose the rest.
+    Salvage,
 }
 
 /// Run one node
@@ -68,7 +70,7 @@ pub struct ServeArgs {
     capacity: Option<u32>,
 
     /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's copies from the
-    /// other nodes. `always`: even if they can be opened
+    /// other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of damaged tables
     #[arg(long, value_enum, value_name = "WHEN", num_args = 0..=1, default_missing_value = "damaged")]
     rebuild: Option<Rebuild>,
 

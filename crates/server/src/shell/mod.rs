@@ -25,6 +25,7 @@ mod outgoing;
 mod peers;
 mod published;
 mod resp;
+mod salvage;
 mod scaling;
 mod shards;
 mod steering;
@@ -211,6 +212,11 @@ fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild
             drop(opened);
             "as --rebuild=always asks for".to_owned()
         }
+        (Ok(opened), Some(Rebuild::Salvage)) => {
+            salvage::run(&config.dir, opened)?;
+            return Ok(open()?);
+        }
+        (Err(error), Some(Rebuild::Salvage)) => anyhow::bail!("nothing can be salvaged: {}", why_not_opened(&error)),
         (Ok(opened), asked) => {
             if asked.is_some() {
                 tracing::warn!("--rebuild changes nothing: the data can be opened, or are being rebuilt already");

@@ -51,7 +51,8 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             can_rebuild: false,
         } => tracing::error!(
             file,
-            "a file of the store is damaged, and no other node has copies: what can't be read stays unknown"
+            "a file of the store is damaged, and no other node has copies: what can't be read stays unknown, listings may fail, \
+             and in time writes are refused; restore a backup, or start a single node with `--rebuild=salvage` to keep what can be read"
         ),
         Notice::ScrubEnded { records, damaged } => {
             tracing::info!(records, damaged, "everything on disk was read and verified");

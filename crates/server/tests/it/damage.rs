@@ -218,6 +218,10 @@ fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_com
 fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
     let mut cluster = written();
     cluster[1].stop();
+    let mut salvage = Command::new(TORC);
+    salvage.args(["serve", "--rebuild=salvage", "--config"]);
+    let refused = salvage.arg(&cluster[1].config).output().expect("torc starts");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("is for a cluster of one node"));
     cluster[1].start_with(&["--rebuild=always"]);
     cluster[1].await_ready();
     assert!(!files_with(&cluster[1].dir, "/damaged-1/store/").is_empty());
@@ -247,6 +251,69 @@ fn a_single_node_has_nobody_to_rebuild_from_and_says_so() {
     let why = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(why.contains("no other node to rebuild from"), "{why}");
     assert!(files_with(&cluster[0].dir, "/damaged-1/").is_empty());
+}
+
+/// The damaged table stayed for ever: exports failed, nothing was merged, and in the end the node took no writes.
+#[test]
+fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let target = |at| format!("/v1/kv/redis/k{at}");
+    // Each start writes a table. The second one covers the first, and gets the damage.
+    for is_old in [true, false] {
+        for at in 0..50 {
+            let value = if is_old { b"old".to_vec() } else { value(at) };
+            cluster[0].ask("PUT", &target(at), &[], &value).expect(204);
+        }
+        cluster.stop_all();
+        cluster.start_all();
+        cluster.await_ready();
+        eventually("the log is in tables", MEND_TIME_MAX, || {
+            // An idle store keeps its segments.
+            cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v").expect(204);
+            files_with(&cluster[0].dir, ".log").len() == 1
+        });
+    }
+    cluster[0].stop();
+    let table = files_with(&cluster[0].dir, "/records/tables/").into_iter().max();
+    flip(&table.expect("a table"), 20_000);
+    cluster[0].start();
+    cluster[0].await_ready();
+    let lost: Vec<_> = (0..50)
+        .filter(|&at| cluster[0].get(&target(at)).status != 200)
+        .collect();
+    assert!((1..10).contains(&lost.len()), "{lost:?}");
+    assert!(torc(&cluster, &["admin", "scrub", "--run"]).status.success());
+    eventually("the log names the way out", MEND_TIME_MAX, || {
+        cluster[0].log().contains("--rebuild=salvage")
+    });
+    // The second time there is nothing to do.
+    for _ in 0..2 {
+        cluster[0].stop();
+        cluster[0].start_with(&["--rebuild=salvage"]);
+        cluster[0].await_ready();
+        let log = cluster[0].log();
+        for at in 0..50 {
+            let answer = cluster[0].get(&target(at));
+            if lost.contains(&at) {
+                answer.expect(404);
+                let key = format!("/k{at}");
+                assert!(
+                    log.lines()
+                        .any(|line| line.contains("is removed") && line.contains(&key)),
+                    "{log}"
+                );
+            } else {
+                assert_eq!(answer.expect(200).body, value(at));
+            }
+        }
+    }
+    assert!(torc(&cluster, &["export", "redis"]).status.success());
+    cluster[0].ask("PUT", &target(lost[0]), &[], b"new").expect(204);
+    assert!(files_with(&cluster[0].dir, "/damaged-1/records/tables/").len() >= 2);
+    assert!(!cluster[0].dir.join("damaged-2").exists());
 }
 
 #[test]
