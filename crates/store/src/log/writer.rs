@@ -1,6 +1,6 @@
 //! The thread that writes and syncs the log: one write and one sync for all commits that wait, then one call that answers
-//! them. A system that refuses space or a file handle is asked again until it gives them. A write or a sync that fails
-//! otherwise takes the store out of service: nobody knows what the disk holds.
+//! them. A system that refuses space or a file handle is asked again until it gives them. After other errors of a write it is
+//! asked for three seconds. Then, or when a sync of commits fails, the store is out of service: nobody knows what the disk holds.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -23,6 +23,8 @@ const SLOW_BATCH: Duration = Duration::from_millis(50);
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// How often the system is asked again for what it refused.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
+/// So often a write is tried that fails for another reason than want of room.
+const TRIES_MAX: u32 = 30;
 /// With so many sealed segments the writer waits: reads would have to look into too many.
 const SEALED_MAX: usize = 3;
 const STALL_STEP: Duration = Duration::from_millis(1);
@@ -156,7 +158,7 @@ impl Writer {
     fn write(&mut self, batch: &mut Batch) -> io::Result<()> {
         let begun = Instant::now();
         let has_commits = !batch.answers.is_empty();
-        // What a mark speaks of must be on the disk before.
+        // A mark says that all before it is on the disk, so that is synced first.
         if !has_commits && (self.unsynced_since.is_some() || !self.held_back.is_empty()) {
             self.sync()?;
         }
@@ -167,7 +169,7 @@ impl Writer {
             self.held_back
                 .push((batch.at, std::mem::replace(head, [0; format::BATCH_HEAD_BYTES])));
         }
-        self.until_there_is_room(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
+        self.retry(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
         self.written = batch.end();
         self.laid = self.laid.max(self.written.offset());
         self.unmarked_since = has_commits.then_some(begun);
@@ -217,21 +219,22 @@ impl Writer {
             self.tell_the_truth()?;
         }
         let end_before = self.written;
-        self.segment = self.until_there_is_room(|writer| writer.shared.log.begin(number, end_before))?;
-        self.laid = self.segment.file.metadata()?.len();
+        self.segment = self.retry(|writer| writer.shared.log.begin(number, end_before))?;
+        self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
         self.written = Position::first_of(number);
         self.durable = self.written;
         Ok(())
     }
 
-    /// Tries until the system has space and file handles, or until the store is closed.
-    fn until_there_is_room<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
-        let mut is_told = false;
+    /// Each attempt must write all its bytes again: after an error the system may have dropped them.
+    fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
+        let mut tries = 0;
         loop {
+            tries += 1;
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
             match attempt(self) {
-                Err(error) if may_wait && is_for_want_of_room(&error) => {
-                    if !std::mem::replace(&mut is_told, true) {
+                Err(error) if may_wait && (is_for_want_of_room(&error) || tries < TRIES_MAX) => {
+                    if tries == 1 {
                         tracing::error!(%error, "the log can't be written for now: commits wait");
                     }
                     std::thread::sleep(RETRY_PERIOD);
@@ -241,7 +244,7 @@ impl Writer {
         }
     }
 
-    /// What can't be laid is not missed.
+    /// A failure costs only speed.
     fn lay_zeros(&mut self) {
         let wanted = (self.written.offset() + ZEROS_BYTES).min(SEGMENT_BYTES);
         while self.laid < wanted {
@@ -278,7 +281,7 @@ mod tests {
     use crate::log::Place;
     use crate::shared::tests::new_log;
 
-    /// Nobody heard it when it was told to stop meanwhile.
+    /// A start waited for space, and did not hear the signal to stop.
     #[test]
     fn a_start_that_finds_no_space_ends() {
         let (_dir, _, mut writer) = new_log();
@@ -288,7 +291,7 @@ mod tests {
         assert!(is_for_want_of_room(&error), "{error}");
     }
 
-    /// Commits, and again after a while: since when the writer was at something then, and where the second one stands.
+    /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second commit.
     fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Place) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();

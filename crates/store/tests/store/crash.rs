@@ -128,12 +128,7 @@ fn any_call_may_fail() {
             let rounds = traced(&dir, call, &format!("{fault}:when={when}"), from_start);
             println!("{fault} at {when} of {call}, from the start: {from_start}, rounds: {rounds:?}");
             check(&dir, &[10, rounds.unwrap_or(0)]);
-            assert!(
-                rounds.is_none_or(|rounds| rounds == ROUNDS)
-                    || fault == "signal=KILL"
-                    || call == "fdatasync"
-                    || fault == "error=EIO"
-            );
+            assert!(rounds.is_none_or(|rounds| rounds == ROUNDS) || fault == "signal=KILL" || call == "fdatasync");
             rounds
         };
         // A start passes over some failures. It has no more calls when it has succeeded three times.
