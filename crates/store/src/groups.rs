@@ -58,7 +58,8 @@ fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
     Some((GroupId(u64::from_be_bytes(*group)), *kind, number))
 }
 
-fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Place) {
+/// Adds an item to a batch, with its sum.
+pub(crate) fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Place) {
     let place = batch.store(&name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
@@ -137,12 +138,6 @@ impl Groups {
             }
         }
         copies
-    }
-
-    /// Writes copies to a batch.
-    pub fn copy(copies: Vec<(Name, Bytes)>, batch: &mut Batch) -> Vec<(Name, Place)> {
-        let copies = copies.into_iter();
-        copies.map(|(name, body)| store(batch, name, &[&body])).collect()
     }
 
     /// Everything, as a start finds it. `Damaged` also if something is missing.

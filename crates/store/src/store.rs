@@ -19,7 +19,6 @@ use crate::cache::RecordCache;
 use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
-use crate::groups::Groups;
 use crate::loads::{self, Loads, Others};
 use crate::log::{self, Batch, Place, Position, Queue, Writer};
 use crate::memory::MemoryRecords;
@@ -37,9 +36,6 @@ use crate::watch::Watch;
 /// A scan of one key reads this many records on the spot before it is handed over: that is cheaper than two hops
 /// between threads.
 const ON_THE_SPOT_RECORDS: u32 = 64;
-
-/// The token of the store's own commits. The core never uses it.
-const NOBODY: Token = Token(0);
 
 /// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
 const BACKGROUND_NICENESS: i32 = 5;
@@ -179,7 +175,7 @@ impl Store {
             return Some(StoreReply::Failed(StoreError::OutOfService));
         }
         self.unflushed.forget_flushed();
-        self.copy_forward();
+        self.unflushed.copy_forward();
         match op {
             StoreOp::Get { key, .. } if is_in_memory => Some(StoreReply::Record(self.memory.get(&key).cloned())),
             StoreOp::Get { key, .. } => self.read(token, key),
@@ -310,20 +306,6 @@ impl Store {
             self.records_written += 1;
         }
         None
-    }
-
-    /// A segment of the log goes once groups need nothing in it: that is written again, at the log's end.
-    fn copy_forward(&mut self) {
-        let copies = self.unflushed.next_copies(NOBODY);
-        if !copies.is_empty() {
-            let written = self
-                .shared
-                .queue
-                .push(NOBODY, true, |batch| Groups::copy(copies, batch));
-            for written in written {
-                self.unflushed.committing(NOBODY, written);
-            }
-        }
     }
 
     fn write_memory<'a>(&mut self, writes: impl Iterator<Item = &'a Write>) {

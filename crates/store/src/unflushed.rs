@@ -11,10 +11,13 @@ use itertools::Itertools;
 use torc_core::id::Token;
 use torc_core::storage::StoreError;
 
-use crate::groups::{Groups, PREFIX, is_of_group};
+use crate::groups::{self, Groups, PREFIX, is_of_group};
 use crate::log::{Place, Segment};
 use crate::names::{Name, Names};
 use crate::shared::Shared;
+
+/// The token of the store's own commits. The core never uses it.
+const NOBODY: Token = Token(0);
 
 /// The names of one segment.
 #[derive(Debug)]
@@ -173,14 +176,20 @@ impl Unflushed {
         }
     }
 
-    /// The next items of groups that `commit` is to write again, so that flushed segments can go. None until the last ones are durable.
-    pub fn next_copies(&mut self, commit: Token) -> Vec<(Name, Bytes)> {
-        let written = &self.written;
-        if !self.groups.has_left() || written.iter().any(|written| written.commit == commit) {
-            return Vec::new();
+    /// Writes again what groups need of flushed segments, so that these can go. One such commit is on its way at a time.
+    pub fn copy_forward(&mut self) {
+        if !self.groups.has_left() || self.written.iter().any(|written| written.commit == NOBODY) {
+            return;
         }
-        let is_on_its_way = |name: &Name| written.iter().any(|written| written.name == *name);
-        self.groups.next_copies(is_on_its_way)
+        let is_on_its_way = |name: &Name| self.written.iter().any(|written| written.name == *name);
+        let copies = self.groups.next_copies(is_on_its_way);
+        if !copies.is_empty() {
+            Arc::clone(&self.shared).queue.push(NOBODY, true, |batch| {
+                for (name, body) in copies {
+                    self.committing(NOBODY, groups::store(batch, name, &[&body]));
+                }
+            });
+        }
     }
 
     /// What the log holds of a name; `None`: the tables say.

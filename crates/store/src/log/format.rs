@@ -7,8 +7,8 @@
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
 //! ```
 
-/// What a batch begins with. It says where it belongs: what is left of an earlier use of a file is never taken for a part of the
-/// log. And it says up to where the log was on the disk before it was written: nothing below that can be torn.
+/// A batch's head names its own position, so no batch from an earlier use of the file is taken for a part of the log. It also says
+/// how far the log was on the disk before the batch was written: nothing below that can be torn.
 pub(super) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
