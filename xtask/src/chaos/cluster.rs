@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::server;
 
 /// Members and spare nodes together.
-const NODES: u16 = 8;
+const NODES: u16 = 9;
 /// How long a node may take to start, and the cluster to take an order.
 const ORDER_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the ring may take to come to rest, and anti-entropy to make all homes equal.
@@ -75,7 +75,7 @@ impl Cluster {
         let base = server::free_base_port()?;
         let node = |number| {
             let (name, dc) = (format!("n{}", number + 1), format!("dc{}", number % data_centres + 1));
-            Node::new(name, dc, base + 10 * number, partitions, program, dir)
+            Node::new(name, dc, base + 8 * number, partitions, program, dir)
         };
         let cluster = Self {
             nodes: (0..NODES).map(node).collect(),
@@ -127,6 +127,20 @@ impl Cluster {
             node.set_standing(Standing::Member);
         }
         Ok(new)
+    }
+
+    /// Gives all nodes these further settings, and restarts the members.
+    pub fn restart_with(&self, settings: &str) -> anyhow::Result<()> {
+        for node in &self.nodes {
+            settings.clone_into(&mut node.settings.lock().expect("no holder panics"));
+        }
+        let (members, view) = (self.members(), self.view()?);
+        for node in &members {
+            node.stop()?;
+            node.configure(&members, view.row(node).map_or(1, |row| row.capacity))?;
+            node.start()?;
+        }
+        self.await_rest()
     }
 
     /// The first member that runs and is to stay.

@@ -7,13 +7,16 @@ mod calm;
 mod change;
 mod cluster;
 mod known;
+mod meter;
 mod node;
 mod plot;
 mod report;
 mod rounds;
 mod sample;
+mod stages;
 mod strong;
 mod trouble;
+mod wave;
 mod writer;
 
 use std::num::NonZero;
@@ -28,6 +31,7 @@ use crate::{children, server};
 
 use self::change::Change;
 use self::cluster::Cluster;
+use self::meter::Meter;
 use self::report::Report;
 use self::sample::Sampler;
 use self::strong::Strong;
@@ -66,6 +70,12 @@ pub struct Options {
     /// No troubles: measure what it costs to go from 3 nodes to 6 and back.
     #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes"])]
     calm: bool,
+    /// No troubles: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
+    #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes", "calm"])]
+    wave: bool,
+    /// Kills, pauses, cuts, a full disk and an abort, each in every stage of a move.
+    #[arg(long, conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave"])]
+    stages: bool,
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long)]
     torc: Option<PathBuf>,
@@ -77,7 +87,8 @@ pub struct Options {
 /// Runs it, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
-    let judge = (!options.calm).then(|| strong::build_judge(root)).transpose()?;
+    let is_calm = options.calm || options.wave;
+    let judge = (!is_calm).then(|| strong::build_judge(root)).transpose()?;
     children::adopt_orphans()?;
     let dir = root.join("target/chaos/nodes");
     let _ = std::fs::remove_dir_all(&dir);
@@ -87,8 +98,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         options.seed,
         dir.display()
     );
-    let cluster = Arc::new(match options.calm {
-        true => Cluster::start(&program, &dir, options.partitions, &calm::FIRST, 1)?,
+    let cluster = Arc::new(match is_calm {
+        true => Cluster::start(&program, &dir, options.partitions, &meter::CAPACITIES[..3], 1)?,
         false => Cluster::start(
             &program,
             &dir,
@@ -104,7 +115,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     *tally.lock().expect("no holder panics") = Tally::default();
     cluster.note(format!("{} keys are written", options.keys));
     match judge {
-        None => calm::measure(&cluster, &mut writers, &tally)?,
+        None if options.wave => wave::run(&cluster, Meter::new(&cluster, &mut writers, &tally), &program, &dir)?,
+        None => calm::run(&cluster, Meter::new(&cluster, &mut writers, &tally))?,
         Some(judge) => make_trouble(
             options,
             &judge,
@@ -141,7 +153,11 @@ fn make_trouble(
         })
     };
     let ended = under_load(writers, beside, || {
-        rounds::run(options, cluster, &strong, tally, &mut marks)
+        if options.stages {
+            stages::run(options, cluster, &mut marks)
+        } else {
+            rounds::run(options, cluster, &strong, tally, &mut marks)
+        }
     });
     cluster.note("the load has ended; what was promised is looked up".to_owned());
     let ended = ended.and_then(|()| strong.read_everything());

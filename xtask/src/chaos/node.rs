@@ -36,6 +36,8 @@ pub struct Node {
     pub dir: PathBuf,
     /// A bit was flipped in its directory.
     pub is_damaged: AtomicBool,
+    /// The end of its configuration.
+    pub settings: Mutex<String>,
     base_port: u16,
     partitions: u32,
     config: PathBuf,
@@ -53,6 +55,7 @@ impl Node {
             name,
             dc,
             is_damaged: AtomicBool::new(false),
+            settings: Mutex::default(),
             base_port,
             partitions,
             program: program.to_owned(),
@@ -86,9 +89,10 @@ impl Node {
             .map(|node| format!("127.0.0.1:{}", node.base_port + 1))
             .collect();
         let Self { dc, partitions, .. } = self;
+        let settings = self.settings.lock().expect("no holder panics");
         let more = format!(
             "join = {join:?}\ndc = {dc:?}\ncapacity = {capacity}\npartitions = {partitions}\n\
-             allow_faults = true\nmemory_max = \"96MiB\""
+             allow_faults = true\nmemory_max = \"96MiB\"\n{settings}"
         );
         Ok(std::fs::write(
             &self.config,

@@ -120,7 +120,7 @@ fn round(
         cluster,
         node,
         other,
-        lasts,
+        meanwhile: &|| std::thread::sleep(lasts),
     };
     let (words, began_s) = (trouble.words(&strike), cluster.seconds());
     let mut roles: Vec<_> = roles.into_iter().filter(|role| role.is_of(node, &view)).collect();

@@ -1,7 +1,6 @@
 //! What goes wrong. Each trouble begins, lasts and ends.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -38,7 +37,8 @@ pub struct Strike<'a> {
     pub node: &'a Node,
     /// The second one, where it takes two.
     pub other: &'a Node,
-    pub lasts: Duration,
+    /// The trouble ends when this returns.
+    pub meanwhile: &'a dyn Fn(),
 }
 
 impl Trouble {
@@ -76,49 +76,49 @@ impl Trouble {
             cluster,
             node,
             other,
-            lasts,
+            meanwhile,
         } = *strike;
         let mut members = cluster.members();
         match self {
-            Self::Kill => kill(&[node], lasts),
-            Self::KillTwo => kill(&[node, other], lasts),
+            Self::Kill => kill(&[node], meanwhile),
+            Self::KillTwo => kill(&[node, other], meanwhile),
             Self::KillDataCentre => {
                 members.retain(|member| member.dc == node.dc);
-                kill(&members, lasts)
+                kill(&members, meanwhile)
             }
-            Self::KillAll => kill(&members, Duration::ZERO),
-            Self::Restart => node.stop().and_then(|()| kill(&[node], lasts)),
+            Self::KillAll => kill(&members, &|| {}),
+            Self::Restart => node.stop().and_then(|()| kill(&[node], meanwhile)),
             Self::Pause => {
                 node.signal(Signal::STOP);
-                std::thread::sleep(lasts);
+                meanwhile();
                 node.signal(Signal::CONT);
                 Ok(())
             }
-            Self::Cut => pretend(&[node], lasts, || json!({"cut": peers(node, &members)})),
+            Self::Cut => pretend(&[node], meanwhile, || json!({"cut": peers(node, &members)})),
             Self::CutOneWay => pretend(
                 &[node],
-                lasts,
+                meanwhile,
                 || json!({"cut": peers(node, &members), "one_way": true}),
             ),
-            Self::CutTwo => pretend(&[node], lasts, || json!({"cut": peers(node, &[other])})),
-            Self::Loss => pretend(&members, lasts, || json!({"drop": 0.05})),
-            Self::Delay => pretend(&[node], lasts, || json!({"delay_ms": [0, 400]})),
+            Self::CutTwo => pretend(&[node], meanwhile, || json!({"cut": peers(node, &[other])})),
+            Self::Loss => pretend(&members, meanwhile, || json!({"drop": 0.05})),
+            Self::Delay => pretend(&[node], meanwhile, || json!({"delay_ms": [0, 400]})),
             Self::Clock => {
                 node.kill();
                 node.start_with_clock(draw.one_of(&[-600_000, -2_000, 2_000, 600_000]))?;
-                std::thread::sleep(lasts);
-                kill(&[node], Duration::ZERO)
+                meanwhile();
+                kill(&[node], &|| {})
             }
-            Self::SlowSync => pretend(&[node], lasts, || json!({"fsync": "slow", "fsync_ms": 500})),
+            Self::SlowSync => pretend(&[node], meanwhile, || json!({"fsync": "slow", "fsync_ms": 500})),
             Self::FailingSync => {
-                pretend(&[node], lasts, || json!({"fsync": "fail"}))?;
+                pretend(&[node], meanwhile, || json!({"fsync": "fail"}))?;
                 // Its store is out of service until it is opened again.
-                kill(&[node], Duration::ZERO)
+                kill(&[node], &|| {})
             }
-            Self::DiskFull => pretend(&[node], lasts, || json!({"free_bytes": 1_000})),
+            Self::DiskFull => pretend(&[node], meanwhile, || json!({"free_bytes": 1_000})),
             Self::Wipe => {
                 node.kill();
-                std::thread::sleep(lasts);
+                meanwhile();
                 node.start_empty(&members, 1)
             }
             Self::FlipBits => {
@@ -132,16 +132,16 @@ impl Trouble {
     }
 }
 
-fn kill(nodes: &[&Node], lasts: Duration) -> anyhow::Result<()> {
+fn kill(nodes: &[&Node], meanwhile: &dyn Fn()) -> anyhow::Result<()> {
     nodes.iter().for_each(|node| node.signal(Signal::KILL));
     nodes.iter().for_each(|node| node.kill());
-    std::thread::sleep(lasts);
+    meanwhile();
     nodes.iter().try_for_each(|node| node.start())
 }
 
-fn pretend(nodes: &[&Node], lasts: Duration, faults: impl Fn() -> Value) -> anyhow::Result<()> {
+fn pretend(nodes: &[&Node], meanwhile: &dyn Fn(), faults: impl Fn() -> Value) -> anyhow::Result<()> {
     nodes.iter().try_for_each(|node| node.faults(&faults))?;
-    std::thread::sleep(lasts);
+    meanwhile();
     nodes.iter().try_for_each(|node| node.faults(|| json!({})))
 }
 

@@ -145,6 +145,9 @@ impl Strong<'_> {
 
 impl Results {
     pub fn summary(&self) -> String {
+        if self.pauses_ms.is_empty() {
+            return String::new();
+        }
         format!(
             "chaos: strong: pause at other nodes when the leader is killed: {} (goal: median under 500 ms); errors: {:?}\n\
              chaos: strong: a minority answered none of {} commands\n\
