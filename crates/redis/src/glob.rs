@@ -1,9 +1,21 @@
 //! Redis's patterns: `*`, `?`, `[a-c]`, `[^x]`, `\` before a literal. Linear in time for all but nested stars, and those
 //! go back only to the last one.
 
-/// True if all of `text` matches `pattern`.
+/// True if all of `text` matches `pattern`. For a client's pattern, bound [`steps_max`] first.
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    Matching::default().go_on(pattern, text, &mut { usize::MAX }) == Some(true)
+    matches_within(pattern, text, &mut { usize::MAX }) == Some(true)
+}
+
+/// The same within so many steps, which it counts off. `None` if they were not enough.
+pub fn matches_within(pattern: &[u8], text: &[u8], steps: &mut usize) -> Option<bool> {
+    Matching::default().go_on(pattern, text, steps)
+}
+
+/// The most steps that a text of so many bytes takes. What stands between two stars is tried at every byte.
+pub fn steps_max(pattern: &[u8], text_bytes: usize) -> usize {
+    let tail = pattern.splitn(2, |&byte| byte == b'*').nth(1).unwrap_or_default();
+    let tries = if tail.contains(&b'*') { text_bytes } else { tail.len() };
+    pattern.len() + 1 + tries * (tail.len() + 1)
 }
 
 /// A comparison that can be interrupted: it may take the product of both lengths.
@@ -22,6 +34,11 @@ impl Matching {
             *steps -= 1;
             if pattern.get(self.at) == Some(&b'*') {
                 self.at += 1;
+                // What follows the last star can only match the end of the text.
+                let (rest, unread) = (&pattern[self.at..], text.len() - self.read);
+                if rest.len() < unread && !rest.contains(&b'*') {
+                    self.read = text.len() - rest.len();
+                }
                 self.star = Some((self.at, self.read));
                 continue;
             }
@@ -29,7 +46,7 @@ impl Matching {
                 None => return Some(self.at >= pattern.len()),
                 Some(&byte) => one(pattern, self.at, byte),
             };
-            *steps = steps.saturating_sub(next - self.at);
+            *steps = steps.saturating_sub((next - self.at).saturating_sub(1));
             if is_match {
                 (self.at, self.read) = (next, self.read + 1);
                 continue;
@@ -121,6 +138,32 @@ mod tests {
         ];
         for (pattern, text) in no {
             assert!(!matches(pattern.as_bytes(), text.as_bytes()), "{pattern} {text}");
+        }
+    }
+
+    fn by_definition(pattern: &[u8], text: &[u8]) -> bool {
+        match (pattern, text) {
+            ([b'*', rest @ ..], _) => (0..=text.len()).any(|at| by_definition(rest, &text[at..])),
+            (_, []) => pattern.is_empty(),
+            (_, [byte, rest @ ..]) => {
+                matches!(one(pattern, 0, *byte), (true, next) if by_definition(&pattern[next..], rest))
+            }
+        }
+    }
+
+    #[test]
+    fn every_short_pattern_is_decided_rightly_within_its_steps() {
+        for number in 0..6_usize.pow(5) {
+            let pattern = [1, 6, 36, 216, 1_296].map(|unit| br"ab*[]\"[number / unit % 6]);
+            for text in ["", "ab", "b*a", "abababab", "aaaaaaaaaaaaaaab"].map(str::as_bytes) {
+                let decided = matches_within(&pattern, text, &mut steps_max(&pattern, text.len()));
+                assert_eq!(
+                    decided,
+                    Some(by_definition(&pattern, text)),
+                    "{}",
+                    pattern.escape_ascii()
+                );
+            }
         }
     }
 

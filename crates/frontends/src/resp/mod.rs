@@ -10,6 +10,7 @@ mod commands;
 mod connection;
 mod host;
 mod inline;
+mod matcher;
 mod parser;
 mod refused;
 mod reply_size;

@@ -114,10 +114,10 @@ fn a_full_disk_refuses_only_what_adds_data() {
 #[test]
 fn long_commands_pause() {
     let mut memory = Memory::new(None);
-    ask(&mut memory, &format!("setrange a 600 x; set {} 1", "k".repeat(1_000)));
+    ask(&mut memory, &format!("setrange a 600 x; set {} 1", "k".repeat(2_000)));
     for command in [
         "lcs a a".to_owned(),
-        format!("keys *{}x", "k".repeat(500)),
+        format!("keys *{}x*", "k".repeat(500)),
         format!("del{}", " b".repeat(2_000)),
     ] {
         memory.pauses = 0;

@@ -12,7 +12,7 @@ use torc_frontends::resp::Channels;
 
 /// Steps of matching in one turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
-/// A message for one subscriber counts as so many steps, and one that waits as so many bytes more.
+/// A message that waits counts as so many bytes more.
 const OVERHEAD: usize = 64;
 /// All that one job may publish fits. Further messages are dropped, as on a full link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
@@ -80,7 +80,7 @@ impl Published {
     }
 
     fn deliver(&self, channel: &[u8], message: &[u8]) {
-        let steps = self.channels.match_steps(channel) + OVERHEAD * (1 + self.channels.deliver(channel, message));
+        let steps = self.channels.delivery_steps(self.channels.deliver(channel, message));
         self.steps.update(|before| before + steps);
     }
 }

@@ -137,7 +137,10 @@ impl Talk {
 
     /// Answers, writes and reads for as long as there is something to do.
     fn talk(&mut self, context: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        for _ in 0..ROUNDS_MAX {
+        for round in 0..ROUNDS_MAX {
+            if round > 0 && self.connection.must_pause() {
+                break;
+            }
             self.take_outcomes();
             let keeps_up = self.connection.take_messages(context.waker());
             let is_unsent = self.write(context)?.is_pending();

@@ -132,7 +132,7 @@ impl AllFields {
             Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut turn.reply),
             Fields::Counted(count) => turn.reply.integer(count),
             Fields::ByChance(chance) => chance.write(turn)?,
-            Fields::Scanned(scan) => scan.write(&mut turn.reply),
+            Fields::Scanned(scan) => scan.write(turn)?,
         }
         Ok(Next::Done)
     }

@@ -4,12 +4,12 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use torc_redis::glob;
 
+use crate::resp::answer::Turn;
 use crate::resp::answer::hash::{Field, weight};
 use crate::resp::answer::items::fits;
 use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
-use crate::resp::writer::Writer;
+use crate::resp::matcher::keep_matching;
 
 /// See the module.
 #[derive(Debug)]
@@ -69,12 +69,19 @@ impl HashScan {
     }
 
     /// The cursor and the fields.
-    pub fn write(mut self, reply: &mut Writer<'_>) {
+    pub fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         self.keep(if self.is_small { usize::MAX } else { self.count });
         let last = self.found.last().map_or(0, |entry| entry.0);
         let cursor = if self.has_more { last } else { 0 };
-        let matches = |name: &[u8]| self.pattern.as_ref().is_none_or(|pattern| glob::matches(pattern, name));
-        self.found.retain(|(_, (name, _))| matches(name));
+        if let Some(pattern) = &self.pattern {
+            keep_matching(
+                &mut self.found,
+                |(_, (name, _))| name,
+                &[pattern],
+                &mut turn.session.match_steps,
+            )?;
+        }
+        let reply = &mut turn.reply;
         let mut digits = itoa::Buffer::new();
         reply.array(2);
         reply.bulk(digits.format(cursor).as_bytes());
@@ -83,6 +90,7 @@ impl HashScan {
             reply.bulk(&name);
             reply.bulk(value.as_deref().unwrap_or_default());
         }
+        Ok(())
     }
 
     /// Keeps the first `count` in order. Equal hashes are never split between two pages.

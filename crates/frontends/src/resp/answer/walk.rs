@@ -6,12 +6,12 @@ use bytes::Bytes;
 use torc_core::command::{Command, KeysStart};
 use torc_core::keyspace::{KeyKind, KeyView};
 use torc_core::limits::STEP_RECORDS_MAX;
-use torc_core::outcome::{KeyItem, KeysPage};
+use torc_core::outcome::KeysPage;
 use torc_core::time::Wall;
-use torc_redis::glob;
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, TtlForm, Turn};
+use crate::resp::matcher::keep_matching;
 use crate::resp::scope::Scope;
 use crate::resp::session::Session;
 
@@ -24,16 +24,6 @@ pub struct Scan {
     pub pattern: Option<Bytes>,
     /// TYPE: `None` inside is a type that no key has.
     pub kind: Option<Option<KeyKind>>,
-}
-
-impl Scan {
-    fn shows(&self, item: &KeyItem) -> bool {
-        self.kind.is_none_or(|wanted| wanted == Some(item.kind))
-            && self
-                .pattern
-                .as_ref()
-                .is_none_or(|pattern| glob::matches(pattern, &item.key))
-    }
 }
 
 /// What becomes of the keys of a bucket.
@@ -91,18 +81,36 @@ impl Walk {
     }
 
     /// Takes a page.
-    pub fn on(mut self: Box<Self>, page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub fn on(mut self: Box<Self>, mut page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let protocol = turn.reply.protocol;
+        if let Keys::Scanned(
+            Scan {
+                pattern: Some(pattern), ..
+            },
+            _,
+        )
+        | Keys::Matching(pattern, _) = &self.keys
+        {
+            keep_matching(
+                &mut page.items,
+                |item| &item.key,
+                &[pattern],
+                &mut turn.session.match_steps,
+            )?;
+        }
         match &mut self.keys {
             Keys::Scanned(scan, items) => {
-                for item in page.items.iter().filter(|item| scan.shows(item)) {
+                for item in page
+                    .items
+                    .iter()
+                    .filter(|item| scan.kind.is_none_or(|wanted| wanted == Some(item.kind)))
+                {
                     items.add(protocol, |writer| writer.bulk(&item.key))?;
                 }
             }
-            Keys::Matching(pattern, items) => {
-                let is_shown = |key: &&Bytes| &pattern[..] == b"*" || glob::matches(pattern, key);
-                for key in page.items.iter().map(|item| &item.key).filter(is_shown) {
-                    items.add(protocol, |writer| writer.bulk(key))?;
+            Keys::Matching(_, items) => {
+                for item in &page.items {
+                    items.add(protocol, |writer| writer.bulk(&item.key))?;
                 }
             }
             Keys::Counted(count) | Keys::CountedAfter(_, count) => *count += page.items.len() as u64,

@@ -9,14 +9,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
 
+use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::refused::Refused;
 pub use subscriber::Subscriber;
 use subscriber::{Inbox, Message};
 
 /// Longest channel or pattern.
 pub const NAME_BYTES_MAX: usize = 1_024;
-/// Every message is matched against every pattern. This bounds the sum of their [`weight`]s, and so the time of a PUBLISH.
-const PATTERNS_WEIGHT_MAX: usize = 16 << 10;
+/// Coming to a pattern, a channel or a subscriber counts as so many steps of matching.
+pub const VISIT_STEPS: usize = 64;
 /// What a subscription holds in memory beside its name: mostly a node of a map.
 const SUBSCRIPTION_BYTES: usize = 384;
 
@@ -89,10 +90,10 @@ impl Channels {
         count
     }
 
-    /// The most steps that it takes to match a channel against all patterns.
+    /// The most steps that a message for so many subscribers takes.
     #[must_use]
-    pub fn match_steps(&self, channel: &[u8]) -> usize {
-        self.table().patterns_weight * (channel.len() + 1)
+    pub fn delivery_steps(&self, subscribers: usize) -> usize {
+        self.table().patterns_weight + VISIT_STEPS * (1 + subscribers)
     }
 
     /// The names that have subscribers.
@@ -119,9 +120,9 @@ impl Channels {
             )));
         }
         if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
-            if table.patterns_weight + weight(name) > PATTERNS_WEIGHT_MAX {
+            if table.patterns_weight + weight(name) > MATCH_STEPS_MAX {
                 return Err(Refused::of(format!(
-                    "BUSY the patterns at this node may have {PATTERNS_WEIGHT_MAX} bytes from their first * or [ on; use fewer, or SUBSCRIBE"
+                    "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer patterns, fewer stars, or SUBSCRIBE"
                 )));
             }
             table.patterns_weight += weight(name);
@@ -155,8 +156,7 @@ fn held_by(name: &[u8]) -> usize {
     SUBSCRIPTION_BYTES + name.len()
 }
 
-/// The most steps that matching takes for each byte of a name: what follows a star is tried again and again, and a class is
-/// read whole.
-pub fn weight(pattern: &[u8]) -> usize {
-    memchr::memchr2(b'*', b'[', pattern).map_or(1, |star| pattern.len() - star)
+/// The most steps that a pattern adds to every message.
+fn weight(pattern: &[u8]) -> usize {
+    VISIT_STEPS + glob::steps_max(pattern, NAME_BYTES_MAX)
 }

@@ -6,6 +6,7 @@ use torc_core::bucket::{Bucket, Durability, StorageClass};
 use torc_redis::glob;
 
 use crate::resp::call::{Call, Plan};
+use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
 
 /// What CONFIG GET answers: what a Redis that behaves as this node does would say.
@@ -47,7 +48,7 @@ const WITHOUT_EFFECT: &[&str] = &[
 /// `CONFIG GET parameter …`, `SET parameter value …`, `RESETSTAT`
 pub fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match call.args.at(1).to_ascii_lowercase().as_slice() {
-        b"get" if call.args.len() >= 3 => read(call),
+        b"get" if call.args.len() >= 3 => read(call)?,
         b"set" if call.args.len() >= 4 && call.args.len().is_multiple_of(2) => write(call)?,
         b"resetstat" if call.args.len() == 2 => call.reply.ok(),
         b"rewrite" if call.args.len() == 2 => return Err(Refused::of("ERR The server is configured by torc.toml")),
@@ -68,18 +69,25 @@ pub fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
     Ok(Plan::Replied)
 }
 
-fn read(call: &mut Call<'_>) {
+fn read(call: &mut Call<'_>) -> Result<(), Refused> {
     let patterns: Vec<Vec<u8>> = (2..call.args.len())
         .map(|index| call.args.at(index).to_ascii_lowercase())
         .collect();
-    let is_asked = |name: &str| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
     let bucket = call.bucket().ok().cloned();
-    let found: Vec<_> = PARAMETERS.iter().filter(|parameter| is_asked(parameter.0)).collect();
+    let mut found: Vec<_> = PARAMETERS.iter().collect();
+    keep_matching(
+        &mut found,
+        |parameter| parameter.0.as_bytes(),
+        &patterns,
+        &mut call.session.match_steps,
+    )
+    .map_err(Refused::of)?;
     call.reply.map(found.len());
     for parameter in found {
         call.reply.bulk(parameter.0.as_bytes());
         call.reply.bulk(value_of(parameter, bucket.as_ref()).as_bytes());
     }
+    Ok(())
 }
 
 /// The parameter's value for a connection that uses this bucket.

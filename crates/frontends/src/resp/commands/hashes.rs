@@ -136,5 +136,7 @@ pub fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
 pub fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 2, false)?;
     let scan = HashScan::new(page.cursor, page.pattern, page.count as usize);
-    all_fields(call, Fields::Scanned(scan))
+    let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(1), Fields::Scanned(scan));
+    // As with SCAN, a connection matches one page at a time.
+    Ok(Plan::Barrier(command, answer))
 }

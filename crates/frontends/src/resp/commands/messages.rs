@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
+use torc_redis::SHARD_CHANNEL_PREFIX;
 
 use crate::resp::call::{Call, Plan};
-use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, weight};
+use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, VISIT_STEPS};
+use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
-
-/// Most steps of matching in one PUBSUB CHANNELS.
-const MATCH_STEPS_MAX: usize = 64 << 20;
 
 /// `SUBSCRIBE channel …`, `PSUBSCRIBE pattern …`, `SSUBSCRIBE channel …`: all of them, or none.
 pub fn subscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
@@ -100,8 +98,8 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "BUSY messages come faster than the node passes them on; send it again in a moment",
         ));
     }
-    call.session.match_steps += call.session.channels.match_steps(&channel);
     let count = call.session.channels.deliver(&channel, call.args.at(2));
+    call.session.match_steps += call.session.channels.delivery_steps(count);
     call.reply.integer(count as i64);
     Ok(Plan::Replied)
 }
@@ -117,11 +115,9 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let channels = &call.session.channels;
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
-            let names = matching(
-                channels.names(kind),
-                call.args.words().nth(2).unwrap_or(b"*"),
-                &mut call.session.match_steps,
-            )?;
+            let (mut names, pattern) = (channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"));
+            call.session.match_steps += names.len() * VISIT_STEPS;
+            keep_matching(&mut names, |name| name, &[pattern], &mut call.session.match_steps).map_err(Refused::of)?;
             call.reply.array(names.len());
             for name in &names {
                 call.reply.bulk(name);
@@ -145,17 +141,4 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
         _ => return Err(call.unknown_subcommand()),
     }
     Ok(Plan::Replied)
-}
-
-fn matching(mut names: Vec<Bytes>, pattern: &[u8], steps_taken: &mut usize) -> Result<Vec<Bytes>, Refused> {
-    check_name(pattern)?;
-    let steps = names.len() * pattern.len() + names.iter().map(Bytes::len).sum::<usize>() * weight(pattern);
-    *steps_taken += steps;
-    if steps > MATCH_STEPS_MAX {
-        return Err(Refused::of(format!(
-            "TOOLARGE matching all channels may take more than {MATCH_STEPS_MAX} steps; use a shorter pattern"
-        )));
-    }
-    names.retain(|name| glob::matches(pattern, name));
-    Ok(names)
 }

@@ -9,7 +9,9 @@ use crate::resp::writer::Writer;
 const TURN_MATCH_STEPS_MAX: usize = 1 << 20;
 
 impl Connection {
-    pub(super) fn must_pause(&self) -> bool {
+    /// True if other clients should have their turn before [`Self::receive`] is called again.
+    #[must_use]
+    pub fn must_pause(&self) -> bool {
         self.session.match_steps > TURN_MATCH_STEPS_MAX
     }
 

@@ -74,8 +74,9 @@ fn subscriptions_are_bounded_and_end_with_their_connection() {
 
     let (_, [mut costly, mut speaker]) = two_clients(usize::MAX);
     let refused = (0..20).find(|number| costly.ask(&format!("PSUBSCRIBE *{number:01000}")).starts_with("-BUSY "));
-    assert_eq!(refused, Some(16));
-    assert!(costly.ask(&format!("PSUBSCRIBE [{:01000}]", 0)).starts_with("-BUSY "));
+    assert_eq!(refused, Some(2));
+    assert!(costly.ask(&format!("PSUBSCRIBE *[{:0100}]*", 0)).starts_with("-BUSY "));
+    assert!(costly.ask("PSUBSCRIBE news:* *:done *mail*").ends_with(":5\r\n"));
 
     // Each of these messages may take long, so other clients have their turn in between.
     speaker.give(format!("PUBLISH {:0100} m\r\n", 0).repeat(2).as_bytes());
@@ -109,4 +110,20 @@ fn a_subscriber_that_does_not_read_is_closed() {
         !listener.connection.take_messages(Waker::noop())
     });
     assert_eq!(closed_at, Some(32));
+}
+
+/// One KEYS with a long class held the thread for minutes.
+#[test]
+fn no_command_matches_a_pattern_for_longer_than_its_steps() {
+    let (_, [mut listener, mut client]) = two_clients(usize::MAX);
+    let name = "a".repeat(1_000);
+    listener.ask(&format!("SUBSCRIBE {name}"));
+    client.ask(&format!("HSET {name} {name} v"));
+    let hscan = format!("HSCAN {name} 0 MATCH");
+    for command in ["KEYS", "SCAN 0 MATCH", &hscan, "PUBSUB CHANNELS", "CONFIG GET"] {
+        let answer = client.ask(&format!("{command} *[{:060000}]*", 0));
+        assert!(answer.starts_with("-TOOLARGE matching"), "{command:.20}: {answer}");
+        client.give(b"");
+        assert!(client.ask(&format!("{command} *a*")).contains("\r\na"), "{command:.20}");
+    }
 }

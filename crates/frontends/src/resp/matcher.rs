@@ -1,0 +1,30 @@
+//! Matches names against a client's pattern. That can take the product of their lengths and has no pause, so it has a bound.
+
+use std::borrow::Cow;
+
+use torc_redis::glob;
+
+/// Most steps for one message, one command or one page of names: some milliseconds. A step looks at one byte of a pattern.
+pub const MATCH_STEPS_MAX: usize = 2 << 20;
+
+/// Keeps the items whose name matches one of the patterns, and adds its steps to `steps_taken`.
+///
+/// # Errors
+/// TOOLARGE.
+pub fn keep_matching<T>(
+    items: &mut Vec<T>,
+    name: impl Fn(&T) -> &[u8],
+    patterns: &[impl AsRef<[u8]>],
+    steps_taken: &mut usize,
+) -> Result<(), Cow<'static, str>> {
+    let mut steps = MATCH_STEPS_MAX;
+    items.retain(|item| {
+        let mut patterns = patterns.iter();
+        patterns.any(|pattern| glob::matches_within(pattern.as_ref(), name(item), &mut steps) != Some(false))
+    });
+    *steps_taken += MATCH_STEPS_MAX - steps;
+    if steps == 0 {
+        return Err(format!("TOOLARGE matching takes more than {MATCH_STEPS_MAX} steps; use a simpler pattern, or scan with a smaller COUNT").into());
+    }
+    Ok(())
+}
