@@ -31,6 +31,10 @@ pub fn parse(text: &str) -> Result<String, String> {
 
 /// The node to talk to if none is named: a `torc serve` on this machine, or else a `torc dev`, which is said.
 pub fn find(json: bool) -> String {
+    // With a mistyped TORC_ADDR, the command would go to another cluster without a word.
+    if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {
+        eprintln!("torc: {warning}");
+    }
     if is_served(SERVE) || !is_served(DEV_ADDRESS) {
         return SERVE.to_owned();
     }

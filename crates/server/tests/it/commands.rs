@@ -270,3 +270,11 @@ fn serve_check_reports_every_problem_at_once_and_starts_nothing() {
     assert_eq!(error["problems"].as_array().map(Vec::len), Some(2), "{error}");
     assert!(!folder.path().join("data").exists(), "it started something");
 }
+
+#[test]
+fn a_command_without_an_address_names_a_mistyped_variable() {
+    let mut command = Command::new(TORC);
+    command.arg("status").env_clear().env("TORC_ADR", "localhost:1");
+    let told = err(&command.output().expect("torc starts"));
+    assert!(told.contains("TORC_ADR (did you mean TORC_ADDR?)"), "{told}");
+}
