@@ -1,5 +1,9 @@
 //! Five times more data than `memory_max`, on one node and small: everything is there, and the process stays in bounds.
 
+use std::sync::LazyLock;
+
+use torc_core::random::Random;
+
 use crate::harness::{Cluster, Http, Settings};
 
 const MEMORY_MAX: usize = 32 << 20;
@@ -7,17 +11,17 @@ const VALUE_BYTES: usize = 8_000;
 const VALUES: usize = 5 * MEMORY_MAX / VALUE_BYTES;
 const CLIENTS: usize = 8;
 
-fn value(at: usize) -> Vec<u8> {
-    // Does not compress: what is on disk is as large as what was written.
-    let mut state = (at as u64 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    let mut bytes = Vec::with_capacity(VALUE_BYTES);
-    while bytes.len() < VALUE_BYTES {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        bytes.extend_from_slice(&state.to_le_bytes());
-    }
-    bytes
+/// A piece of noise. It does not compress: what is on disk is as large as what was written.
+fn value(at: usize) -> &'static [u8] {
+    /// A prime, so no two values begin at the same byte.
+    const STARTS: usize = 4_194_301;
+    static NOISE: LazyLock<Vec<[u8; 8]>> = LazyLock::new(|| {
+        let mut random = Random::new(1);
+        (0..=(STARTS + VALUE_BYTES) / 8)
+            .map(|_| random.next_u64().to_le_bytes())
+            .collect()
+    });
+    &NOISE.as_flattened()[at * VALUE_BYTES % STARTS..][..VALUE_BYTES]
 }
 
 fn resident_bytes(pid: u32) -> usize {
@@ -50,7 +54,7 @@ fn data_five_times_the_memory_budget_is_all_there_also_after_a_restart() {
         });
     };
     each(&|http, at| {
-        let answer = http.send("PUT", &format!("/v1/kv/loose/k{at}"), &[], &value(at));
+        let answer = http.send("PUT", &format!("/v1/kv/loose/k{at}"), &[], value(at));
         answer.expect("an answer").expect(204);
     });
     let check = |http: &mut Http, at: usize| {

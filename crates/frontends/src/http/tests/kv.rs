@@ -391,3 +391,12 @@ fn request_ids_have_their_alphabet() {
     let reply = server.ask("PUT", "/v1/kv/default/k", &[("torc-request-id", &longest)], b"v");
     assert_eq!(header(&reply, "torc-request-id"), Some(&longest[..]));
 }
+
+/// The document once allowed only Torc's own JSON form under this type. `Server` holds every answer to the document.
+#[test]
+fn a_value_of_json_comes_back_as_the_document_says() {
+    let mut server = Server::new();
+    let of_json = [("content-type", "application/json")];
+    server.ask("PUT", "/v1/kv/default/k", &of_json, b"[1]");
+    assert_eq!(&server.get("/v1/kv/default/k").body[..], b"[1]");
+}
