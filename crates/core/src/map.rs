@@ -13,7 +13,7 @@ pub fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
     map.shrink_to(2 * map.len());
 }
 
-/// The front of a queue. An empty queue begins again at the start of its memory, which is in the processor's cache.
+/// The front of a queue. `clear` lets an empty queue begin again at the start of its memory, which is in the processor's cache.
 pub fn pop_front<T>(queue: &mut VecDeque<T>) -> Option<T> {
     if queue.is_empty() {
         queue.clear();

@@ -73,7 +73,7 @@ pub struct Node {
     moves: Moves,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
-    /// No peer has confirmed the ring that the disk had at the start. From then on the node does without that.
+    /// Until the first housekeeping after this, w = 1 writes wait for a peer to confirm the ring that the disk had at the start.
     doubts_ring_until: Option<Time>,
     /// The last commit that was asked for before this node heard of the newest ring.
     asked_before_ring: CommitId,
@@ -89,8 +89,8 @@ pub struct Node {
     usage: Option<Usage>,
     /// Peers that may not know it yet.
     uninformed: Vec<NodeId>,
-    /// From then on an input also looks after what waits for time.
-    time_due: Time,
+    /// What waits for time was looked after at this moment.
+    timed_at: Time,
     housekeeping_at: Time,
     pulse_at: Time,
 }
@@ -143,7 +143,7 @@ impl Node {
             is_leaving: false,
             usage: None,
             uninformed: Vec::new(),
-            time_due: Time(0),
+            timed_at: Time(0),
             housekeeping_at: now.time,
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
@@ -175,7 +175,7 @@ impl Node {
             Input::Rescue(lost) => self.group.rescue(&lost, &mut self.site),
             Input::Control { work, change } => {
                 self.site.background.change(work, change);
-                self.time_due = Time(0);
+                self.timed_at = Time(0);
             }
             Input::Propose(command) => self.group.propose(&command, &mut self.site),
             Input::Leave => self.on_leave(),
@@ -183,7 +183,7 @@ impl Node {
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
             Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
             Input::Tick => {
-                self.time_due = Time(0);
+                self.timed_at = Time(0);
                 self.consistent.end_turn(&mut self.site);
             }
         }
@@ -197,9 +197,8 @@ impl Node {
     }
 
     fn leave(&mut self, out: &mut Outbox) {
-        // Of many inputs of one millisecond the first does it. What becomes due meanwhile has its tick.
-        if self.site.now.time >= self.time_due {
-            self.time_due = self.site.now.time.plus_ms(1);
+        // Of many inputs of one moment the first does it. What becomes due meanwhile has its tick.
+        if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
         self.gossip_to_world();

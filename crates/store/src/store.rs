@@ -166,7 +166,7 @@ impl Store {
         self.shared.queue.write_out();
     }
 
-    /// As [`Self::submit`], but a commit waits for [`Self::write_out`].
+    /// As [`Self::submit`], but a commit may wait for [`Self::write_out`].
     pub fn gather(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let class = StorageClass::Memory;
         let is_in_memory =

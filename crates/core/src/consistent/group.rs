@@ -189,10 +189,12 @@ impl Group {
         }
         self.send_asks(site);
         if let Some(member) = &mut self.member {
-            member.journal.go_on(site);
+            // First, so that the commit which the next entry's head announces is left for the next tick.
+            member.journal.apply_announced(site);
             if let Some(service) = &mut member.service {
                 service.end_turn(&mut member.journal, site);
             }
+            member.journal.go_on(site);
         }
     }
 

@@ -1,7 +1,7 @@
 //! A member's log on its disk, and the way from committed entries into records.
 //!
-//! The store makes writes durable in the order in which they were asked for. Each head of the log goes out between two commits of
-//! records: it says that the first is stored, and how far the second reaches. A restart applies the second again. Entries hold
+//! The store makes writes durable in the order in which they were asked for. Each head of the log says which entries are
+//! applied, and how far the next commit of records may reach. A restart applies that commit again. Entries hold
 //! whole records, so that does no harm.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -104,8 +104,8 @@ pub struct Journal {
     /// Commits in order, each with its last entry, and with its token until it is answered.
     commits: VecDeque<(Option<Token>, u64)>,
     written_at: Time,
-    /// Since when committed entries wait to be applied.
-    unapplied_since: Time,
+    /// Since when committed entries wait for a head that announces their commit.
+    unannounced_since: Time,
 }
 
 impl Journal {
@@ -163,7 +163,7 @@ impl Journal {
             awaited: FastMap::default(),
             commits: VecDeque::new(),
             written_at: site.now.time,
-            unapplied_since: Time::NEVER,
+            unannounced_since: Time::NEVER,
         })
     }
 
@@ -279,7 +279,7 @@ impl Journal {
             }
         }
         if self.head.committed < self.raft.committed() {
-            self.unapplied_since = self.unapplied_since.min(site.now.time);
+            self.unannounced_since = self.unannounced_since.min(site.now.time);
         }
     }
 
@@ -351,7 +351,7 @@ impl Journal {
         });
     }
 
-    /// When `go_on` is due.
+    /// When `apply_announced` or `go_on` is due.
     pub fn due(&self) -> Time {
         if !self.is_seated {
             Time::NEVER
@@ -362,16 +362,23 @@ impl Journal {
         }
     }
 
-    /// The last head speaks of a commit that the store was not asked for yet.
+    /// The last head announced a commit that the store was not asked for yet.
     fn owes_commit(&self) -> bool {
         self.applied < self.head.committed && !self.is_paused
+    }
+
+    /// Asks the store for that commit.
+    pub fn apply_announced(&mut self, site: &mut Site) {
+        if self.is_seated && self.owes_commit() {
+            self.apply(self.head.committed, site);
+        }
     }
 
     fn write_at(&self) -> Time {
         let since = if self.is_paused {
             Time::NEVER
         } else {
-            self.unapplied_since
+            self.unannounced_since
         };
         since.plus_ms(APPLY_MS).min(self.written_at.plus_ms(NOTE_TIME_MS))
     }
@@ -381,9 +388,6 @@ impl Journal {
         if site.now.time < self.due() {
             return;
         }
-        if self.owes_commit() {
-            self.apply(self.head.committed, site);
-        }
         self.act(site, |raft, now, out| raft.on_time(now, out));
         if site.now.time >= self.write_at() {
             self.write(Awaited::Nothing, &[], site);
@@ -392,17 +396,18 @@ impl Journal {
 
     /// Somebody waits for committed entries to be in the records.
     pub fn apply_now(&mut self, site: &mut Site) {
+        self.apply_announced(site);
         if self.applied < self.raft.committed() && !self.is_paused {
             self.write(Awaited::Nothing, &[], site);
         }
     }
 
-    /// Asks the disk to hold the head and these entries after the last one. Records of committed entries go with them.
+    /// Asks the disk to hold the head and these entries after the last one. The head announces the next commit.
     fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
         let (now, after) = (site.now.time, self.last);
         self.last += entries.len() as u64;
         let is_save = matches!(awaited, Awaited::Save(_));
-        let is_gathering = is_save && now < self.unapplied_since.plus_ms(GATHER_MS);
+        let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
         let upto = if is_gathering || self.is_paused {
             self.applied
         } else {
@@ -432,12 +437,12 @@ impl Journal {
         })));
         self.awaited.insert(token, awaited);
         self.written_at = now;
-        // Clients wait for a save. Its records follow with the next tick, while the disk works.
+        // Clients wait for a save, so the commit waits for the next tick. The disk works meanwhile.
         if upto > self.applied && !is_save {
             self.apply(upto, site);
         }
         if upto >= self.raft.committed() {
-            self.unapplied_since = Time::NEVER;
+            self.unannounced_since = Time::NEVER;
         }
         token
     }

@@ -83,7 +83,11 @@ impl Node {
     /// True for a write that this node could acknowledge alone, while its ring may be that of a restored disk. It may have left the
     /// partition long ago, and would clear the write out.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
-        let Some((target, options)) = self.doubts_ring_until.and_then(|_| command.write()) else {
+        let write = |_| match command {
+            Command::Import(import) => Some((&import.target, &import.options)),
+            other => other.write(),
+        };
+        let Some((target, options)) = self.doubts_ring_until.and_then(write) else {
             return false;
         };
         let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));

@@ -53,11 +53,11 @@ pub async fn end_each(shell: Rc<Shell>) {
     let (burst, clock) = (Rc::clone(&shell.engine.borrow().burst), shell.common.clock);
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     loop {
-        burst.gather(|| clock.time()).await;
         let due = clock.instant(shell.engine.borrow_mut().end_burst());
         burst.since.set(None);
+        burst.has_grown.set(false);
         if due <= Instant::now() {
-            // A timer would wait for the next millisecond.
+            // Work that goes in slices, such as a script, waits neither for a timer nor for a burst.
             yield_now().await;
             continue;
         }
@@ -68,6 +68,7 @@ pub async fn end_each(shell: Rc<Shell>) {
             () = &mut timer => {}
             () = burst.begun.notified() => {}
         }
+        burst.gather(|| clock.time()).await;
     }
 }
 

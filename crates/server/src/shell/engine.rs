@@ -368,7 +368,7 @@ impl Engine {
     }
 
     fn ask_store(&mut self, token: Token, op: StoreOp) {
-        // An entry holds a whole burst of its leader already.
+        // A group gathers its entries itself, so they leave at once.
         let reply = if matches!(op, StoreOp::ChangeLog(_)) {
             self.store.submit(token, op)
         } else {
@@ -405,7 +405,7 @@ impl Engine {
                 self.unsent.push_back(Input::Unsent { node, op, attempt });
             }
         }
-        // Groups gather by themselves.
+        // A group gathers its messages itself, so they leave at once.
         if matches!(envelope.message, Message::Consistent(_)) {
             self.links.write_out();
         }

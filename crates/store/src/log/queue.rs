@@ -109,7 +109,7 @@ impl Queue {
         }
     }
 
-    /// Adds a commit, which `encode` writes into the batch. It waits for [`Self::write_out`].
+    /// Adds a commit, which `encode` writes into the batch. Does not wake the writer.
     pub fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut Batch) -> T) -> T {
         let mut state = lock(&self.state);
         let encoded = encode(&mut state.open);
