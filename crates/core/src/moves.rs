@@ -105,6 +105,8 @@ pub struct Moves {
     /// The disk does not say yet what is held of these places. No step rests on them until it does.
     saving: BTreeMap<Place, Token>,
     asked: BTreeMap<Token, Place>,
+    /// The newest ring that was known when each peer last greeted. What a peer said until then may be of another disk.
+    pub greeted_in: BTreeMap<NodeId, u64>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
     /// The first step of the last proposal, and when that was made.

@@ -164,6 +164,10 @@ pub enum Mutant {
     LastCopyCalledOff,
     /// A former stand-in drops a hint for removed homes before they have a successor.
     LastHintDropped,
+    /// A partition has no living home. The removal of one newcomer dismisses the others.
+    HeirsGoTogether,
+    /// The giver switches on the word of a taker that has lost its disk since.
+    OldReadyCounts,
     /// A node that has just started acknowledges writes alone before it has heard a peer.
     WritesOnOldRing,
     /// A partition that is to have fewer homes loses its stand-ins first.
@@ -274,7 +278,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 82] = [
+    pub const ALL: [Self; 84] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -355,6 +359,8 @@ impl Mutant {
         Self::NoRest,
         Self::LastCopyCalledOff,
         Self::LastHintDropped,
+        Self::HeirsGoTogether,
+        Self::OldReadyCounts,
         Self::WritesOnOldRing,
         Self::StandInsGoFirst,
     ];

@@ -15,8 +15,8 @@ use rustix::fs::Access;
 use crate::error::OpenError;
 use crate::options::StoreOptions;
 
-/// The format that is written. Up to 4 the configuration listed the members, and their ids came from their names.
-const FORMAT: u32 = 5;
+/// The format that is written. It also rises with the rules of the cluster group, whose log a start judges again.
+const FORMAT: u32 = 6;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";

@@ -190,7 +190,8 @@ impl Cluster {
             self.want_plan();
         }
         self.members.entry(id).and_modify(|member| member.is_gone = true);
-        self.change_parts(index, |part| part.forget(id));
+        let before = self.clone();
+        self.change_parts(index, |part| part.forget(id, before.is_orphan(part)));
     }
 
     /// Forgets who is gone once no partition names it. Until then others must know whom they can't ask.

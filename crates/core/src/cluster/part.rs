@@ -266,7 +266,7 @@ impl Part {
     }
 
     /// A node will never answer again.
-    pub(super) fn forget(&mut self, node: NodeId) {
+    pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.stand_ins.retain(|stand_in| *stand_in != node);
         // A home that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
@@ -278,6 +278,14 @@ impl Part {
         let is_new = !self.homes.contains(&node);
         if !is_new {
             self.take_order();
+        }
+        // Without a living home, the other newcomers have the last copies.
+        let has_heir = is_orphan && self.newcomers().iter().any(|newcomer| *newcomer != node);
+        if has_heir && !active(Mutant::HeirsGoTogether) {
+            if let Some(goal) = self.goal.as_mut().filter(|_| is_new) {
+                goal.retain(|home| *home != node);
+            }
+            return;
         }
         // Nor may living homes be given up for it.
         let is_void = |goal: &Homes| goal.contains(&node) && (is_new || goal.len() < self.homes.len());

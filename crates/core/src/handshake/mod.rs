@@ -17,10 +17,10 @@ use crate::cluster::{Member, Page};
 use crate::id::NodeId;
 use crate::seal::Seals;
 
-/// The version of what nodes say to one another. Up to 3 a node could not read the founding of a consistent bucket.
-pub const PROTOCOL: u32 = 4;
+/// The version of what nodes say to one another. It rises when commands of the cluster group are judged by other rules.
+pub const PROTOCOL: u32 = 5;
 /// The oldest version that this release works with.
-const PROTOCOL_MIN: u32 = 4;
+const PROTOCOL_MIN: u32 = 5;
 /// What this release can do beyond its protocol, as bits. A cluster turns a bit on once all members have it.
 pub const FEATURES: u64 = 0;
 

@@ -88,6 +88,8 @@ impl Node {
                 }
             }
             Message::Boot(boot) => {
+                let newest = epoch.number.max(self.group.cluster().epoch());
+                self.moves.greeted_in.insert(from, newest);
                 let unsure_of = if boot.must_learn { self.unsure_of() } else { Vec::new() };
                 self.boots.on_boot(from, &boot, unsure_of, &mut self.site);
             }

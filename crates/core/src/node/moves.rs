@@ -225,8 +225,11 @@ impl Node {
     fn can_follow_through(&self, step: Step, part: &Part) -> bool {
         let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
         let Step::Join { gives, takes } = step else {
-            // Nor do reads turn to a taker that has gone away since it was ready.
-            return step != Step::Switch || !part.change.and_then(|change| change.takes).iter().any(is_away);
+            // Nor do reads turn to a taker that has been away since it was ready. It proposes that itself, once its copy is complete.
+            let is_back =
+                |node| self.moves.greeted_in.get(&node) >= Some(&part.epoch) && !active(Mutant::OldReadyCounts);
+            let taker = part.change.and_then(|change| change.takes);
+            return step != Step::Switch || !taker.is_some_and(|taker| is_away(&taker) || is_back(taker));
         };
         match gives.filter(|gives| takes.is_some() && self.site.peers.is_known(*gives)) {
             Some(giver) => !is_away(&giver),

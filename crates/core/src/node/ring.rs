@@ -75,6 +75,7 @@ impl Node {
             self.on_peer(node, false);
         }
         let now = self.site.now.time;
+        self.moves.greeted_in.retain(|node, _| !is_removed(node));
         self.site.peers.set_peers(&peers);
         self.site.circuits.set_peers(&peers, now);
         self.gossip.set_members(peers.into_iter(), now);

@@ -8,6 +8,7 @@ use torc_core::ring::Wanted;
 use torc_core::storage::Room;
 
 use crate::scenes::set::{A, B, GIVER, Set, TAKER, goal, id};
+use crate::world::lifecycle::Death;
 
 pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     let mut set = Set::new(seed, &[A, GIVER]);
@@ -155,4 +156,26 @@ pub fn n_is_lowered_while_homes_are_down(seed: u64) {
     set.come_to_rest();
     set.replan();
     assert_eq!((set.part().homes.len(), set.part().stand_ins.len()), (1, 1));
+}
+
+/// The giver switched as soon as the empty taker was back, and cleared out the only copy.
+pub fn the_taker_is_ready_and_loses_its_disk(seed: u64) {
+    let mut set = Set::new(seed, &[GIVER]);
+    set.put(GIVER, "v", All, &[]);
+    set.decide(goal(&[TAKER], &[]));
+    set.until(|set| set.part().ready.contains(&id(TAKER)));
+    set.keep_news_from(&[GIVER, TAKER]);
+    set.world.kill(TAKER, Death::Wipe, 60_000_000);
+    set.pass_ms(2_100);
+    set.keep_news_from(&[]);
+    set.pass_ms(2_000);
+    set.world.add(TAKER);
+    set.until(|set| set.world.hosts[TAKER].node.is_some());
+    // So its new copy takes a while.
+    set.world.hosts[TAKER].disk.room = Room::Gone;
+    set.world.tell_health(TAKER);
+    set.pass_ms(5_000);
+    set.world.heal(TAKER);
+    set.come_to_rest();
+    assert_eq!(set.get(A, All, &[]), ["v"]);
 }

@@ -68,6 +68,26 @@ pub fn the_only_home_is_removed_in_a_move(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
+/// The goal was void, so the other newcomer cleared out the last copy.
+pub fn all_homes_and_a_newcomer_are_removed(seed: u64) {
+    let mut set = Set::new(seed, &[A, GIVER]);
+    set.put(GIVER, "v", All, &[]);
+    set.kill(B);
+    set.decide(goal(&[B, TAKER], &[]));
+    set.until(|set| set.world.believed(TAKER, &set.name()).is_some());
+    set.kill(TAKER);
+    [B, A, GIVER].into_iter().for_each(|host| set.world.destroy(host));
+    set.decide(|expected| Command::Wish {
+        expected,
+        capacities: Vec::new(),
+        removed: [B, A, GIVER].map(id).to_vec(),
+        awaited: 0,
+    });
+    set.start(TAKER);
+    set.come_to_rest();
+    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+}
+
 /// The plan dismissed the stand-in. It found no living home, and dropped an acknowledged write.
 pub fn the_only_home_is_removed_while_a_hint_waits(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);

@@ -47,6 +47,8 @@ const SCENES: &[(Mutant, Scene)] = &[
         Mutant::LastHintDropped,
         members::the_only_home_is_removed_while_a_hint_waits,
     ),
+    (Mutant::HeirsGoTogether, members::all_homes_and_a_newcomer_are_removed),
+    (Mutant::OldReadyCounts, copies::the_taker_is_ready_and_loses_its_disk),
     (Mutant::NameTaken, members::two_nodes_join_under_one_name),
     (Mutant::NoRest, members::the_load_swings_across_the_thresholds),
 ];

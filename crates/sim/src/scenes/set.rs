@@ -138,7 +138,9 @@ impl Set {
     pub fn propose(&mut self, command: impl FnOnce(u64) -> cluster::Command) -> bool {
         let leader = |set: &Self| {
             let mut hosts = set.world.hosts.iter();
-            hosts.position(|host| host.node.as_ref().is_some_and(|node| node.group().is_leading()))
+            hosts.position(|host| {
+                host.hears_late_us == 0 && host.node.as_ref().is_some_and(|node| node.group().is_leading())
+            })
         };
         self.until(|set| leader(set).is_some());
         let (host, epoch) = (leader(self).expect("it was waited for"), self.cluster().epoch());
