@@ -2,6 +2,7 @@
 
 use torc_core::admission::AdmissionLimits;
 use torc_core::background::{PaceChange, Work};
+use torc_core::cluster::group::known;
 use torc_core::effect::{Input, Outbox};
 use torc_core::key::RecordKey;
 use torc_core::node::Node;
@@ -101,6 +102,15 @@ impl World {
 
     /// A host's disk is replaced by its old copy. Where the ring changes, that is not the last disk that knows the newest ring.
     pub fn restore(&mut self, host: usize, down_us: u64) {
+        // A disk that says that its node is alone waits for nobody, and decides anew.
+        let old = self.hosts[host]
+            .copy
+            .as_ref()
+            .and_then(|copy| known(&boot_state(copy, 1)));
+        let was_alone = old.is_some_and(|(_, old)| old.members().filter(|(_, member)| !member.is_gone).count() == 1);
+        if was_alone && self.ring.members().len() > 1 {
+            return;
+        }
         // A copy of a wiped disk knows no ring at all.
         let is_empty = self.hosts[host].copy.as_ref().is_some_and(|copy| copy.logs.is_empty());
         if (self.scenario.ring.is_none() && !is_empty) || self.is_ring_known_beside(host) {
