@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::bucket::StorageClass;
 use crate::causality::codec::record_hash;
 use crate::id::{Place, Token};
 use crate::key::RecordKey;
@@ -31,7 +30,7 @@ const RETRY_MS: u64 = 1_000;
 /// How much of a place must go.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Extent {
-    /// What is on disk, but for what cleared the partition: that rises only, and without it what it covers would show.
+    /// All records, but for what cleared the partition: that rises only, and without it what it covers would show.
     Records,
     /// All there is: this node is no home any more.
     Everything,
@@ -75,7 +74,7 @@ impl Leftovers {
 
     /// Asks for the next page if it is time for it.
     pub fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
-        let Some((&place, &extent)) = self.left.first_key_value() else {
+        let Some(&place) = self.left.keys().next() else {
             return;
         };
         if self.due() > site.now.time {
@@ -91,7 +90,7 @@ impl Leftovers {
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
-            class: class_of(place, extent, site),
+            class: site.class_of(place.1),
             records_max: PAGE_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,
             may_wait: true,
@@ -150,14 +149,6 @@ impl Leftovers {
         } else {
             self.left.remove(&place);
         }
-    }
-}
-
-/// Of a memory bucket nothing old is on the disk.
-fn class_of((_, bucket): Place, extent: Extent, site: &Site) -> StorageClass {
-    match extent {
-        Extent::Everything => site.class_of(bucket),
-        Extent::Records => StorageClass::Disk,
     }
 }
 

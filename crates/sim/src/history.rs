@@ -72,6 +72,8 @@ pub struct Key {
     pub lookup: Lookup,
     /// When a home last lost something of it.
     pub lost_at_us: Option<u64>,
+    /// Copies that hosts have cleared out because they were no homes, and when.
+    pub cleared_out: Vec<(u64, Arc<Record>)>,
     /// Client request ids used so far.
     pub request_ids: usize,
     /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
@@ -282,6 +284,7 @@ impl History {
             puts: Vec::new(),
             lookup: Lookup::default(),
             lost_at_us: None,
+            cleared_out: Vec::new(),
             request_ids: 0,
             pruned: BTreeSet::new(),
         });

@@ -378,6 +378,9 @@ impl Run {
         }
         // A node that reads don't ask may clear out: it has left, or begins its copy anew.
         if is_clearing && self.world.ring.homes(place).iter().all(|home| home.node != this.id) {
+            if let Some(key) = self.history.key_of(&name) {
+                self.history.keys[key].cleared_out.push((self.world.now_us, record));
+            }
             return Ok(());
         }
         self.history.on_reaped(&name, &record);

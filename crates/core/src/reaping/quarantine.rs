@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bucket::{Mode, StorageClass};
+use crate::bucket::Mode;
 use crate::id::{Epoch, NodeId, Place};
 use crate::leftovers::{Extent, Leftovers};
 use crate::message::Generations;
@@ -59,8 +59,6 @@ impl Quarantine {
             if bucket.mode != Mode::Available {
                 continue;
             }
-            // Of a memory bucket nothing is on the disk but what is kept for others.
-            let is_on_disk = bucket.storage == StorageClass::Disk;
             for partition in site.places.partitions().all() {
                 let place = (partition, bucket.id);
                 let homes = site.places.homes(place);
@@ -69,8 +67,8 @@ impl Quarantine {
                     .map(|home| home.node)
                     .filter(|&node| site.peers.is_known(node));
                 let others: BTreeSet<NodeId> = others.collect();
-                let is_home = site.places.is_to_hold(place);
-                let is_concerned = (is_on_disk && is_home) || self.kept.contains(&place);
+                // Also in a memory bucket: this node may have handed an old hint to itself.
+                let is_concerned = site.places.is_to_hold(place) || self.kept.contains(&place);
                 if is_concerned && is_asked(place) && !others.is_empty() {
                     self.unknown.insert(place, others);
                 }

@@ -27,8 +27,9 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
                     .any(|record| holds(history, id, Some(record)))
             })
         };
-        // Replaced and pruned since.
-        let is_gone = || history.was_pruned(id);
+        // Replaced and pruned since, or cleared out while the answer was on its way.
+        let mut cleared = key.cleared_out.iter().filter(|copy| copy.0 >= sent_us);
+        let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.1)));
         if !is_durable && !is_kept() && !is_gone() {
             return Violation::new(
                 "durable reads",

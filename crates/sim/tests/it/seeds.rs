@@ -135,6 +135,20 @@ fn a_crowd_begins_when_the_nodes_have_met() {
     is_clean(3_500);
 }
 
+/// A get in a batch found an unacknowledged put on the giver's disk. The giver had cleared out by the time the batch was answered, and
+/// the checker looked only then.
+#[test]
+fn a_read_may_show_what_the_giver_has_cleared_out_since() {
+    is_clean(1_500_010_327);
+}
+
+/// A restored disk had a hint of a memory bucket, and its node had become a home. The node handed the hint to itself before it knew
+/// that its disk was old. Then it removed only what was on disk, and a replaced value came back.
+#[test]
+fn an_old_hint_that_a_node_gave_itself_is_removed_from_memory() {
+    is_clean(1_500_010_380);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
