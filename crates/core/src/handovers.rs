@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::Place;
+use crate::cluster::PartId;
 use crate::time::Time;
 
 /// How long updates are held back at most, and how long other homes wait, in milliseconds.
@@ -14,7 +14,7 @@ const PATIENCE_MS: u64 = 1_000;
 #[derive(Debug)]
 pub struct Handovers {
     /// Since when the step is ready, by place and epoch.
-    since: BTreeMap<(Place, u64), Time>,
+    since: BTreeMap<(PartId, u64), Time>,
     /// With 0 nobody waits.
     pub patience_ms: u64,
 }
@@ -30,7 +30,7 @@ impl Default for Handovers {
 
 impl Handovers {
     /// These steps are ready now, and no others.
-    pub fn set(&mut self, ready: impl Iterator<Item = (Place, u64)>, now: Time) {
+    pub fn set(&mut self, ready: impl Iterator<Item = (PartId, u64)>, now: Time) {
         self.since = ready
             .map(|step| (step, self.since.get(&step).copied().unwrap_or(now)))
             .collect();
@@ -38,13 +38,13 @@ impl Handovers {
 
     /// Until when updates and the other homes wait for the step; `None` if they don't.
     #[must_use]
-    pub fn waits_until(&self, place: Place, epoch: u64, now: Time) -> Option<Time> {
+    pub fn waits_until(&self, place: PartId, epoch: u64, now: Time) -> Option<Time> {
         Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)
     }
 
     /// True while the step waits for updates that have begun. They get half of the time, and the group the other half.
     #[must_use]
-    pub fn is_draining(&self, place: Place, epoch: u64, now: Time) -> bool {
+    pub fn is_draining(&self, place: PartId, epoch: u64, now: Time) -> bool {
         self.waits_until(place, epoch, now.plus_ms(self.patience_ms / 2))
             .is_some()
     }

@@ -59,7 +59,7 @@ pub fn inherits(node: NodeId, part: &Part) -> bool {
 
 /// The step that a node proposes once it has done what its role asks for.
 #[must_use]
-pub fn next_step(node: NodeId, place: cluster::Place, cluster: &Cluster) -> Option<Step> {
+pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Option<Step> {
     let part = cluster.part(place)?;
     if part.former.contains(&node) {
         return Some(Step::Clear(node));
@@ -110,7 +110,7 @@ pub struct Moves {
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
     /// The first step of the last proposal, and when that was made.
-    proposed: Option<((cluster::Place, u64, Step), Time)>,
+    proposed: Option<((cluster::PartId, u64, Step), Time)>,
 }
 
 impl Moves {
@@ -137,7 +137,7 @@ impl Moves {
 
     /// True if these steps are to be proposed now. One proposal is under way at a time: every node works on every entry, so
     /// repeats would make a slow group slower.
-    pub fn proposes(&mut self, steps: &[(cluster::Place, u64, Step)], now: Time) -> bool {
+    pub fn proposes(&mut self, steps: &[(cluster::PartId, u64, Step)], now: Time) -> bool {
         if self
             .proposed
             .is_some_and(|(step, at)| now < at.plus_ms(LOST_MS) && steps.contains(&step))
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn steps_wait_until_the_last_proposal_is_decided_or_lost() {
         let (placement, partition) = (cluster::PlacementId(1), crate::id::PartitionId(0));
-        let [a, b] = [1, 2].map(|epoch| (cluster::Place { placement, partition }, epoch, Step::Switch));
+        let [a, b] = [1, 2].map(|epoch| (cluster::PartId { placement, partition }, epoch, Step::Switch));
         let mut moves = Moves::default();
         let looks = [
             (&[a][..], 0),

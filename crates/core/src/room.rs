@@ -10,7 +10,7 @@ use crate::id::OpId;
 use crate::limits::SHORT_ANSWER_BYTES_MAX;
 
 /// The batch that a read belongs to, or else the read itself, and the read.
-pub type Waiting = (OpId, OpId);
+pub type WaitingRead = (OpId, OpId);
 
 /// What there is, and what reads have taken of it.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct Room {
     pub short_bytes_max: usize,
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
-    waiting: Rc<RefCell<BTreeSet<Waiting>>>,
+    waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
     /// Room was given back, or a turn.
     has_more: Rc<Cell<bool>>,
 }
@@ -56,7 +56,7 @@ impl Room {
 
     /// A read waits for its turn.
     #[must_use]
-    pub fn wait(&self, read: Waiting) -> Turn {
+    pub fn wait(&self, read: WaitingRead) -> Turn {
         self.waiting.borrow_mut().insert(read);
         Turn {
             read,
@@ -100,8 +100,8 @@ impl Room {
 /// A read's place among those that wait. It is free for the next once this is dropped.
 #[derive(Debug)]
 pub struct Turn {
-    read: Waiting,
-    waiting: Rc<RefCell<BTreeSet<Waiting>>>,
+    read: WaitingRead,
+    waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
     has_more: Rc<Cell<bool>>,
 }
 

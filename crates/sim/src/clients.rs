@@ -17,7 +17,7 @@ use crate::checkers::quorums::StrictRead;
 use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, quorums, reading_first, request_ids,
 };
-use crate::history::{Fate, History, Key, KeyId, Put, PutId};
+use crate::history::{Fate, History, Key, KeyId, PutId, PutStory};
 use crate::shown::{Shown, value_of};
 use crate::world::{Alarm, Event, World};
 
@@ -408,7 +408,7 @@ impl Clients {
         // With an id it may be repeated at any host.
         let w = history.keys[key].answers(size, (!has_id).then_some(host), dcs);
         let (sent, saw) = token.map_or((None, Vec::new()), |token| (Some(token.context), token.saw));
-        history.begin(Put {
+        history.begin(PutStory {
             is_delete,
             reads_first,
             saw,
@@ -418,7 +418,7 @@ impl Clients {
             w,
             size,
             strict,
-            ..Put::new(key, world.now_us)
+            ..PutStory::new(key, world.now_us)
         });
         (
             put_command(id, self.put_options(id, timeout_ms, history), history),

@@ -103,7 +103,7 @@ impl Key {
 
 /// One put or delete.
 #[derive(Debug)]
-pub struct Put {
+pub struct PutStory {
     /// Which key.
     pub key: KeyId,
     /// Writes a tombstone.
@@ -157,7 +157,7 @@ pub struct Put {
     pub seen_by: Vec<PutId>,
 }
 
-impl Put {
+impl PutStory {
     /// A put that is about to be sent for the first time.
     #[must_use]
     pub fn new(key: KeyId, now_us: u64) -> Self {
@@ -236,7 +236,7 @@ pub struct History {
     /// All keys.
     pub keys: Vec<Key>,
     /// All puts and deletes.
-    pub puts: Vec<Put>,
+    pub puts: Vec<PutStory>,
     /// All clears.
     pub flushes: Vec<Flush>,
     /// Signatures of tombstones of which nobody knows yet whose they are.
@@ -299,7 +299,7 @@ impl History {
     }
 
     /// A put is about to be sent.
-    pub fn begin(&mut self, put: Put) -> PutId {
+    pub fn begin(&mut self, put: PutStory) -> PutId {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
         key.puts.push(id);

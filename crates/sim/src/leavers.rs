@@ -11,7 +11,7 @@ use torc_core::outcome::{Certainty, Outcome};
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
-use crate::history::{Fate, History, Put, PutId};
+use crate::history::{Fate, History, PutId, PutStory};
 use crate::shown::value_of;
 use crate::world::{Alarm, Event, World};
 
@@ -158,7 +158,7 @@ impl Leavers {
         request_ids::check_answers(history, id)?;
         self.clients[client].doing = match doing {
             Doing::Put(id) => {
-                let delete = history.begin(Put {
+                let delete = history.begin(PutStory {
                     is_delete: true,
                     saw: vec![id],
                     sent: Some(answer.clone()),
@@ -230,16 +230,16 @@ impl Leavers {
     }
 
     /// A put or delete that may be repeated, not sent yet.
-    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> Put {
+    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutStory {
         let size = history.keys[key].bucket.w;
-        Put {
+        PutStory {
             attempts: 0,
             fate: Fate::NotApplied,
             request: Some(format!("left-{}", history.puts.len())),
             w: history.keys[key].answers(size, None, world.scenario.dcs),
             size,
             strict: self.chance.percent(world.scenario.load.strict),
-            ..Put::new(key, world.now_us)
+            ..PutStory::new(key, world.now_us)
         }
     }
 }

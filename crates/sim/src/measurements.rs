@@ -11,7 +11,7 @@ const SETTLE_US: u64 = 90 * SECOND_US;
 
 /// How a death became known.
 #[derive(Clone, Copy, Debug)]
-pub struct Spread {
+pub struct DeathNews {
     /// Nodes of the village.
     pub nodes: usize,
     /// From the death until one node suspected it, in seconds.
@@ -27,7 +27,7 @@ pub struct Spread {
 /// # Panics
 /// If they do not within ten minutes.
 #[must_use]
-pub fn death(nodes: usize, weather: Weather, seed: u64) -> Spread {
+pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
     let mut village = Village::new(nodes, weather, seed);
     village.go_on_for(SETTLE_US + seed % SECOND_US);
     village.turns.clear();
@@ -48,7 +48,7 @@ pub fn death(nodes: usize, weather: Weather, seed: u64) -> Spread {
             let suspected_us = times(Liveness::Suspect).into_iter().min().unwrap_or(died_us);
             let first_us = told.iter().copied().min().unwrap_or(died_us);
             let last_us = told.iter().copied().max().unwrap_or(died_us);
-            return Spread {
+            return DeathNews {
                 nodes,
                 suspected_s: (suspected_us - died_us) as f64 / 1e6,
                 noticed_s: (first_us - died_us) as f64 / 1e6,

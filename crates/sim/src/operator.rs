@@ -1,7 +1,7 @@
 //! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it removes lost
 //! nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many get lost.
 
-use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, Phase, Place, Steward};
+use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, Steward};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::quorum::QuorumSize;
@@ -156,7 +156,7 @@ impl Operator {
         for (placement, placed) in world.ring.cluster().placements() {
             for (partition, part) in world.ring.partitions().all().zip(&placed.parts) {
                 if part.change.is_none() && self.chance.percent(50) {
-                    goals.extend(goal_of(self, part, world).map(|goal| (Place { placement, partition }, goal)));
+                    goals.extend(goal_of(self, part, world).map(|goal| (PartId { placement, partition }, goal)));
                 }
             }
         }

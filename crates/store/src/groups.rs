@@ -8,7 +8,7 @@ use bytes::Bytes;
 use torc_core::id::GroupId;
 use torc_core::storage::{GroupLog, LogChange, StoreError};
 
-use crate::log::{Batch, Place};
+use crate::log::{Batch, Spot};
 use crate::meta::without_sum;
 use crate::names::Name;
 use crate::unflushed::Found;
@@ -59,7 +59,7 @@ fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
 }
 
 /// Adds an item to a batch, with its sum.
-pub(crate) fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Place) {
+pub(crate) fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
     let place = batch.store(&name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
@@ -77,7 +77,7 @@ fn read(found: &Found) -> Result<Bytes, StoreError> {
 
 impl Groups {
     /// Writes a change to a batch, and says what it has written where.
-    pub fn change(&mut self, change: &LogChange, batch: &mut Batch) -> Vec<(Name, Place)> {
+    pub fn change(&mut self, change: &LogChange, batch: &mut Batch) -> Vec<(Name, Spot)> {
         let LogChange { group, start, .. } = *change;
         let last = change.after + change.entries.len() as u64;
         let (old_start, old_last) = self.extents.insert(group, (start, last)).unwrap_or_default();

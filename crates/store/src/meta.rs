@@ -11,7 +11,7 @@ use torc_core::storage::{
 };
 use torc_core::time::{Hlc, Wall};
 
-use crate::log::{Batch, Place};
+use crate::log::{Batch, Spot};
 use crate::names::Name;
 
 /// The version that is written.
@@ -60,7 +60,7 @@ impl Stored {
     }
 
     /// Adds it to a batch of the log.
-    pub fn write(&self, batch: &mut Batch) -> (Name, Place) {
+    pub fn write(&self, batch: &mut Batch) -> (Name, Spot) {
         let place = batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
         (Name::from_slice(&self.name), place)
     }

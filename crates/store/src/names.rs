@@ -7,7 +7,7 @@ use std::ops::{Bound, Deref};
 
 use smallvec::SmallVec;
 
-use crate::log::Place;
+use crate::log::Spot;
 
 /// Names up to this length are kept in place, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
@@ -49,13 +49,13 @@ fn first_of(name: &[u8]) -> u128 {
 /// Names that begin alike: one, unless they are the fields of a hash.
 #[derive(Debug)]
 enum Alike {
-    One(Name, Place),
-    Many(BTreeMap<Name, Place>),
+    One(Name, Spot),
+    Many(BTreeMap<Name, Spot>),
 }
 
 impl Alike {
     /// True if the name is new.
-    fn insert(&mut self, name: Name, place: Place) -> bool {
+    fn insert(&mut self, name: Name, place: Spot) -> bool {
         match self {
             Self::One(held, at) if *held == name => {
                 *at = place;
@@ -70,14 +70,14 @@ impl Alike {
         }
     }
 
-    fn get(&self, name: &[u8]) -> Option<Place> {
+    fn get(&self, name: &[u8]) -> Option<Spot> {
         match self {
             Self::One(held, place) => (**held == *name).then_some(*place),
             Self::Many(places) => places.get(name).copied(),
         }
     }
 
-    fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Place)> + use<'a> {
+    fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
         let (one, many) = match self {
             Self::One(held, place) => ((**held >= *name).then_some((held, *place)), None),
             Self::Many(places) => (
@@ -101,7 +101,7 @@ pub(crate) struct Names {
 
 impl Names {
     /// Notes what was written last.
-    pub fn insert(&mut self, name: Name, place: Place) {
+    pub fn insert(&mut self, name: Name, place: Spot) {
         let long_bytes = if name.0.spilled() { name.len() } else { 0 };
         let is_new = match self.places.entry(first_of(&name)) {
             Entry::Vacant(entry) => {
@@ -117,7 +117,7 @@ impl Names {
     }
 
     /// Takes out the names that begin like this. They are short ones.
-    pub fn take_under(&mut self, prefix: [u8; 5]) -> Vec<(Name, Place)> {
+    pub fn take_under(&mut self, prefix: [u8; 5]) -> Vec<(Name, Spot)> {
         let under = self.from(&prefix).take_while(|(name, _)| name.starts_with(&prefix));
         let taken: Vec<_> = under.map(|(name, place)| (name.clone(), place)).collect();
         for (name, _) in &taken {
@@ -127,7 +127,7 @@ impl Names {
         taken
     }
 
-    pub fn get(&self, name: &[u8]) -> Option<Place> {
+    pub fn get(&self, name: &[u8]) -> Option<Spot> {
         self.places.get(&first_of(name))?.get(name)
     }
 
@@ -137,7 +137,7 @@ impl Names {
     }
 
     /// In order, from a name on.
-    pub fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Place)> + use<'a> {
+    pub fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Spot)> + use<'a> {
         let mut from = Some(Name::from_slice(name));
         let alike = self.places.range(first_of(name)..);
         // Only those that begin like the name may come before it.
@@ -164,7 +164,7 @@ mod tests {
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
             let (mut names, mut model) = (Names::default(), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
-                let place = Place { at: Position::first_of(1), bytes: length as u32 };
+                let place = Spot { at: Position::first_of(1), bytes: length as u32 };
                 names.insert(Name::from_slice(name), place);
                 model.insert(name.clone(), place);
             }

@@ -20,7 +20,7 @@ use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
 use crate::loads::{self, Loads, Others};
-use crate::log::{self, Batch, Place, Position, Queue, Writer};
+use crate::log::{self, Batch, Position, Queue, Spot, Writer};
 use crate::memory::MemoryRecords;
 use crate::meta;
 use crate::names::Name;
@@ -426,7 +426,7 @@ impl Drop for Store {
 }
 
 /// Adds a record to a batch, or that it is removed.
-fn write_record(write: &Write, batch: &mut Batch) -> (Name, Place) {
+fn write_record(write: &Write, batch: &mut Batch) -> (Name, Spot) {
     let name = write.key.as_bytes();
     let place = match &write.record {
         Some(record) => batch.store(name, |stored| codec::encode_into(record, stored)),

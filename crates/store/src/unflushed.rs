@@ -12,7 +12,7 @@ use torc_core::id::Token;
 use torc_core::storage::StoreError;
 
 use crate::groups::{self, Groups, PREFIX, is_of_group};
-use crate::log::{Place, Segment};
+use crate::log::{Segment, Spot};
 use crate::names::{Name, Names};
 use crate::shared::Shared;
 
@@ -34,7 +34,7 @@ impl Part {
         Self { segment, names }
     }
 
-    fn found(&self, place: Place) -> Found {
+    fn found(&self, place: Spot) -> Found {
         let segment = Arc::clone(&self.segment);
         Found { segment, place }
     }
@@ -44,7 +44,7 @@ impl Part {
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
     segment: Arc<Segment>,
-    place: Place,
+    place: Spot,
 }
 
 impl Found {
@@ -93,7 +93,7 @@ pub(crate) struct Unflushed {
 struct Written {
     commit: Token,
     name: Name,
-    place: Place,
+    place: Spot,
 }
 
 impl Unflushed {
@@ -126,7 +126,7 @@ impl Unflushed {
     }
 
     /// A commit is on its way that writes this name.
-    pub fn committing(&mut self, commit: Token, (name, place): (Name, Place)) {
+    pub fn committing(&mut self, commit: Token, (name, place): (Name, Spot)) {
         self.written.push_back(Written { commit, name, place });
     }
 
@@ -140,7 +140,7 @@ impl Unflushed {
     }
 
     /// Notes what is stored.
-    pub fn insert(&mut self, name: Name, place: Place) {
+    pub fn insert(&mut self, name: Name, place: Spot) {
         let number = place.at.segment();
         if number != self.active.segment.number {
             let written = std::mem::replace(&mut self.active, Part::begun(&self.shared, number));

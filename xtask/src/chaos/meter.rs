@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 
 use super::cluster::Cluster;
 use super::node::Node;
-use super::writer::{Tally, Writer};
+use super::writer::{Totals, Writer};
 use super::{all_at_once, under_load};
 use crate::client::Client;
 
@@ -36,14 +36,14 @@ struct Step {
 pub struct Meter<'a> {
     cluster: &'a Cluster,
     writers: &'a mut [Writer],
-    tally: &'a Mutex<Tally>,
+    tally: &'a Mutex<Totals>,
     steps: Vec<Step>,
     /// Of all copies together, when the nodes were weighed last.
     bytes: f64,
 }
 
 impl<'a> Meter<'a> {
-    pub fn new(cluster: &'a Cluster, writers: &'a mut [Writer], tally: &'a Mutex<Tally>) -> Self {
+    pub fn new(cluster: &'a Cluster, writers: &'a mut [Writer], tally: &'a Mutex<Totals>) -> Self {
         Self {
             cluster,
             writers,
@@ -134,7 +134,7 @@ fn share(at: usize, count: usize) -> f64 {
 
 impl Phase {
     /// Empties the tally, and prints it.
-    fn take(name: &str, seconds: f64, tally: &Mutex<Tally>) -> Self {
+    fn take(name: &str, seconds: f64, tally: &Mutex<Totals>) -> Self {
         let mut tally = std::mem::take(&mut *tally.lock().expect("no holder panics"));
         tally.times_us.sort_unstable();
         let count = tally.times_us.len();

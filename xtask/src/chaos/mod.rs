@@ -36,7 +36,7 @@ use self::report::Report;
 use self::sample::Sampler;
 use self::strong::Strong;
 use self::trouble::Trouble;
-use self::writer::{Tally, Writer};
+use self::writer::{Totals, Writer};
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -108,11 +108,11 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             1 + (options.seed % 2) as u16,
         )?,
     });
-    let tally = Arc::new(Mutex::new(Tally::default()));
+    let tally = Arc::new(Mutex::new(Totals::default()));
     let writers = (0..options.clients.get()).map(|number| Writer::new(number, options, &cluster, &tally));
     let mut writers: Vec<Writer> = writers.collect();
     all_at_once(&mut writers, Writer::fill);
-    *tally.lock().expect("no holder panics") = Tally::default();
+    *tally.lock().expect("no holder panics") = Totals::default();
     cluster.note(format!("{} keys are written", options.keys));
     match judge {
         None if options.wave => wave::run(&cluster, Meter::new(&cluster, &mut writers, &tally), &program, &dir)?,
@@ -138,7 +138,7 @@ fn make_trouble(
     out: &Path,
     cluster: &Arc<Cluster>,
     writers: &mut [Writer],
-    tally: &Arc<Mutex<Tally>>,
+    tally: &Arc<Mutex<Totals>>,
 ) -> anyhow::Result<()> {
     let mut sampler = Sampler::new(cluster, tally);
     let mut marks = Vec::new();

@@ -10,7 +10,7 @@ use super::plot;
 use super::rounds::Mark;
 use super::sample::Sample;
 use super::strong::Notes;
-use super::writer::Tally;
+use super::writer::Totals;
 
 /// More than this at one node is a leak: its budget is 96 MiB.
 const MEMORY_BYTES_MAX: u64 = 512 << 20;
@@ -40,7 +40,7 @@ impl Report {
     pub fn new(
         seed: u64,
         seconds: f64,
-        tally: &Mutex<Tally>,
+        tally: &Mutex<Totals>,
         samples: Vec<Sample>,
         troubles: Vec<Mark>,
         unequal_keys: Option<u64>,

@@ -13,7 +13,7 @@ use super::cluster::{Cluster, REST_TIME_MAX, View};
 use super::node::{Node, Standing};
 use super::strong::{Strong, group};
 use super::trouble::{Strike, Trouble};
-use super::writer::Tally;
+use super::writer::Totals;
 use super::{Draw, Options, patiently};
 
 /// One change in so many is aborted.
@@ -46,7 +46,7 @@ pub fn run(
     options: &Options,
     cluster: &Cluster,
     strong: &Strong,
-    tally: &Mutex<Tally>,
+    tally: &Mutex<Totals>,
     marks: &mut Vec<Mark>,
 ) -> anyhow::Result<()> {
     let until_s = cluster.seconds() + options.minutes as f64 * 60.0;

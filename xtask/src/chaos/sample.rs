@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cluster::Cluster;
-use super::writer::Tally;
+use super::writer::Totals;
 
 const PERIOD: Duration = Duration::from_secs(1);
 
@@ -29,7 +29,7 @@ pub struct Sample {
 /// See the module.
 pub struct Sampler {
     cluster: Arc<Cluster>,
-    tally: Arc<Mutex<Tally>>,
+    tally: Arc<Mutex<Totals>>,
     before: Sample,
     repairs: BTreeMap<String, u64>,
     samples: Vec<Sample>,
@@ -46,7 +46,7 @@ const REPAIRS: [&str; 5] = [
 const HINTS: &str = "torc_hints_pending";
 
 impl Sampler {
-    pub fn new(cluster: &Arc<Cluster>, tally: &Arc<Mutex<Tally>>) -> Self {
+    pub fn new(cluster: &Arc<Cluster>, tally: &Arc<Mutex<Totals>>) -> Self {
         Self {
             cluster: Arc::clone(cluster),
             tally: Arc::clone(tally),

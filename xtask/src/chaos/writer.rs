@@ -26,7 +26,7 @@ const HISTORY_MAX: usize = 12;
 
 /// What happened so far, at all clients.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct Totals {
     pub reads: u64,
     pub writes: u64,
     pub sloppy: u64,
@@ -56,12 +56,12 @@ pub struct Writer {
     draw: Draw,
     client: Client,
     cluster: Arc<Cluster>,
-    tally: Arc<Mutex<Tally>>,
+    tally: Arc<Mutex<Totals>>,
     keys: Vec<Key>,
 }
 
 impl Writer {
-    pub fn new(number: usize, options: &Options, cluster: &Arc<Cluster>, tally: &Arc<Mutex<Tally>>) -> Self {
+    pub fn new(number: usize, options: &Options, cluster: &Arc<Cluster>, tally: &Arc<Mutex<Totals>>) -> Self {
         Self {
             number,
             strict: number.is_multiple_of(2),

@@ -1,7 +1,7 @@
 //! Charters: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
 
 use crate::bucket::Mode;
-use crate::cluster::{Answer, Cluster, Place, Refusal};
+use crate::cluster::{Answer, Cluster, PartId, Refusal};
 use crate::id::BucketId;
 use crate::limits::REPLICAS_MAX;
 use crate::mutants::{Mutant, active};
@@ -33,12 +33,12 @@ impl Cluster {
 
     /// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
     #[must_use]
-    pub fn place_of_group(&self, bucket: BucketId) -> Option<Place> {
+    pub fn place_of_group(&self, bucket: BucketId) -> Option<PartId> {
         let (bucket, placement) = self
             .buckets
             .get(&bucket)
             .filter(|known| known.0.mode == Mode::Consistent)?;
-        Some(Place {
+        Some(PartId {
             placement: *placement,
             partition: Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[])),
         })

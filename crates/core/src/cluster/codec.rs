@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use crate::cluster::{
-    Change, Charter, Cluster, Command, Copies, Course, Member, Obstacle, Part, Phase, Place, Placement, PlacementId,
+    Change, Charter, Cluster, Command, Copies, Course, Member, Obstacle, Part, PartId, Phase, Placement, PlacementId,
     Stage, Step,
 };
 use crate::cursor::{Cursor, Malformed, push_bytes};
@@ -59,7 +59,7 @@ structs! {
     PlacementId { 0 }
     Member { name address dc rack capacity features is_gone }
     Copies { homes stand_ins }
-    Place { placement partition }
+    PartId { placement partition }
     Change { gives takes stage }
     Part { homes stand_ins epoch first_since goal change ready former }
     Placement { wanted parts }
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn commands_have_these_bytes_for_ever() {
-        let place = Place {
+        let place = PartId {
             placement: PlacementId(1),
             partition: PartitionId(300),
         };

@@ -1,7 +1,7 @@
 //! What may be asked of the cluster group, and what it answers.
 
 use crate::bucket::{Bucket, Databases};
-use crate::cluster::{Flaw, Homes, Member, Obstacle, Place};
+use crate::cluster::{Flaw, Homes, Member, Obstacle, PartId};
 use crate::id::{BucketId, NodeId};
 use crate::raft::Seat;
 use crate::ring::Wanted;
@@ -57,7 +57,7 @@ pub enum Command {
         /// The epoch on which this was decided.
         expected: u64,
         /// What is to change.
-        goals: Vec<(Place, Copies)>,
+        goals: Vec<(PartId, Copies)>,
     },
     /// Members get other capacities or are removed, all under one plan.
     Wish {
@@ -91,7 +91,7 @@ pub enum Command {
         expected: u64,
     },
     /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by itself.
-    Steps(Vec<(Place, u64, Step)>),
+    Steps(Vec<(PartId, u64, Step)>),
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
         /// Whose.

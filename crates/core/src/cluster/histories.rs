@@ -3,18 +3,18 @@
 
 use crate::bucket::{Bucket, Conflict};
 use crate::cluster::tests::{Group, member};
-use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Homes, Member, Part, Place, Plan, Stage, Step};
+use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Homes, Member, Part, PartId, Plan, Stage, Step};
 use crate::id::{BucketId, NodeId, PartitionId};
 use crate::random::Random;
 use crate::ring::Wanted;
 
 const PARTITIONS: u16 = 4;
 
-pub(super) fn places(cluster: &Cluster) -> Vec<Place> {
+pub(super) fn places(cluster: &Cluster) -> Vec<PartId> {
     let partitions = |placement| {
         (0..cluster.partitions)
             .map(PartitionId)
-            .map(move |partition| Place { placement, partition })
+            .map(move |partition| PartId { placement, partition })
     };
     cluster.placements.keys().copied().flat_map(partitions).collect()
 }
@@ -101,7 +101,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
     let cluster = &group.cluster;
     let expected = cluster.epoch().saturating_sub(u64::from(random.chance(1, 8)));
     let places = places(cluster);
-    let any_place = Place {
+    let any_place = PartId {
         placement: crate::cluster::PlacementId(1),
         partition: PartitionId(0),
     };

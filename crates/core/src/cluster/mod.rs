@@ -47,7 +47,7 @@ pub use crate::cluster::members::{Admission, Member};
 pub use crate::cluster::page::Page;
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Homes, Part, Stage};
-pub use crate::cluster::placements::{Place, Placement, PlacementId};
+pub use crate::cluster::placements::{PartId, Placement, PlacementId};
 pub use crate::cluster::plan::{Conditions, Obstacle, Plan};
 pub use crate::cluster::progress::{Duty, Share};
 pub use crate::cluster::rescue::NoRescue;

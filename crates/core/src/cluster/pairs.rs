@@ -1,13 +1,13 @@
 //! Which home hands over to whom, if several of a partition change.
 
-use crate::cluster::{Cluster, Homes, Place};
+use crate::cluster::{Cluster, Homes, PartId};
 use crate::id::NodeId;
 
 /// One home that is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Move {
     /// Where.
-    pub place: Place,
+    pub place: PartId,
     /// Who goes; `None` if there will be one home more.
     pub gives: Option<NodeId>,
     /// Who comes; `None` if there will be one home less.
@@ -17,7 +17,7 @@ pub struct Move {
 impl Cluster {
     /// The homes of a partition that are still to change before it has reached its goal, the next one first.
     #[must_use]
-    pub fn moves(&self, place: Place) -> Vec<Move> {
+    pub fn moves(&self, place: PartId) -> Vec<Move> {
         let part = self.part(place);
         let goal = part.and_then(|part| Some((part, part.goal.as_ref()?)));
         goal.map_or_else(Vec::new, |(part, goal)| self.pairs(place, &part.next_homes(), goal))
@@ -25,7 +25,7 @@ impl Cluster {
 
     /// Pairs of homes that go and homes that come. The copy of a lost node is replaced first. Whoever comes replaces the one that
     /// is nearest, so that the homes stay spread over racks while they change one by one.
-    pub(super) fn pairs(&self, place: Place, before: &Homes, after: &Homes) -> Vec<Move> {
+    pub(super) fn pairs(&self, place: PartId, before: &Homes, after: &Homes) -> Vec<Move> {
         let only_in = |these: &Homes, those: &Homes| -> Vec<NodeId> {
             let only = these.iter().filter(|node| !those.contains(node));
             only.copied().collect()

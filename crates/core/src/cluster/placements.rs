@@ -12,7 +12,7 @@ pub struct PlacementId(pub u32);
 
 /// A partition of a placement.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Place {
+pub struct PartId {
     /// The placement.
     pub placement: PlacementId,
     /// The partition.
@@ -48,12 +48,12 @@ impl Cluster {
 
     /// A partition's homes, and what changes there.
     #[must_use]
-    pub fn part(&self, place: Place) -> Option<&Part> {
+    pub fn part(&self, place: PartId) -> Option<&Part> {
         let placement = self.placements.get(&place.placement)?;
         placement.parts.get(usize::from(place.partition.0))
     }
 
-    pub(super) fn part_mut(&mut self, place: Place) -> Result<&mut Part, Refusal> {
+    pub(super) fn part_mut(&mut self, place: PartId) -> Result<&mut Part, Refusal> {
         let placement = self.placements.get_mut(&place.placement);
         let part = placement.and_then(|placement| placement.parts.get_mut(usize::from(place.partition.0)));
         part.ok_or(Refusal::Unknown)
@@ -63,7 +63,7 @@ impl Cluster {
     fn change_part(
         &mut self,
         index: u64,
-        place: Place,
+        place: PartId,
         change: impl FnOnce(&mut Part) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let part = self.part_mut(place)?;
@@ -114,7 +114,7 @@ impl Cluster {
         id
     }
 
-    pub(super) fn plan(&mut self, index: u64, expected: u64, goals: Vec<(Place, Copies)>) -> Result<Answer, Refusal> {
+    pub(super) fn plan(&mut self, index: u64, expected: u64, goals: Vec<(PartId, Copies)>) -> Result<Answer, Refusal> {
         self.expect(expected)?;
         let (mut is_overtaken, mut has_changed) = (false, false);
         for (place, copies) in goals {
@@ -136,14 +136,14 @@ impl Cluster {
     }
 
     /// Refused only if none of them is taken.
-    pub(super) fn steps(&mut self, index: u64, steps: Vec<(Place, u64, Step)>) -> Result<Answer, Refusal> {
+    pub(super) fn steps(&mut self, index: u64, steps: Vec<(PartId, u64, Step)>) -> Result<Answer, Refusal> {
         let results = steps
             .into_iter()
             .map(|(place, expected, step)| self.step(index, place, expected, step));
         results.fold(Err(Refusal::Unsound), Result::or).map(|()| Answer::Done)
     }
 
-    fn step(&mut self, index: u64, place: Place, expected: u64, step: Step) -> Result<(), Refusal> {
+    fn step(&mut self, index: u64, place: PartId, expected: u64, step: Step) -> Result<(), Refusal> {
         let part = self.part_mut(place)?;
         if part.epoch != expected && !active(Mutant::ArrivedTwice) {
             Err(Refusal::Stale)

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::{Cluster, Copies, Homes, Move, Part, Place, Placement, PlacementId};
+use crate::cluster::{Cluster, Copies, Homes, Move, Part, PartId, Placement, PlacementId};
 use crate::id::{NodeId, PartitionId};
 use crate::mutants::{Mutant, active};
 use crate::ring;
@@ -25,12 +25,12 @@ pub struct Plan {
     /// The epoch for which it was made: `Command::Plan` names it.
     pub expected: u64,
     /// Who is to have each partition that changes.
-    pub goals: Vec<(Place, Copies)>,
+    pub goals: Vec<(PartId, Copies)>,
     /// The homes that change, those of one partition in their order.
     pub moves: Vec<Move>,
     /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out, or since a
     /// newcomer has their last copy. The next plan names them again.
-    pub waiting: Vec<Place>,
+    pub waiting: Vec<PartId>,
 }
 
 /// Why there is no plan.
@@ -71,7 +71,7 @@ impl Plan {
             let before: Vec<Before> = placement.parts.iter().map(|part| before(part, conditions)).collect();
             let next = cluster.place_anew(&before, &placement.wanted);
             for (at, (part, mut copies)) in placement.parts.iter().zip(next).enumerate() {
-                let place = Place {
+                let place = PartId {
                     placement: *id,
                     partition: PartitionId(at as u16),
                 };
@@ -100,7 +100,7 @@ impl Plan {
 
     fn check_disks(&self, cluster: &Cluster, conditions: &Conditions) -> Result<(), Obstacle> {
         // Goals of earlier plans need their room too.
-        let planned: BTreeSet<Place> = self.goals.iter().map(|(place, _)| *place).collect();
+        let planned: BTreeSet<PartId> = self.goals.iter().map(|(place, _)| *place).collect();
         let kept = cluster.restless().filter(|(place, _)| !planned.contains(place));
         let earlier: Vec<Move> = kept.flat_map(|(place, _)| cluster.moves(place)).collect();
         // What each node takes and gives.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::{Cluster, Homes, Part, Place, Stage, Survey};
+use crate::cluster::{Cluster, Homes, Part, PartId, Stage, Survey};
 use crate::id::{NodeId, PartitionId};
 
 /// What a node has and is to have, in copies of partitions. Each placement counts by itself.
@@ -93,17 +93,17 @@ impl Cluster {
     }
 
     /// The partitions that are not at rest.
-    pub fn restless(&self) -> impl Iterator<Item = (Place, &Part)> {
+    pub fn restless(&self) -> impl Iterator<Item = (PartId, &Part)> {
         let all = self.placements().flat_map(|(placement, of)| {
             let places = (0..)
                 .map(PartitionId)
-                .map(move |partition| Place { placement, partition });
+                .map(move |partition| PartId { placement, partition });
             places.zip(&of.parts)
         });
         all.filter(|(_, part)| !part.is_at_rest())
     }
 
-    fn wait_of(&self, place: Place, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
+    fn wait_of(&self, place: PartId, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
         let is_away = |node: &NodeId| survey.away.contains(node);
         if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
             return part.homes.iter().all(is_away).then_some((first, Duty::Stay));

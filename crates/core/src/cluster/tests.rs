@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, Conflict};
-use crate::cluster::{Answer, Cluster, Command, Copies, Homes, Member, Part, Place, PlacementId, Refusal, Stage, Step};
+use crate::cluster::{
+    Answer, Cluster, Command, Copies, Homes, Member, Part, PartId, PlacementId, Refusal, Stage, Step,
+};
 use crate::id::{BucketId, NodeId, PartitionId};
 use crate::random::Random;
 use crate::ring::Wanted;
 
-pub(super) const PLACE: Place = Place {
+pub(super) const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
 };
@@ -342,7 +344,7 @@ fn buckets_share_a_placement_until_one_changes_its_copies() {
     group.resize(2, 2).expect("nothing moves");
     let placements: Vec<PlacementId> = group.cluster.buckets().map(|(_, placement)| *placement).collect();
     assert_eq!(placements, [PlacementId(1), PlacementId(2)]);
-    let own = Place {
+    let own = PartId {
         placement: placements[1],
         ..PLACE
     };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::bucket::{Bucket, Conflict};
 use crate::cluster::histories::{places, settle};
 use crate::cluster::tests::{Group, member};
-use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, Place, Plan};
+use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, PartId, Plan};
 use crate::id::{BucketId, NodeId};
 use crate::random::Random;
 use crate::ring::Wanted;
@@ -231,6 +231,6 @@ fn homes_stay_spread_while_they_change_one_by_one() {
         "{:?}",
         plan.moves
     );
-    let Place { placement, .. } = plan.goals[0].0;
+    let PartId { placement, .. } = plan.goals[0].0;
     assert_eq!(group.cluster.placements[&placement].wanted, Wanted::Copies(3));
 }

@@ -220,7 +220,7 @@ impl Groups {
 
     /// True if no group at this place holds up this node's next step there.
     #[must_use]
-    pub fn have_done_their_share(&self, place: cluster::Place, part: &Part, site: &Site) -> bool {
+    pub fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
         let (cluster, role) = (site.places.ring().cluster(), role_of(site.id, part));
         let buckets = cluster
             .founded()

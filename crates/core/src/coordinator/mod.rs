@@ -82,7 +82,7 @@ pub enum Operation {
     /// See the file of each.
     Get(Box<get::Get>),
     /// Puts and deletes.
-    Put(Box<put::Put>),
+    Put(Box<put::Putting>),
     /// Puts of what only this node holds.
     PutAlone(put_alone::PutAlone),
     /// Redis read-modify-writes.
@@ -129,7 +129,7 @@ impl Operation {
         match command {
             Command::Get(command) => get::Get::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
             Command::Put(command) => {
-                put::Put::start(meta, command, place, site).map(|begun| Self::Put(Box::new(begun)))
+                put::Putting::start(meta, command, place, site).map(|begun| Self::Put(Box::new(begun)))
             }
             Command::Update(command) => {
                 update::Update::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))

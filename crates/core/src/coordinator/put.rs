@@ -31,7 +31,7 @@ use crate::time::{Hlc, Wall};
 
 /// A put in flight.
 #[derive(Debug)]
-pub struct Put {
+pub struct Putting {
     meta: Meta,
     plan: Plan,
     need: Need,
@@ -57,7 +57,7 @@ enum Stage {
     Spreading(Spread),
 }
 
-impl Put {
+impl Putting {
     /// Checks, then reads first if the put needs it, else signs.
     pub fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, place, site) {

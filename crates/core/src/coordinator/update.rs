@@ -198,12 +198,12 @@ impl Update {
     }
 
     /// Its partition and that one's epoch, if this node is the first home there.
-    fn led(&self, site: &Site) -> Option<(cluster::Place, u64)> {
+    fn led(&self, site: &Site) -> Option<(cluster::PartId, u64)> {
         self.plan.homes.first().filter(|first| first.node == site.id)?;
         let (partition, bucket) = site.places.place_of(&self.plan.key);
         let placement = site.places.ring().placement_of(bucket)?;
         Some((
-            cluster::Place { placement, partition },
+            cluster::PartId { placement, partition },
             site.places.epoch_at((partition, bucket)).0,
         ))
     }

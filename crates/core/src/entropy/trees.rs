@@ -39,7 +39,7 @@ impl TreeId {
     #[must_use]
     pub fn is_at(self, node: NodeId, ring: &Ring) -> bool {
         let (placement, partition) = (self.group.placement, self.partition);
-        let part = ring.cluster().part(cluster::Place { placement, partition });
+        let part = ring.cluster().part(cluster::PartId { placement, partition });
         part.is_some_and(|part| part.homes.contains(&node) || part.next_homes().contains(&node))
     }
 }

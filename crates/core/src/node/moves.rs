@@ -165,7 +165,7 @@ impl Node {
         for (placement, placed) in ring.cluster().placements() {
             let parts = ring.partitions().all().zip(&placed.parts);
             for (partition, part) in parts.filter(|(_, part)| !part.is_at_rest()) {
-                let at = cluster::Place { placement, partition };
+                let at = cluster::PartId { placement, partition };
                 // The buckets of a placement move together.
                 let mut buckets = ring
                     .available()
@@ -185,7 +185,7 @@ impl Node {
     }
 
     /// Takes out the steps that another first home is to propose. False while updates have to end here first.
-    fn hand_over(&mut self, steps: &mut Vec<(cluster::Place, u64, Step)>) -> bool {
+    fn hand_over(&mut self, steps: &mut Vec<(cluster::PartId, u64, Step)>) -> bool {
         let (now, site) = (self.site.now.time, &mut self.site);
         let cluster = site.places.ring().cluster();
         let first = |place| cluster.part(place).and_then(Part::outgoing_first);

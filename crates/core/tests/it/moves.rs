@@ -2,7 +2,7 @@
 
 use torc_core::background::{PaceChange, Work};
 use torc_core::bucket::{Bucket, Conflict};
-use torc_core::cluster::{Command, Copies, Place, PlacementId, Stage};
+use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::command::{Options, PutContext};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId};
@@ -27,7 +27,7 @@ pub fn goal(homes: &[NodeId]) -> impl FnOnce(u64) -> Command {
         homes: homes.into(),
         ..Copies::default()
     };
-    let goals = vec![(Place { placement, partition }, copies)];
+    let goals = vec![(PartId { placement, partition }, copies)];
     |expected| Command::Plan { expected, goals }
 }
 

@@ -130,7 +130,7 @@ impl MoveView {
             Stage::Joining => view("joining", change.gives, change.takes),
             Stage::Leaving => view("leaving", change.gives, change.takes),
         });
-        let planned = ring.cluster().moves(cluster::Place { placement, partition });
+        let planned = ring.cluster().moves(cluster::PartId { placement, partition });
         let planned = planned.iter().map(|next| view("copying", next.gives, next.takes));
         let former = part.former.iter().map(|node| view("clearing", Some(*node), None));
         Some(changing.into_iter().chain(planned).chain(former).collect())

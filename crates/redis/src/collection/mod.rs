@@ -27,8 +27,8 @@ use crate::collection::node::Node;
 pub use crate::collection::node::{Entry, Text};
 use crate::collection::parts::Parts;
 pub use crate::collection::scores::{order_of, score_of};
+pub use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
-pub use crate::collection::tree::{Place, Side};
 use crate::error::{Error, Result};
 use crate::head::{Head, Kind};
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
@@ -144,7 +144,7 @@ impl<'a> Collection<'a> {
     }
 
     /// The ranks between two places of the sequence.
-    pub async fn between(&mut self, from: &Place, to: &Place) -> Result<Range<u64>> {
+    pub async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))
     }

@@ -34,7 +34,7 @@ pub enum Sorted {
 
 /// A place between two entries: on one side of all that have this order and key. A field that is `None` is not compared.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct Gap {
     pub side: Side,
     pub order: Option<u64>,
     pub key: Option<Bytes>,
@@ -48,8 +48,8 @@ pub enum Side {
 
 impl Side {
     /// This side of the entries that have an order.
-    pub fn of_order(self, order: u64) -> Place {
-        Place {
+    pub fn of_order(self, order: u64) -> Gap {
+        Gap {
             side: self,
             order: Some(order),
             key: None,
@@ -57,8 +57,8 @@ impl Side {
     }
 
     /// This side of the entry that has an order and a key.
-    pub fn of(self, order: u64, key: Bytes) -> Place {
-        Place {
+    pub fn of(self, order: u64, key: Bytes) -> Gap {
+        Gap {
             key: Some(key),
             ..self.of_order(order)
         }
@@ -87,7 +87,7 @@ impl<'a> Tree<'a> {
     }
 
     /// The number of entries before a place.
-    pub async fn rank(&mut self, place: &Place) -> Result<u64> {
+    pub async fn rank(&mut self, place: &Gap) -> Result<u64> {
         self.make_room().await;
         let (mut node, mut rank) = (&mut self.root, 0);
         loop {
@@ -215,7 +215,7 @@ impl Nodes<'_> {
         }
     }
 
-    async fn count_before(&self, entries: &[Entry], place: &Place) -> Result<usize> {
+    async fn count_before(&self, entries: &[Entry], place: &Gap) -> Result<usize> {
         let (mut low, mut high) = (0, entries.len());
         while low < high {
             let middle = low.midpoint(high);

@@ -20,7 +20,7 @@ const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
 /// What became of requests.
 #[derive(Debug, Default)]
-struct Tally {
+struct Endings {
     done: AtomicU64,
     busy: AtomicU64,
 }
@@ -38,7 +38,7 @@ fn resident_bytes(cluster: &Cluster) -> Vec<u64> {
 }
 
 /// One connection asks as fast as it is answered: seven puts to three gets.
-fn ask(address: &str, number: usize, requests: usize, tally: &Tally) {
+fn ask(address: &str, number: usize, requests: usize, tally: &Endings) {
     let mut http = Http::connect(address).expect("the node takes clients");
     for at in 0..requests {
         // Whoever begins is served, however busy this machine is.
@@ -65,7 +65,7 @@ fn ask(address: &str, number: usize, requests: usize, tally: &Tally) {
 
 /// Asks every node from so many connections at once, so many times each; how many were done, and how many refused.
 fn load(cluster: &Cluster, connections: usize, requests: usize) -> (u64, u64) {
-    let tally = Tally::default();
+    let tally = Endings::default();
     std::thread::scope(|scope| {
         for (at, node) in cluster.nodes.iter().enumerate() {
             for connection in 0..connections {

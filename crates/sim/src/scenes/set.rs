@@ -7,7 +7,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use torc_core::bucket::{Bucket, Conflict};
 use torc_core::causality::Value;
-use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, Place, PlacementId, Plan, Stage};
+use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, Plan, Stage};
 use torc_core::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId, RequestId};
@@ -28,7 +28,7 @@ pub const A: usize = 5;
 pub const B: usize = 6;
 pub const GIVER: usize = 7;
 pub const TAKER: usize = 8;
-pub const PLACE: Place = Place {
+pub const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
 };

@@ -46,20 +46,20 @@ impl Position {
 
 /// Where the stored form of a name is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Spot {
     pub at: Position,
     /// 0: the name was removed.
     pub bytes: u32,
 }
 
-impl Place {
+impl Spot {
     pub fn is_removal(self) -> bool {
         self.bytes == 0
     }
 }
 
 /// Adds an item to a batch that will stand at `base`, and says where its stored form is. Without one the name is removed.
-pub(super) fn push_item(batch: &mut Vec<u8>, base: Position, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Place {
+pub(super) fn push_item(batch: &mut Vec<u8>, base: Position, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
     let head = batch.len();
     batch.push(STORED);
     batch.extend_from_slice(&(name.len() as u16).to_le_bytes());
@@ -72,7 +72,7 @@ pub(super) fn push_item(batch: &mut Vec<u8>, base: Position, name: &[u8], encode
         batch[head] = REMOVED;
     }
     batch[head + 3..head + ITEM_HEAD_BYTES].copy_from_slice(&bytes.to_le_bytes());
-    Place {
+    Spot {
         at: base.plus(begin),
         bytes,
     }
@@ -121,7 +121,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Names, and where their stored forms are. `None` for an item that makes no sense, though the sum is right.
-    pub fn items(self) -> impl Iterator<Item = Option<(&'a [u8], Place)>> {
+    pub fn items(self) -> impl Iterator<Item = Option<(&'a [u8], Spot)>> {
         let mut next = BATCH_HEAD_BYTES;
         std::iter::from_fn(move || {
             let rest = &self.bytes[next..];
@@ -134,7 +134,7 @@ impl<'a> Batch<'a> {
             };
             let at = self.at.plus(next + ITEM_HEAD_BYTES + name.len());
             next += ITEM_HEAD_BYTES + name.len() + bytes as usize;
-            Some(Some((name, Place { at, bytes })))
+            Some(Some((name, Spot { at, bytes })))
         })
     }
 }

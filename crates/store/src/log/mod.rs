@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 
 use format::mark;
-pub(crate) use format::{Place, Position};
+pub(crate) use format::{Position, Spot};
 pub(crate) use queue::{Batch, Queue};
 pub(crate) use recovery::recover;
 pub(crate) use writer::Writer;
@@ -58,7 +58,7 @@ impl Segment {
     }
 
     /// A stored form.
-    pub fn read(&self, place: Place) -> io::Result<Bytes> {
+    pub fn read(&self, place: Spot) -> io::Result<Bytes> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
         self.file.read_exact_at(&mut stored, place.at.offset())?;

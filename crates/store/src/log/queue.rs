@@ -9,7 +9,7 @@ use torc_core::id::Token;
 use torc_core::storage::StoreReply;
 
 use super::SEGMENT_BYTES;
-use super::format::{self, ALIGNMENT, BATCH_HEAD_BYTES, Place, Position};
+use super::format::{self, ALIGNMENT, BATCH_HEAD_BYTES, Position, Spot};
 use crate::shared::lock;
 
 /// A batch that has reached this is closed: one huge import does not hold up everybody's sync.
@@ -40,12 +40,12 @@ impl Batch {
     }
 
     /// Adds a name and what is stored under it.
-    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Place {
+    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
         format::push_item(&mut self.bytes, self.at, name, encode)
     }
 
     /// Adds that nothing is stored under a name any more.
-    pub fn remove(&mut self, name: &[u8]) -> Place {
+    pub fn remove(&mut self, name: &[u8]) -> Spot {
         format::push_item(&mut self.bytes, self.at, name, |_| ())
     }
 

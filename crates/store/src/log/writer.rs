@@ -278,7 +278,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
-    use crate::log::Place;
+    use crate::log::Spot;
     use crate::shared::tests::new_log;
 
     /// A start waited for space, and did not hear the signal to stop.
@@ -292,7 +292,7 @@ mod tests {
     }
 
     /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second commit.
-    fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Place) {
+    fn commit_twice(shared: &Shared, writer: Writer) -> (Option<Instant>, Spot) {
         let commit = || shared.queue.push(Token(1), true, |batch| batch.remove(b"a"));
         commit();
         shared.queue.write_out();

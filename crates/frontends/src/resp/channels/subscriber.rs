@@ -25,10 +25,10 @@ pub(super) struct Message {
 
 /// Where publishers of any thread leave messages for one connection.
 #[derive(Debug, Default)]
-pub(super) struct Inbox(Mutex<Waiting>);
+pub(super) struct Inbox(Mutex<Mail>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Mail {
     messages: Vec<Arc<Message>>,
     bytes: usize,
     has_lost: bool,
@@ -48,7 +48,7 @@ impl Inbox {
         }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+    fn waiting(&self) -> MutexGuard<'_, Mail> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

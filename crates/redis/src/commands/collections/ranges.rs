@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::collection::{Collection, Place, Side, order_of};
+use crate::collection::{Collection, Gap, Side, order_of};
 use crate::commands::collections::arguments::End::{self, High, Low};
 use crate::commands::collections::arguments::{lenient_float, ranks_of, unless_negative};
 use crate::commands::collections::counted;
@@ -164,7 +164,7 @@ async fn select<'a>(tx: &'a Tx, words: &'a [Bytes], by: By, end: End) -> Result<
     Ok((set, ranks))
 }
 
-fn place_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Place> {
+fn place_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
     let (side, score) = match &word[..] {
         [b'(', score @ ..] => (excluding, score),
         score => (including, score),
@@ -173,7 +173,7 @@ fn place_of_score(word: &Bytes, including: Side, excluding: Side) -> Result<Plac
     Ok(side.of_order(order_of(score)))
 }
 
-fn place_of_name(word: &Bytes, including: Side, excluding: Side) -> Result<Place> {
+fn place_of_name(word: &Bytes, including: Side, excluding: Side) -> Result<Gap> {
     let (side, key) = match &word[..] {
         b"-" => (Side::Before, None),
         b"+" => (Side::After, None),
@@ -181,5 +181,5 @@ fn place_of_name(word: &Bytes, including: Side, excluding: Side) -> Result<Place
         [b'(', ..] => (excluding, Some(word.slice(1..))),
         _ => return Err(Error::fixed("ERR min or max not valid string range item")),
     };
-    Ok(Place { side, order: None, key })
+    Ok(Gap { side, order: None, key })
 }

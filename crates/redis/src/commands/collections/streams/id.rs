@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::collection::{Entry, Place, Side, Text};
+use crate::collection::{Entry, Gap, Side, Text};
 use crate::error::{Error, Result};
 use crate::number;
 use crate::reply::Reply;
@@ -51,11 +51,11 @@ impl Id {
         }
     }
 
-    pub fn before(self) -> Place {
+    pub fn before(self) -> Gap {
         Side::Before.of(self.ms(), self.key())
     }
 
-    pub fn after(self) -> Place {
+    pub fn after(self) -> Gap {
         Side::After.of(self.ms(), self.key())
     }
 
