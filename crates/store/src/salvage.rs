@@ -35,6 +35,12 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
         let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
         new.flush(heads).map_err(io::Error::other)?;
         drop((old, new));
+        // Before the exchange, so that no crash can make the loss a silent one.
+        tracing::error!(
+            entries_without_name = unread,
+            "the records that can't be read are given up now; the lines above name those whose keys are known. \
+             A hash that loses its head may show deleted fields again, and a consistent bucket may be incomplete or out of date"
+        );
         let [old, new] = [&tables, &aside].map(|dir| dir.join("records"));
         renameat_with(CWD, old, CWD, new, RenameFlags::EXCHANGE)?;
         for changed in [dir, &aside, &tables] {

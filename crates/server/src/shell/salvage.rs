@@ -17,16 +17,17 @@ pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
         "--rebuild=salvage is for a cluster of one node, and this one has more: start without it, and run `torc admin scrub --run`"
     );
     let salvaged = torc_store::salvage(dir, &boot)
-        .context("the salvage failed; it needs as much free space as the tables take: make room, and try again")?;
+        .context("the salvage failed. If space is short, free as much as the tables take. If the disk can't read a file, copy the \
+         directory to a sound disk with zeros for the bad sectors (docs/scrub.md). Then try again")?;
     match salvaged {
         Some((aside, entries_without_name)) => tracing::error!(
             aside = %aside.display(),
             entries_without_name,
-            "the readable records were salvaged and the others are lost; the lines above name the lost keys that are known. \
-             A hash that lost its head may show deleted fields again, and a consistent bucket may be incomplete or out of date. \
-             Check the data, and import your last backup (docs/scrub.md)"
+            "the readable records were salvaged and the others are lost: check the data, and import your last backup"
         ),
-        None => tracing::warn!("--rebuild=salvage changes nothing: no table of records was found damaged"),
+        None => tracing::warn!(
+            "--rebuild=salvage changes nothing: no table of records was found damaged (for bad sectors see docs/scrub.md)"
+        ),
     }
     Ok(())
 }

@@ -25,6 +25,12 @@ fn writes(life: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
 #[test]
 #[ignore = "the process that other tests start and kill"]
 fn child() {
+    take_steps();
+    // The test runner would print a result, and that write may be refused too.
+    std::process::exit(0);
+}
+
+fn take_steps() {
     // A socket has system calls of its own, which no test refuses.
     let mut parent = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned().expect("open"));
     let mut dir = Dir::new();
@@ -116,31 +122,35 @@ fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
 #[test]
 #[ignore = "minutes, and strace: `cargo test -p torc-store --test store -- --ignored --nocapture any_call`"]
 fn any_call_may_fail() {
+    const KILL: &str = "signal=KILL";
     let killed = killed_after(&[10]);
-    let changes = "openat pwrite64 write ftruncate fdatasync fsync /^rename /^link /^unlink".split(' ');
-    let faults = itertools::iproduct!(changes, ["signal=KILL", "error=ENOSPC", "error=EIO"]);
-    let reads = ["pread64", "read", "getdents64", "statx"].map(|call| (call, "error=EIO"));
-    let faults = faults.chain(reads).chain([("openat", "error=EMFILE")]);
-    let try_all = &|(call, fault): (&str, &str)| {
-        // Strace counts the calls of each thread. The start meets the fault at each of its calls in turn.
-        let run = |when: &str, from_start| {
-            let dir = killed.copy();
-            let rounds = traced(&dir, call, &format!("{fault}:when={when}"), from_start);
-            println!("{fault} at {when} of {call}, from the start: {from_start}, rounds: {rounds:?}");
-            check(&dir, &[10, rounds.unwrap_or(0)]);
-            assert!(rounds.is_none_or(|rounds| rounds == ROUNDS) || fault == "signal=KILL" || call == "fdatasync");
-            rounds
+    let run = |call, fault, when: &str, from_start| {
+        let dir = killed.copy();
+        let rounds = traced(&dir, call, &format!("{fault}:when={when}"), from_start);
+        println!("{fault} at {when} of {call}, from the start: {from_start}, rounds: {rounds:?}");
+        check(&dir, &[10, rounds.unwrap_or(0)]);
+        assert!(rounds.is_none_or(|rounds| rounds == ROUNDS) || fault == KILL || call == "fdatasync");
+        rounds
+    };
+    let try_all = &|call| {
+        let faults = match call {
+            "openat" => &[KILL, "error=EIO", "error=ENOSPC", "error=EMFILE"][..],
+            "pread64" | "read" | "getdents64" | "statx" => &[KILL, "error=EIO"],
+            _ => &[KILL, "error=EIO", "error=ENOSPC"],
         };
-        // A start passes over some failures. It has no more calls when it has succeeded three times.
-        (1..).filter_map(|when: u32| run(&when.to_string(), true)).nth(2);
+        // Strace counts the calls of each thread. A start that survives the kill has made fewer.
+        let of_start = (1..).map(|when| when.to_string());
+        for when in of_start.take_while(|when| run(call, KILL, when, true).is_none()) {
+            faults[1..].iter().for_each(|fault| _ = run(call, fault, &when, true));
+        }
         for when in ["1", "2", "3", "4", "5..6", "7", "9", "14..16", "22", "35"] {
-            run(when, false);
+            faults.iter().for_each(|fault| _ = run(call, fault, when, false));
         }
     };
-    // Most of the time passes in waits for the next try.
-    for some in Vec::from_iter(faults).chunks(4) {
-        std::thread::scope(|scope| some.iter().for_each(|&one| drop(scope.spawn(move || try_all(one)))));
-    }
+    let calls =
+        "openat pwrite64 write ftruncate fdatasync fsync /^rename /^link /^unlink pread64 read getdents64 statx";
+    // Side by side, because most of the time passes in waits for the next try.
+    std::thread::scope(|scope| calls.split(' ').for_each(|call| _ = scope.spawn(move || try_all(call))));
 }
 
 /// A kill comes after flushes, and before their segments are given up. The start flushes them again, so for a while tables hold old
