@@ -33,6 +33,8 @@ struct Arguments {
 enum Task {
     /// Check everything that must hold before a change lands.
     Ci(ci::Options),
+    /// After an edit: run the tests whose programs have changed since they passed, the quick ones first.
+    Test,
     /// Check the rules of this tree that no compiler checks.
     Tidy,
     /// Make the clients ready that process tests use.
@@ -69,8 +71,9 @@ fn main() -> ExitCode {
     let simulate = |job, arguments: &[String]| simulator::run(&root, job, arguments, SIMULATOR_TIME_MAX);
     let result = match Arguments::parse().task {
         Task::Ci(options) => ci::run(&root, &options),
+        Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
-        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("{clients}")),
+        Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready{clients}")),
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),

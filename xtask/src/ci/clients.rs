@@ -43,5 +43,5 @@ pub fn prepare(root: &Path) -> anyhow::Result<String> {
     ensure(PROGRAMS)?;
     from_pypi(&root.join("target/clients"), REDIS_PY)?;
     let redis = children::ask("redis-cli", &["--version"]).unwrap_or_default();
-    Ok(format!("{redis}, {REDIS_PY}"))
+    Ok(format!(": {redis}, {REDIS_PY}"))
 }

@@ -8,6 +8,7 @@ mod clients;
 mod programs;
 mod steps;
 mod test_count;
+mod testing;
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -18,7 +19,7 @@ use anyhow::bail;
 use crate::children;
 
 pub use self::clients::prepare as prepare_clients;
-use self::steps::{PLAN, Step};
+use self::steps::{AFTER_AN_EDIT, PLAN, Step};
 
 #[derive(clap::Args)]
 pub struct Options {
@@ -64,6 +65,14 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             run.look_for_survivors();
         }
     }
+    run.sum_up()
+}
+
+/// `cargo xtask test`.
+pub fn test(root: &Path) -> anyhow::Result<()> {
+    let run = Run::new(root)?;
+    AFTER_AN_EDIT.iter().for_each(|step| run.step(step));
+    run.look_for_survivors();
     run.sum_up()
 }
 

@@ -11,8 +11,12 @@ use serde_json::Value;
 pub enum Kind {
     /// Tests that start real nodes, and mostly wait for them.
     ProcessTests,
+    /// The store on a real disk, and runs of the simulator.
+    LongTests,
     /// Any other tests.
-    Tests,
+    QuickTests,
+    /// `torc`.
+    Server,
     /// `torc-sim`.
     Simulator,
 }
@@ -35,7 +39,11 @@ impl Program {
         let target = &message["target"];
         let kind = match message["profile"]["test"].as_bool()? {
             true if target["kind"][0] == "test" && package.ends_with("server") => Kind::ProcessTests,
-            true => Kind::Tests,
+            true if target["kind"][0] == "test" && (package.ends_with("store") || package.ends_with("sim")) => {
+                Kind::LongTests
+            }
+            true => Kind::QuickTests,
+            false if target["name"] == "torc" => Kind::Server,
             false if target["name"] == "torc-sim" => Kind::Simulator,
             false => return None,
         };

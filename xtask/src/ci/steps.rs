@@ -5,15 +5,14 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use super::programs::{Kind, Program};
-use super::test_count::TestCount;
-use super::{Round, clients};
+use super::{Round, clients, testing};
 use crate::simulator::Job;
 use crate::{children, packages, simulator, tidy};
 
-const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
+pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
 const SWEEP_SEEDS: u32 = 100;
 /// Seeds of the long sweep.
@@ -67,6 +66,18 @@ pub const PLAN: &[Round] = &[
     },
 ];
 
+/// The quick tests have the processors to themselves, so that their answer comes soon.
+pub const AFTER_AN_EDIT: &[Step] = &[
+    step("build", &[], build),
+    step("quick tests", &["build"], |root| {
+        changed_tests(root, &[Kind::QuickTests])
+    }),
+    step("clients", &[], clients::prepare),
+    step("long tests", &["quick tests", "clients"], |root| {
+        changed_tests(root, &[Kind::ProcessTests, Kind::LongTests])
+    }),
+];
+
 const TESTS: &[&str] = &["test", "--workspace", "--locked"];
 
 fn cargo(root: &Path) -> Command {
@@ -117,41 +128,24 @@ fn tidy_step(root: &Path) -> anyhow::Result<String> {
 }
 
 fn tests(root: &Path) -> anyhow::Result<String> {
-    let programs = built(root)?;
-    let run_all = |kind: Kind| -> anyhow::Result<Vec<_>> {
-        let of_kind = programs.iter().filter(|program| program.kind == kind);
-        of_kind.map(run_tests).collect()
-    };
-    let (waiting, computing) = std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| run_all(Kind::ProcessTests));
-        let computing = run_all(Kind::Tests);
-        (waiting.join().expect("it returns its errors"), computing)
-    });
-    let (output, endings): (String, Vec<_>) = waiting?.into_iter().chain(computing?).unzip();
-    let count = TestCount::read(&output);
-    let errors: Vec<String> = endings
-        .into_iter()
-        .filter_map(|ended| Some(format!("{:#}", ended.err()?)))
-        .collect();
-    ensure!(
-        errors.is_empty(),
-        "{} tests failed: {}",
-        count.failed,
-        errors.join("; ")
-    );
+    let count = testing::run(built(root)?, |program| {
+        !matches!(program.kind, Kind::Server | Kind::Simulator)
+    })?;
     count.check(&root.join("xtask/tests_minimum.txt"))?;
     Ok(format!(": {} tests passed, {} ignored", count.passed, count.ignored))
 }
 
-/// What the tests of one program said, and how it ended.
-fn run_tests(program: &Program) -> anyhow::Result<(String, anyhow::Result<()>)> {
-    let mut command = program.command();
-    if program.kind == Kind::Tests {
-        // More threads than processors would only starve the nodes of the process tests.
-        command.env_remove("RUST_TEST_THREADS");
-    }
-    let (output, ended) = children::run_and_read(&mut command, STEP_TIME_MAX)?;
-    Ok((output, ended.with_context(|| program.package.display().to_string())))
+fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {
+    let all = built(root)?;
+    let of_kinds = all.iter().filter(|program| kinds.contains(&program.kind));
+    let unchanged = of_kinds.filter(|program| testing::has_passed(program, all)).count();
+    let count = testing::run(all, |program| {
+        kinds.contains(&program.kind) && !testing::has_passed(program, all)
+    })?;
+    Ok(format!(
+        ": {} tests passed; {unchanged} programs are unchanged since they passed",
+        count.passed
+    ))
 }
 
 fn clippy(root: &Path) -> anyhow::Result<String> {
