@@ -274,7 +274,9 @@ impl Faults {
     fn jump(&mut self, host: usize, world: &mut World) {
         let is_off = |ongoing: &Option<Ongoing>| matches!(ongoing, Some(Ongoing::Clock(..)));
         let off = self.ongoing.iter().filter(|ongoing| is_off(ongoing)).count();
-        if off + 1 > (world.standing(Standing::Wanted).count() - 1) / 2 {
+        // A host that has yet to join can't outvote this clock.
+        let counts = |other: &usize| *other == host || *other < world.scenario.nodes || world.hosts[*other].boot > 0;
+        if 2 * (off + 1) >= world.standing(Standing::Wanted).filter(counts).count() {
             return;
         }
         let far_ms = self.chance.log_between(500, 3_600_000) as i64;

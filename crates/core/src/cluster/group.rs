@@ -246,6 +246,8 @@ impl Group {
         if self.is_of_this_era(page.start.at.index) {
             self.ledger.take(page, site);
         } else {
+            // The rescuer leads. A second rescue would undo what it decides.
+            self.led_at = site.now.time;
             let log = page.log_of(site.id, self.random.next_u64());
             self.replace(log, site);
         }

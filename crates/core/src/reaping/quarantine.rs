@@ -134,9 +134,11 @@ impl Quarantine {
 
     /// Once nothing is left to learn or remove: the generations to take over.
     pub fn take_known(&mut self, leftovers: &Leftovers, site: &Site) -> Option<BTreeMap<Place, Generation>> {
+        // Also a peer whose connection has broken since: its ring may name homes that this node has not asked.
+        let mut members = site.places.members().iter().map(|member| member.id);
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| leftovers.is_clear(*place));
-        if !self.is_open || !self.unknown.is_empty() || !is_clear || site.peers.connected().any(is_ahead) {
+        if !self.is_open || !self.unknown.is_empty() || !is_clear || members.any(is_ahead) {
             return None;
         }
         self.is_open = false;

@@ -135,11 +135,10 @@ fn a_crowd_begins_when_the_nodes_have_met() {
     is_clean(3_500);
 }
 
-/// A get in a batch found an unacknowledged put on the giver's disk. The giver had cleared out by the time the batch was answered, and
-/// the checker looked only then.
+/// A node had just taken the page of a rescue, and still believed that nobody led. It agreed to a second rescue, and two groups decided.
 #[test]
-fn a_read_may_show_what_the_giver_has_cleared_out_since() {
-    is_clean(1_500_010_327);
+fn a_node_that_follows_a_rescue_begins_no_second_one() {
+    is_clean(1_500_001_970);
 }
 
 /// A restored disk had a hint of a memory bucket, and its node had become a home. The node handed the hint to itself before it knew
@@ -147,6 +146,19 @@ fn a_read_may_show_what_the_giver_has_cleared_out_since() {
 #[test]
 fn an_old_hint_that_a_node_gave_itself_is_removed_from_memory() {
     is_clean(1_500_010_380);
+}
+
+/// By the ring of its restored disk a node was the only home. Its peer named a newer ring, and then the connection broke for a moment.
+/// The node settled without asking anybody, and a deleted value came back.
+#[test]
+fn an_old_disk_waits_for_the_ring_of_a_peer_that_is_gone_again() {
+    is_clean(1_000_004_432);
+}
+
+/// One of two clocks was twelve minutes off. The simulator took that for a minority, because it counted hosts that had not joined.
+#[test]
+fn only_clocks_of_members_make_a_majority() {
+    is_clean(1_000_004_232);
 }
 
 #[test]
