@@ -22,7 +22,9 @@ const GIVER: usize = 0;
 const TAKER: usize = 1;
 const LEADER: usize = 2;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-const TRIES_MAX: u32 = 12;
+/// A stage may last only milliseconds. After a miss the messages of giver and taker are late by so many, which makes it last.
+const DELAY_MS: u32 = 400;
+const TRIES_MAX: u32 = 20;
 /// The witness has so long to hear of a step that was decided just before the trouble.
 const NEWS_TIME: Duration = Duration::from_millis(15);
 /// Bytes a second: a node's usual pace, and one at which the copying lasts.
@@ -100,8 +102,15 @@ impl Case {
         paths: &[String],
         draw: &mut Draw,
     ) -> anyhow::Result<Mark> {
-        for _ in 0..TRIES_MAX {
+        for misses in 0..TRIES_MAX {
             let (scene, moves_left) = (Scene::set(cluster, paths, draw)?, cluster.view()?.moves());
+            let late: Vec<&Node> = scene
+                .iter()
+                .filter(|_| misses > 0)
+                .flat_map(|scene| [scene.cast[GIVER], scene.cast[TAKER]])
+                .collect();
+            late.iter()
+                .try_for_each(|node| node.faults(|| json!({"delay_ms": [DELAY_MS, DELAY_MS]})))?;
             let pace = if stage == "copying" { PACE_SLOW } else { PACE };
             set_transfers(cluster, &json!({"paused": false, "bytes_per_second": pace}))?;
             let (mut what, mut is_hit) = (format!("{} while {stage}", self.words()), false);
@@ -112,6 +121,7 @@ impl Case {
                 cluster.note(what.clone());
                 is_hit = self.strike(&scene, stage, lasts, draw)?;
             }
+            late.iter().try_for_each(|node| node.faults(|| json!({})))?;
             let ended_s = cluster.seconds();
             set_transfers(cluster, &json!({"bytes_per_second": PACE}))?;
             cluster.await_rest()?;
@@ -145,7 +155,9 @@ impl Case {
             std::thread::sleep(NEWS_TIME);
             let is_in_force = self != Self::DiskFull || is_full(node);
             is_hit.set(is_in_force && scene.look().is_ok_and(|seen| scene.shows(&seen, stage)));
-            std::thread::sleep(lasts);
+            if is_hit.get() {
+                std::thread::sleep(lasts);
+            }
         };
         trouble.make(
             &Strike {
@@ -230,15 +242,17 @@ impl<'a> Scene<'a> {
         false
     }
 
-    /// The first two stages end with the abort, and the giver stays. Then the abort must be the only entry between the two looks.
+    /// The abort has met the stage if that still lasts, if nothing else was decided meanwhile, or if it has turned `joining` back.
     fn abort(&self, stage: &str) -> anyhow::Result<bool> {
         let before = self.look()?;
         Client::new().json("DELETE", &self.witness.url("/v1/cluster/changes"), None)?;
         let after = self.look()?;
         let is_next = before["ring_epoch"].as_u64().map(|epoch| epoch + 1) == after["ring_epoch"].as_u64();
-        let is_hit = self.shows(&before, stage) && (is_next || self.shows(&after, stage));
+        let is_back = stage == "joining" && before["homes"] == after["homes"];
+        let is_hit = self.shows(&before, stage) && (is_next || is_back || self.shows(&after, stage));
         let has_turned = !self.shows(&after, "copying") && !self.shows(&after, "joining");
         ensure!(has_turned, "a move goes on after an abort: {after}");
+        self.cast.iter().try_for_each(|node| node.faults(|| json!({})))?;
         change::resume(self.cluster)?;
         Ok(is_hit)
     }
