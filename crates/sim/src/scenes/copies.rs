@@ -163,6 +163,8 @@ pub fn the_taker_is_ready_and_loses_its_disk(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);
     set.put(GIVER, "v", All, &[]);
     set.decide(goal(&[TAKER], &[]));
+    set.until_known(Stage::Joining, &[GIVER]);
+    set.keep_news_from(&[GIVER]);
     set.until(|set| set.part().ready.contains(&id(TAKER)));
     set.keep_news_from(&[GIVER, TAKER]);
     set.world.kill(TAKER, Death::Wipe, 60_000_000);

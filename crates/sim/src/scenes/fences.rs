@@ -95,11 +95,12 @@ pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
     // It needs longer for the ring than it would wait for a peer.
     set.keep_news_from(&[GIVER]);
     let put = set.world.request(GIVER, set.to_write(Some("v"), One)).expect("it runs");
+    set.world.request(GIVER, set.to_import("i", One));
     set.pass_ms(3_000);
     set.keep_news_from(&[]);
     set.pass_ms(2_000);
     assert!(matches!(set.outcomes[&put], Outcome::Written(_)));
-    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+    assert_eq!(set.get(TAKER, All, &[]), ["i", "v"]);
     // A node that finds no peer takes writes all the same.
     (0..=TAKER).for_each(|host| set.world.kill(host, Death::Process, 60_000_000));
     set.start(TAKER);

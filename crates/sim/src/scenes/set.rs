@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_core::background::Work;
 use torc_core::bucket::{Bucket, Conflict};
-use torc_core::causality::Value;
+use torc_core::causality::{Record, Value};
 use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, Plan, Stage};
-use torc_core::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::command::{Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId, RequestId};
 use torc_core::key::RecordKey;
@@ -20,6 +21,7 @@ use torc_core::ring::placement_hash;
 use crate::changes::CALM_SEEDS_FROM;
 use crate::scenario::Scenario;
 use crate::world::lifecycle::Death;
+use crate::world::membership::Standing;
 use crate::world::{Happening, World};
 
 pub const VOTERS: Range<usize> = 0..5;
@@ -56,6 +58,12 @@ impl Set {
     pub fn new(seed: u64, homes: &[usize]) -> Self {
         let mut set = Self::founded(seed, TAKER + 1, homes.len() as u8);
         set.move_to(homes);
+        let founder = set.world.hosts[0].node.as_ref().expect("it runs");
+        assert!(
+            founder.group().voters().all(|voter| voter < id(VOTERS.end)),
+            "{}",
+            founder.group()
+        );
         set
     }
 
@@ -82,7 +90,11 @@ impl Set {
             is_strict: true,
             outcomes: BTreeMap::new(),
         };
+        // The group takes its voters from the nodes that run.
+        (VOTERS.end..nodes).for_each(|host| set.world.hosts[host].standing = Standing::Gone);
         set.pass_ms(4_000);
+        (VOTERS.end..nodes).for_each(|host| set.world.add(host));
+        set.pass_ms(3_000);
         set
     }
 
@@ -156,7 +168,14 @@ impl Set {
 
     #[track_caller]
     pub fn move_to(&mut self, homes: &[usize]) {
+        // A first home that has not heard of the goal would be passed over.
+        homes
+            .iter()
+            .for_each(|home| self.world.pause_work(*home, Work::Transfers, true));
         self.decide(goal(homes, &[]));
+        homes
+            .iter()
+            .for_each(|home| self.world.pause_work(*home, Work::Transfers, false));
         self.come_to_rest();
     }
 
@@ -226,6 +245,21 @@ impl Set {
             action,
             context,
             request: None,
+            options,
+        })
+    }
+
+    /// An import of a value that another cluster has signed.
+    pub fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
+        let mut other = Self::founded(0, 1, 1);
+        other.put(0, value, w, &[]);
+        let record = Box::new(Record::clone(
+            other.world.current(0, &other.name()).expect("it was put"),
+        ));
+        let (target, options) = self.about(w);
+        Command::Import(Import {
+            target,
+            record,
             options,
         })
     }
