@@ -106,3 +106,24 @@ pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
     set.start(TAKER);
     set.put(TAKER, "w", One, &[]);
 }
+
+/// A home's answer to the first put of one boot arrives during the first put of the next.
+pub fn an_answer_outlasts_a_restart(seed: u64) {
+    let mut set = Set::new(seed, &[A, B]);
+    let restart_and_put = |set: &mut Set, value| {
+        set.kill(A);
+        set.start(A);
+        set.world.hosts[B].disk.is_full = true;
+        let put = set.world.request(A, set.to_write(Some(value), All)).expect("it runs");
+        set.pass_ms(50);
+        put
+    };
+    restart_and_put(&mut set, "v");
+    set.world.heal(B);
+    set.world.network.slow_down(B, 6_000_000);
+    set.pass_ms(100);
+    set.world.network.slow_down(B, 0);
+    let put = restart_and_put(&mut set, "w");
+    set.pass_ms(3_000);
+    assert_eq!(set.outcomes.get(&put), None, "one home lacks it");
+}

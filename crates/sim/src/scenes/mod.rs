@@ -17,6 +17,7 @@ pub type Scene = fn(u64);
 
 const SCENES: &[(Mutant, Scene)] = &[
     (Mutant::OldAckCounts, fences::a_home_leaves_and_returns_within_a_put),
+    (Mutant::OperationIdsRestart, fences::an_answer_outlasts_a_restart),
     (Mutant::LeaverNotTold, fences::a_late_reader_asks_the_giver),
     (Mutant::StayersNotTold, fences::a_late_reader_asks_a_removed_giver),
     (
