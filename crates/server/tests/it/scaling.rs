@@ -44,9 +44,9 @@ fn a_cluster_grows_under_load_and_shrinks_without_it() {
             "--connections",
             "48",
         ]);
-        // Reads: nodes that wait for a slow disk are not busy.
-        bench.args(["--mix", "get"]);
-        bench.args((0..3).flat_map(|node| ["--http", dev.text(node, "http")]));
+        // Reads in pipelines keep the nodes busy even if the disk is slow and the generator gets little CPU.
+        bench.args(["--mix", "get", "-P", "32"]);
+        bench.args((0..3).flat_map(|node| ["--resp", dev.text(node, "resp")]));
         bench.stdin(Stdio::null()).output().expect("torc starts");
         has_settled_with(4)
     });
