@@ -69,7 +69,7 @@ fn open(path: &Path) -> anyhow::Result<File> {
 /// # Errors
 /// The filter can't be read or the file can't be opened.
 pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> {
-    // The store says itself what the engine's errors mean, unless somebody asks.
+    // The store says itself what the errors of `lsm-tree` mean, unless somebody asks.
     let filter = if level.contains(',') || level.contains('=') {
         level.to_owned()
     } else {

@@ -44,7 +44,7 @@ pub enum FsyncFault {
 pub struct Faults {
     /// What syncs do.
     pub fsync: FsyncFault,
-    /// So much space is free beside what the engine needs; `None` asks the file system. What is written is still written.
+    /// So much space is free beside what the store needs; `None` asks the file system. What is written is still written.
     pub free_bytes: Option<u64>,
     /// Every read of a record that is not in the cache takes this much longer.
     pub read_delay: Duration,

@@ -48,7 +48,7 @@ impl Placement {
     /// nodes are barred. One of them is a home only if there is nobody else.
     ///
     /// # Panics
-    /// If there are no members, or two with one id: the configuration and the cluster refuse both.
+    /// If there are no members, or two with one id: the cluster refuses both.
     #[must_use]
     pub fn after(before: &[Before], members: &[Member], wanted: &Wanted) -> Self {
         let mut draft = Draft::new(before, members, wanted);

@@ -7,7 +7,7 @@ use torc_core::causality::Dot;
 use torc_core::id::{ActorId, NodeId};
 use torc_core::ring::Ring;
 
-/// Knows the configured names of nodes.
+/// Knows the names of nodes.
 pub trait NodeNames {
     /// The name of a node; `None` for one that is no member (its id is shown instead).
     fn name_of(&self, node: NodeId) -> Option<&str>;

@@ -1,6 +1,6 @@
 //! An operator changes the members and buckets of a cluster that serves clients.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
@@ -128,8 +128,39 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
 }
 
 #[test]
+fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
+    let cluster = start(4);
+    for key in 0..200 {
+        cluster[0]
+            .ask("PUT", &format!("/v1/kv/default/{key}"), &[], &[b'x'; 8_000])
+            .expect(204);
+    }
+    let plan = run(&cluster, "cluster plan --leave n4");
+    assert!(plan.contains("12 copies"), "{plan}");
+    assert_eq!(cluster[ASKED].json("/v1/cluster")["state"], "settled");
+    cluster
+        .nodes
+        .iter()
+        .for_each(|node| _ = node.admin("transfers", r#"{"bytes_per_second":20000}"#));
+    run(&cluster, "cluster leave n4 --yes --no-wait");
+    await_status(&cluster, "/s, about");
+}
+
+/// A script starts a node and waits at it. The command ended at once, because the node did not listen yet.
+#[test]
+fn a_wait_gives_its_node_time_to_start() {
+    let mut cluster = start(2);
+    cluster[ASKED].stop();
+    let began = Instant::now();
+    refused(&cluster, "cluster wait --timeout 1", "is the node running?");
+    assert!(began.elapsed() >= Duration::from_secs(1));
+}
+
+#[test]
 fn a_dead_node_is_replaced_by_an_empty_one() {
     let mut cluster = start(3);
+    run(&cluster, "bucket create earlier");
+    let earlier = Load::start("earlier", [&cluster[1], &cluster[2]]).finish();
     let load = Load::start("default", [&cluster[1], &cluster[2]]);
     refused(&cluster, "cluster remove n1 --yes", "n1 is running");
     run(&cluster, "cluster may-stop n1 --timeout 30");
@@ -144,11 +175,11 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     assert!(told.contains("Writes that only n1 held are lost"), "{told}");
     wait(&cluster);
     assert_eq!(cluster[ASKED].members("name"), ["n2", "n3", "n4"]);
-    let written = load.finish();
-    wait(&cluster);
+    // Two homes make a quorum. So n4 alone must hold what it has copied, but not each write since.
+    load.finish().check(&cluster[3], "strict=true");
     cluster[1].stop();
     cluster[2].stop();
-    written.check(&cluster[3], "r=1");
+    earlier.check(&cluster[3], "r=1");
 }
 
 #[test]

@@ -111,7 +111,8 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
     } else if group.homes.contains(&own) && !group.is_sound_here() {
         ("changing", format!("{who}; {} is copying it", name_of(cluster, own)))
     } else if group.voters != group.homes {
-        ("changing", format!("{who}; they will be {}", names(&group.homes)))
+        let homes = Vec::from_iter(group.homes.iter().copied().filter(|node| !cluster.was_removed(*node)));
+        ("changing", format!("{who}; they will be {}", names(&homes)))
     } else {
         ("serving", who)
     }

@@ -122,7 +122,7 @@ pub(super) fn abort(consent: &Consent, session: &mut Session) -> Result<(), Fail
 pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> Result<(), Failure> {
     let body = json!({ number.to_string(): bucket });
     session.send(Intent::Change, Method::POST, "/v1/cluster/databases", &[], &body)?;
-    let text = format!("Database {number} is bucket '{bucket}'. Open connections keep their bucket until they SELECT.");
+    let text = format!("Database {number} is bucket '{bucket}', also for connections that are open.");
     session.tell(&body, &text);
     Ok(())
 }

@@ -52,9 +52,18 @@ fn members(cluster: &Value) -> impl Iterator<Item = &Value> {
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch::new(session)?);
+    let (started, mut progress, mut watch) = (Instant::now(), Progress::new(), Watch(Value::Null));
+    let is_late = || started.elapsed() >= Duration::from_secs(args.timeout);
     loop {
-        let cluster = watch.look(session)?;
+        let cluster = match watch.look(session) {
+            // The node may be starting.
+            Err(why) if (why.error["error"] == "unreachable" || why.is_temporary()) && !is_late() => {
+                progress.show(1, shown(&why.error["message"]));
+                std::thread::sleep(POLL);
+                continue;
+            }
+            seen => seen?,
+        };
         let is_still = cluster["state"] == "settled" || (cluster["state"] == "aborted" && cluster["at_rest"] == true);
         let left = if is_still || args.hints {
             left_at_nodes(cluster, args)
@@ -69,7 +78,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
             return Ok(());
         }
         let what = left.words.join("; ");
-        if started.elapsed() >= Duration::from_secs(args.timeout) {
+        if is_late() {
             let message = format!(
                 "after {} s: {what}. The cluster goes on; see `torc cluster status`",
                 args.timeout
