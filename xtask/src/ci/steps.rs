@@ -59,6 +59,9 @@ pub const PLAN: &[Round] = &[
     Round {
         lanes: &[&[
             step("frameworks", &[], frameworks),
+            step("redis-suite", &[], redis_suite),
+            step("failing-calls", &[], failing_calls),
+            step("judge", &[], judge),
             step("search", &[], search),
             step("mutants", &[], mutants),
         ]],
@@ -218,6 +221,24 @@ fn search(root: &Path) -> anyhow::Result<String> {
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
     crate::frameworks::run(root, &Default::default()).map(|()| String::new())
+}
+
+fn redis_suite(root: &Path) -> anyhow::Result<String> {
+    crate::redis_suite::check(root).map(|()| String::new())
+}
+
+/// Each system call of the store fails in turn.
+fn failing_calls(root: &Path) -> anyhow::Result<String> {
+    let (command, package) = ("strace", "strace");
+    packages::ensure(&[packages::Program { command, package }])?;
+    let words = ["--test", "store", "--", "--ignored", "any_call_may_fail"];
+    children::run(cargo(root).args(TESTS).args(words), STEP_TIME_MAX).map(|()| String::new())
+}
+
+/// The tests of the program that judges the histories of `cargo xtask chaos`.
+fn judge(root: &Path) -> anyhow::Result<String> {
+    let words = "test --locked --manifest-path xtask/judge/Cargo.toml --target-dir target/judge";
+    children::run(cargo(root).args(words.split(' ')), STEP_TIME_MAX).map(|()| String::new())
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {

@@ -43,17 +43,19 @@ fn run_one(program: &Program, all: &[Program]) -> anyhow::Result<String> {
     let version = version(program, all)?;
     std::fs::write(note(program), "")?;
     let (output, ended) = children::run_and_read(&mut command, STEP_TIME_MAX)?;
-    ended.with_context(|| {
-        format!(
-            "{} tests failed in {}",
-            TestCount::read(&output).failed,
-            program.package.display()
-        )
-    })?;
+    ended.with_context(|| format!("tests failed in {}:\n{}", program.package.display(), panics(&output)))?;
     if !program.package.ends_with("xtask") {
         std::fs::write(note(program), version)?;
     }
     Ok(output)
+}
+
+/// Where and why tests failed, without the logs of their nodes.
+fn panics(output: &str) -> String {
+    let lines = Vec::from_iter(output.lines());
+    let starts = (0..lines.len()).filter(|at| lines[*at].contains(" panicked at "));
+    let told = starts.flat_map(|at| lines[at..].iter().take(4).take_while(|line| !line.starts_with("---")));
+    told.flat_map(|line| [line, "\n"]).collect()
 }
 
 /// True if its last run passed, and it is unchanged since.
@@ -85,6 +87,12 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
+
+    #[test]
+    fn a_failure_is_told_without_the_logs_around_it() {
+        let panic = "thread 'a' panicked at a.rs:1:1:\nno answer\n";
+        assert_eq!(panics(&format!("test b ... ok\n{panic}--- log of n1\nready\n")), panic);
+    }
 
     #[test]
     fn a_program_counts_as_passed_until_it_fails_or_its_binary_changes() -> anyhow::Result<()> {

@@ -18,7 +18,7 @@ use crate::redis_suite::report::TestResult;
 use crate::server::{self, Durability, Kind, Server};
 
 /// What to run, against what.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub struct Options {
     /// Host of a running server.
     #[arg(long, default_value = "127.0.0.1")]
@@ -32,6 +32,17 @@ pub struct Options {
     /// Write neither docs/redis-suite.md nor the tables in docs/redis.md (for servers other than Torc).
     #[arg(long)]
     no_page: bool,
+}
+
+/// Runs all of the suite on three nodes, and writes no page.
+pub fn check(root: &Path) -> anyhow::Result<()> {
+    run(
+        root,
+        &Options {
+            no_page: true,
+            ..Options::default()
+        },
+    )
 }
 
 /// Runs the suite.

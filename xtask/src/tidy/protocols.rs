@@ -8,9 +8,7 @@ use crate::tidy::{Source, Violation};
 const PROTOCOLS: &[&str] = &[
     "coordinator",
     "replica",
-    "membership",
     "hints",
-    "handoff",
     "entropy",
     "raft",
     "reaping",
@@ -80,7 +78,7 @@ mod tests {
         assert_eq!(found("crates/core/src/node.rs", text), []);
         assert_eq!(found("crates/core/src/replica/merge.rs", text), []);
         let relative = "use super::super::hints::Hint;\n";
-        assert_eq!(found("crates/core/src/handoff/plan.rs", relative).len(), 1);
+        assert_eq!(found("crates/core/src/rebuild/plan.rs", relative).len(), 1);
         let shared = "use crate::entropy::{Trees, trees::Delta};\n";
         assert_eq!(
             found("crates/core/src/replica/service.rs", shared).len(),
@@ -88,6 +86,6 @@ mod tests {
             "the trees alone are shared"
         );
         let in_place = "fn a(b: crate::hints::Hint) {}\n";
-        assert_eq!(found("crates/core/src/membership.rs", in_place).len(), 1);
+        assert_eq!(found("crates/core/src/gossip.rs", in_place).len(), 1);
     }
 }

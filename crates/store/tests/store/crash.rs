@@ -120,7 +120,7 @@ fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
 /// Each kind of system call fails, or the process is killed in it: during recovery, and while segments end, are flushed and used
 /// again. Nothing is lost, and no start calls it damage. An open store goes on, unless a sync of the log fails.
 #[test]
-#[ignore = "minutes, and strace: `cargo test -p torc-store --test store -- --ignored --nocapture any_call`"]
+#[ignore = "minutes, and strace: `cargo xtask ci failing-calls`"]
 fn any_call_may_fail() {
     const KILL: &str = "signal=KILL";
     let killed = killed_after(&[10]);
