@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::bucket::Conflict;
 use crate::causality::{LwwRecord, Record, SiblingsRecord};
-use crate::id::{BucketId, NodeId, PartitionId};
+use crate::id::{BucketId, NodeId, PartitionId, Place};
 use crate::key::RecordKey;
 use crate::message::{ReadAnswer, ReadWant};
 use crate::ring::Partitions;
@@ -28,7 +28,7 @@ pub struct Merged {
     pub complete_up_to: Option<Bytes>,
     /// For a partition's head: no record of its partition and bucket has a higher clock at those who count.
     pub highest: Hlc,
-    /// What the answers say clears the partitions that they touch.
+    /// What the answers say clears the partitions that they touch, in order.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
 }
 
@@ -47,6 +47,7 @@ impl Merged {
                 merged.complete_up_to = smaller(merged.complete_up_to, answer.complete_up_to.clone());
             }
         }
+        merged.cleared.sort_unstable();
         let held = answers.iter().flat_map(|(_, answer)| &answer.records);
         let mut all: Records = held.cloned().collect();
         if answers.len() > 1 {
@@ -80,10 +81,15 @@ impl Merged {
         if self.cleared.is_empty() {
             return Hlc::ZERO;
         }
-        let place = self.partitions.place_of(key);
-        let of_key = self.cleared.iter().filter(|entry| (entry.0, entry.1) == place);
-        of_key.map(|entry| entry.2).max().unwrap_or(Hlc::ZERO)
+        highest_clear(&self.cleared, self.partitions.place_of(key))
     }
+}
+
+/// What clears a place, among clears that are in order.
+fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
+    let up_to = &clears[..clears.partition_point(|clear| (clear.0, clear.1) <= place)];
+    let of_place = up_to.last().filter(|clear| (clear.0, clear.1) == place);
+    of_place.map_or(Hlc::ZERO, |clear| clear.2)
 }
 
 /// The partitions that a read is about.
@@ -165,9 +171,7 @@ pub(super) fn holds(answer: &ReadAnswer, record: &(RecordKey, Arc<Record>), part
     if record.0.is_partition_head()
         && let Some(head) = record.1.as_lww()
     {
-        let place = partitions.place_of(&record.0);
-        let mut clears = answer.cleared.iter().filter(|clear| (clear.0, clear.1) == place);
-        return clears.any(|clear| clear.2 >= head.cleared_at);
+        return highest_clear(&answer.cleared, partitions.place_of(&record.0)) >= head.cleared_at;
     }
     let at = answer.records.binary_search_by(|held| held.0.cmp(&record.0));
     at.is_ok_and(|at| Arc::ptr_eq(&answer.records[at].1, &record.1) || answer.records[at].1 == record.1)

@@ -345,7 +345,11 @@ impl ReadRound {
     /// Sends the homes that answered what they lack; nobody waits for it.
     pub fn repair(&self, site: &mut Site) {
         let merged = self.merge(&self.answers);
-        let clears = self.clears();
+        let agree = self
+            .answers
+            .windows(2)
+            .all(|pair| pair[0].1.cleared == pair[1].1.cleared);
+        let clears = if agree { Records::new() } else { self.clears() };
         for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node)) {
             let mendable = answer.damaged.iter().filter(|key| self.may_mend(key, site));
             // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.

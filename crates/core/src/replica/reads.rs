@@ -187,8 +187,8 @@ impl Replica {
             return;
         }
         let entry = (place.0, place.1, at);
-        if !job.answer.cleared.contains(&entry) {
-            job.answer.cleared.push(entry);
+        if let Err(at) = job.answer.cleared.binary_search(&entry) {
+            job.answer.cleared.insert(at, entry);
             self.wait_if_unanswered(id, job, self.cleared.commit_of(key));
         }
     }
