@@ -73,7 +73,7 @@ pub struct Node {
     moves: Moves,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
-    /// Until the first housekeeping after this, w = 1 writes wait for a peer to confirm the ring that the disk had at the start.
+    /// Until the first housekeeping after this, the node answers nothing alone unless peers have confirmed its ring.
     doubts_ring_until: Option<Time>,
     /// The last commit that was asked for before this node heard of the newest ring.
     asked_before_ring: CommitId,
@@ -117,7 +117,7 @@ impl Node {
         let boots = Boots::new(&boot, &site);
         let members = site.places.members().iter().map(|member| member.id);
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
-        let may_be_old = boots.has_a_past() && site.places.members().len() > 1;
+        let may_be_old = site.places.members().len() > 1;
         let mut node = Self {
             replica: Replica::new(&boot.cleared, site.places.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),

@@ -29,7 +29,7 @@ impl Node {
     /// it an `Input::Request`, whose outcome is the same.
     pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl AtHand) -> Option<Outcome> {
         // A clock that jumped is judged by a step, before anything expires by it.
-        if self.site.has_jumped(now) {
+        if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
         }
         self.site.now = now;
@@ -59,7 +59,7 @@ impl Node {
         options: &Options,
         storage: &'a mut impl AtHand,
     ) -> Option<Option<&'a Value>> {
-        if self.site.has_jumped(now) {
+        if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
         }
         self.site.now = now;

@@ -81,26 +81,40 @@ impl Node {
         self.gossip.set_members(peers.into_iter(), now);
     }
 
-    /// True for a write that this node could acknowledge alone, while its ring may be that of a restored disk. It may have left the
-    /// partition long ago, and would clear the write out.
+    /// True for a command that this node could answer alone, while its ring may be an old one: that of a restored disk, or one that a
+    /// peer with such a disk has given it. It may have left the partition long ago. It would miss writes, and clear new ones out.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
-        let write = |_| match command {
+        if self.doubts_ring_until.is_none() || active(Mutant::WritesOnOldRing) {
+            return false;
+        }
+        let write = match command {
             Command::Import(import) => Some((&import.target, &import.options)),
             other => other.write(),
         };
-        let Some((target, options)) = self.doubts_ring_until.and_then(write) else {
-            return false;
+        let Some((target, options)) = write else {
+            let ring = self.ring();
+            let is_alone = |place| matches!(ring.home_slice(place), [home] if home.node == self.site.id);
+            let holds_alone = |bucket| ring.partitions().all().any(|partition| is_alone((partition, bucket)));
+            return command.bucket().is_some_and(holds_alone);
         };
         let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));
-        need.is_ok_and(|need| need.count() == 1) && !active(Mutant::WritesOnOldRing)
+        need.is_ok_and(|need| need.count() == 1)
     }
 
-    /// The doubt ends once a peer has accepted this disk or the time is up, unless a peer has named a newer ring.
+    /// The doubt ends once peers have accepted this disk or the time is up, unless a peer has named a newer ring. One peer is enough
+    /// for a disk with a past. A new disk can't tell a restored peer from a sound one, so it waits for all.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
-        let (peers, own) = (&self.site.peers, self.site.places.ring_epoch().number);
-        let is_ahead = |peer| peers.is_heard(peer) && peers.ring_number_of(peer) > own;
-        if (until <= self.site.now.time || peers.up().next().is_some()) && !peers.connected().any(is_ahead) {
+        let (peers, members) = (&self.site.peers, self.site.places.members());
+        let (is_late, own) = (until <= self.site.now.time, self.site.places.ring_epoch().number);
+        let needed = if self.boots.has_a_past() {
+            1
+        } else {
+            members.len().saturating_sub(1)
+        };
+        // A connection that has broken is soon back. A peer that stays away must not hold this node up.
+        let is_ahead = |peer| (!is_late || peers.is_heard(peer)) && peers.ring_number_of(peer) > own;
+        if (is_late || peers.up().count() >= needed) && !members.iter().any(|member| is_ahead(member.id)) {
             self.doubts_ring_until = None;
             self.begin_postponed();
         }

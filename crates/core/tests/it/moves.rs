@@ -11,7 +11,7 @@ use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
 use torc_core::storage::{Room, StoreHealth};
 
-use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, put};
+use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, get, put};
 
 const STRICT: Options = Options {
     read: None,
@@ -329,4 +329,35 @@ fn a_move_is_slower_while_the_giver_has_clients() {
         (4 * idle_ms..10 * idle_ms).contains(&busy_ms),
         "{idle_ms} and {busy_ms} ms"
     );
+}
+
+/// Seed 1000020210. A wiped node got its ring from a peer on a restored disk, and was the only home by that ring. It answered a strict
+/// read with nothing, and acknowledged a write that it then cleared out.
+#[test]
+fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
+    let bucket = Bucket {
+        n: 1,
+        ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
+    };
+    let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
+    let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k");
+    let (wiped, home, old) = (homes[0], stand_ins[0], cluster.newest().page());
+    cluster.decide(goal(&[home]));
+    cluster.come_to_rest();
+    cluster.put(home, DEFAULT, "k", "v", None);
+
+    cluster.cut(wiped);
+    cluster.start(wiped, &old.log_of(wiped, 7));
+    assert_eq!(cluster.ask_now(wiped, &get(DEFAULT, "k", STRICT)), None);
+    let read = cluster.begin(wiped, get(DEFAULT, "k", STRICT));
+    let write = cluster.begin(wiped, put(DEFAULT, "new", "v", None, STRICT));
+    cluster.run_for_ms(200);
+    cluster.mend();
+    cluster.run_for_ms(3_000);
+    let outcomes = [read, write].map(|request| cluster.outcome(request));
+    assert!(
+        matches!(&outcomes, [Some(Outcome::Found(found)), Some(Outcome::Written(_))] if found.siblings.len() == 1),
+        "{outcomes:?}"
+    );
+    assert_eq!(cluster.get(home, DEFAULT, "new").siblings.len(), 1);
 }
