@@ -16,6 +16,14 @@ impl Key {
             None => places::least(size, &self.homes, dcs),
         }
     }
+
+    /// Its homes by the ring on which a host acts.
+    #[must_use]
+    pub fn homes_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
+        let ring = world.hosts[host].node.as_ref()?.ring();
+        let part = ring.part(ring.partitions().place_of(&self.name))?;
+        Some(part.readers().iter().map(|node| world.index_of(*node)).collect())
+    }
 }
 
 impl History {

@@ -23,7 +23,12 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
         return Ok(());
     }
     let dcs = world.scenario.dcs;
-    let asks = places::asks(put.size, &key.homes, asked, dcs);
+    // Any home that took part would have refused an old ring. Without one, nobody can tell a node that the key has more homes now.
+    let is_without_homes = !put.strict && !key.homes.iter().any(|home| held(*home));
+    let known = key
+        .homes_known_to(asked, world)
+        .filter(|known| is_without_homes && known.len() < key.homes.len());
+    let asks = places::asks(put.size, known.as_ref().unwrap_or(&key.homes), asked, dcs);
     if asks.is_empty() {
         let what = format!(
             "put {id} of {:?} was acknowledged by host {asked}, where no copy is",

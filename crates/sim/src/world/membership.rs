@@ -102,6 +102,10 @@ impl World {
             Admission::Known(known) if known == id => {
                 let log = page.log_of(id, self.chance.draw());
                 self.hosts[host].disk.begin_log(log);
+                // It has the ring of a restored disk, and nobody runs who knows better. Clients keep away, as they do from that disk.
+                if self.hosts[asked].is_closed && !self.is_ring_known_beside(host) {
+                    self.hosts[host].ring_awaited = self.hosts[asked].ring_awaited;
+                }
                 return true;
             }
             Admission::New(command) => self.step(asked, Input::Propose(Box::new(command))),

@@ -161,6 +161,26 @@ fn only_clocks_of_members_make_a_majority() {
     is_clean(1_000_004_232);
 }
 
+/// A stand-in stood still while a bucket went from one copy to two. It woke up, reached no home, and acknowledged a put alone: that
+/// was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
+#[test]
+fn a_stand_in_that_reaches_no_home_counts_by_the_ring_that_it_knows() {
+    [2488, 1_000_023_549].into_iter().for_each(is_clean);
+}
+
+/// A wiped node got an old ring from a restored peer. It was the only home by that ring, and answered a strict read with nothing.
+#[test]
+fn an_empty_node_doubts_the_ring_that_it_was_given() {
+    is_clean(1_000_020_210);
+}
+
+/// Of three nodes one was restored, one was wiped and one was down. Nothing could tell the first two that their ring was old.
+/// That is a limit of `docs/cluster-group.md`, so clients keep away from both until the third is back.
+#[test]
+fn clients_keep_away_from_nodes_that_nobody_can_give_the_newest_ring() {
+    is_clean(1_000_022_884);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
