@@ -68,8 +68,11 @@ impl Run {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();
         loop {
-            let host = self.decisions_chance.index(hosts);
-            self.propose(host, 0, LAST);
+            let drawn = self.decisions_chance.index(hosts);
+            let running = (drawn..hosts)
+                .chain(0..drawn)
+                .find(|host| self.world.cluster_at(*host).is_some());
+            self.propose(running.unwrap_or(drawn), 0, LAST);
             self.go_on_for(2_000_000)?;
             let known: Vec<Option<&Cluster>> = self
                 .world

@@ -72,7 +72,7 @@ pub struct Key {
     pub lookup: Lookup,
     /// When a home last lost something of it.
     pub lost_at_us: Option<u64>,
-    /// Copies that hosts have cleared out because they were no homes, and when.
+    /// Copies that hosts have cleared out because they were no homes, or kept them for a home that was removed; and when.
     pub cleared_out: Vec<(u64, Arc<Record>)>,
     /// Client request ids used so far.
     pub request_ids: usize,

@@ -329,6 +329,13 @@ impl Run {
             Happening::Delivered(host, hint) => {
                 hints::check_delivered(&self.history, host, &hint, &self.world)?;
                 self.history.on_hint_gone(&hint.key, &self.world);
+                if let Some(key) = self.history.key_of(&hint.key)
+                    && self.world.is_removed(self.world.index_of(hint.home))
+                {
+                    self.history.keys[key]
+                        .cleared_out
+                        .push((self.world.now_us, hint.record));
+                }
                 Ok(())
             }
             Happening::Lost {

@@ -42,7 +42,16 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
         // By data centre, who stands in counts for a home of its own alone.
         let stand_ins = history.keepers_for(id, world, |home| is_there(&home));
         let stand_ins = stand_ins.filter(|host| !put.strict && is_there(host));
-        let holders = homes + stand_ins.count();
+        // A batch is answered when its last part ends. By then a stand-in for a removed home may have handed the put to the others.
+        let removed = key
+            .homes
+            .iter()
+            .filter(|home| !put.strict && is_there(home) && world.is_removed(**home));
+        let handed_over = key
+            .cleared_out
+            .iter()
+            .filter(|copy| copy.0 >= put.started_us && history.holds(id, Some(&copy.1)));
+        let holders = homes + stand_ins.count() + removed.count().min(handed_over.count());
         if holders < usize::from(count) {
             return Violation::new(
                 "acknowledged",

@@ -93,6 +93,11 @@ impl World {
             return false;
         };
         let (page, id) = (node.page(), self.hosts[host].id);
+        // As the docs say, an operator starts a wiped member only while a node runs that knows the newest ring.
+        let is_moving = self.scenario.ring.is_some() && self.now_us < self.scenario.hostile_us;
+        if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
+            return false;
+        }
         let own = page
             .cluster
             .member(id)
@@ -102,10 +107,6 @@ impl World {
             Admission::Known(known) if known == id => {
                 let log = page.log_of(id, self.chance.draw());
                 self.hosts[host].disk.begin_log(log);
-                // It has the ring of a restored disk, and nobody runs who knows better. Clients keep away, as they do from that disk.
-                if self.hosts[asked].is_closed && !self.is_ring_known_beside(host) {
-                    self.hosts[host].ring_awaited = self.hosts[asked].ring_awaited;
-                }
                 return true;
             }
             Admission::New(command) => self.step(asked, Input::Propose(Box::new(command))),

@@ -174,11 +174,24 @@ fn an_empty_node_doubts_the_ring_that_it_was_given() {
     is_clean(1_000_020_210);
 }
 
-/// Of three nodes one was restored, one was wiped and one was down. Nothing could tell the first two that their ring was old.
-/// That is a limit of `docs/cluster-group.md`, so clients keep away from both until the third is back.
+/// A wiped node got an old ring from a node that was restored, or had been down. All that knew better were down, so the two served
+/// a partition that had moved. That is a limit (`docs/cluster-group.md`), and the simulator's operator now follows the advice there.
 #[test]
-fn clients_keep_away_from_nodes_that_nobody_can_give_the_newest_ring() {
-    is_clean(1_000_022_884);
+fn a_wiped_node_starts_after_one_that_knows_the_newest_ring() {
+    [1_000_022_884, 1_000_035_209].into_iter().for_each(is_clean);
+}
+
+/// Two nodes held a put, one of them for a removed home. That one handed it over while another part of the batch timed out.
+/// The checker counted five seconds late.
+#[test]
+fn a_stand_in_for_a_removed_home_counts_after_it_has_handed_over() {
+    is_clean(1_000_025_577);
+}
+
+/// One host of seven was left, and thirty draws of the simulator never asked it for the last decision.
+#[test]
+fn the_last_decision_is_asked_of_a_running_node() {
+    is_clean(1_000_030_266);
 }
 
 #[test]
