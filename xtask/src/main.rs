@@ -11,6 +11,7 @@ mod packages;
 mod redis_suite;
 mod server;
 mod simulator;
+mod svg;
 mod tidy;
 
 use std::path::{Path, PathBuf};

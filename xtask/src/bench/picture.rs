@@ -1,9 +1,7 @@
-//! A minute in which a node is killed and returns, as SVG: small enough for a page, and readable on a light and on a dark
-//! one, since it has no background and only colours that stand out from both.
-
-use std::fmt::Write;
+//! A minute in which a node is killed and returns, as a picture that is small enough for a page.
 
 use super::failover::Failover;
+use crate::svg::{BLUE, GREY, RED, Svg};
 
 const WIDTH: f64 = 800.0;
 const HEIGHT: f64 = 250.0;
@@ -11,10 +9,6 @@ const LEFT: f64 = 60.0;
 const RIGHT: f64 = 785.0;
 const TOP: f64 = 48.0;
 const BOTTOM: f64 = 205.0;
-
-const TEXT: &str = "#808890";
-const DONE: &str = "#2f8fd0";
-const FAILED: &str = "#e05a3a";
 
 /// The whole picture.
 pub fn draw(failover: &Failover) -> String {
@@ -37,73 +31,28 @@ pub fn draw(failover: &Failover) -> String {
     let x = |second: f64| LEFT + (RIGHT - LEFT) * second / seconds;
     let y = |value: f64| BOTTOM - (BOTTOM - TOP) * value / most;
 
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" width=\"{WIDTH}\" height=\"{HEIGHT}\" \
-         font-family=\"system-ui, sans-serif\" font-size=\"13\" fill=\"{TEXT}\">\n<title>{}</title>\n",
-        failover.sentence()
-    );
-    let away = (x(failover.killed_at), x(failover.started_at));
-    let _ = writeln!(
-        svg,
-        "<rect x=\"{:.1}\" y=\"{TOP}\" width=\"{:.1}\" height=\"{}\" fill=\"{TEXT}\" fill-opacity=\"0.15\"/>",
-        away.0,
-        away.1 - away.0,
-        BOTTOM - TOP
-    );
-    let mut text = |x: f64, y: f64, anchor: &str, colour: &str, content: &str| {
-        let _ = writeln!(
-            svg,
-            "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\" fill=\"{colour}\">{content}</text>"
-        );
-    };
-    text(
-        (away.0 + away.1) / 2.0,
-        (TOP + BOTTOM) / 2.0,
-        "middle",
-        TEXT,
-        "one of three nodes is dead",
-    );
-    text(
-        LEFT,
-        20.0,
-        "start",
-        DONE,
-        &format!("operations done each second: {} in all", done.iter().sum::<f64>()),
-    );
-    text(
-        RIGHT,
-        20.0,
-        "end",
-        FAILED,
-        &format!("failed: {} in all", failed.iter().sum::<f64>()),
-    );
+    let mut svg = Svg::new(WIDTH, HEIGHT, &failover.sentence());
+    let (killed, started) = (x(failover.killed_at), x(failover.started_at));
+    let away = "one of three nodes is dead";
+    svg.band(killed..started, TOP..BOTTOM, 0.15, away);
+    svg.text(killed.midpoint(started), TOP.midpoint(BOTTOM), "middle", GREY, away);
     for value in [0.0, failover.rate as f64] {
-        text(LEFT - 8.0, y(value) + 4.0, "end", TEXT, &value.to_string());
+        svg.text(LEFT - 8.0, y(value) + 4.0, "end", GREY, &value.to_string());
     }
     for second in (0..=seconds as u32).step_by(10) {
-        text(
-            x(f64::from(second)),
-            BOTTOM + 20.0,
-            "middle",
-            TEXT,
-            &format!("{second} s"),
-        );
+        svg.text(x(second.into()), BOTTOM + 20.0, "middle", GREY, &format!("{second} s"));
     }
-    let _ = writeln!(svg, "<path d=\"M{LEFT} {BOTTOM}H{RIGHT}\" stroke=\"{TEXT}\"/>");
-    for (values, colour) in [(&done, DONE), (&failed, FAILED)] {
-        let points: Vec<String> = values
-            .iter()
-            .enumerate()
-            .map(|(at, &value)| format!("{:.1},{:.1}", x(at as f64 + 0.5), y(value)))
-            .collect();
-        let _ = writeln!(
-            svg,
-            "<polyline points=\"{}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\" stroke-linejoin=\"round\"/>",
-            points.join(" ")
-        );
+    svg.line(GREY, [(LEFT, BOTTOM), (RIGHT, BOTTOM)]);
+    for (name, values, colour, edge, anchor) in [
+        ("operations done each second", done, BLUE, LEFT, "start"),
+        ("failed", failed, RED, RIGHT, "end"),
+    ] {
+        let sum: f64 = values.iter().sum();
+        svg.text(edge, 20.0, anchor, colour, &format!("{name}: {sum} in all"));
+        let point = |(second, value)| (x(second as f64 + 0.5), y(value));
+        svg.line(colour, values.into_iter().enumerate().map(point));
     }
-    svg.push_str("</svg>\n");
-    svg
+    svg.finish()
 }
 
 #[cfg(test)]
@@ -124,14 +73,9 @@ mod tests {
                 failed: [vec![0; 80], vec![3], vec![0; 159]].concat(),
             },
         });
-        let points = svg
-            .split("points=\"")
-            .skip(1)
-            .map(|rest| rest.split('"').next().unwrap_or_default());
-        assert_eq!(
-            points.map(|points| points.split(' ').count()).collect::<Vec<_>>(),
-            [60, 60]
-        );
+        let lines = svg.lines().filter(|line| line.starts_with("<polyline"));
+        let points: Vec<_> = lines.map(|line| line.matches(',').count()).collect();
+        assert_eq!(points, [2, 60, 60], "the axis, what was done, and what failed");
         assert!(svg.contains("6000 in all") && svg.contains("failed: 3 in all"), "{svg}");
     }
 }

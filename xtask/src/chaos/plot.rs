@@ -1,170 +1,82 @@
 //! The run as a picture: four panels over the same time, troubles as bands behind them.
 
-use std::fmt::Write;
-
 use super::report::Report;
 use super::sample::Sample;
+use crate::svg::{BLUE, GREY, RED, Svg};
 
 const WIDTH: f64 = 1_200.0;
 const LEFT: f64 = 80.0;
 const RIGHT: f64 = 1_180.0;
-const TOP: f64 = 70.0;
+const TOP: f64 = 80.0;
 const PANEL_HEIGHT: f64 = 150.0;
 const PANEL_GAP: f64 = 40.0;
 /// Points of a line: one for every two pixels. Each is the mean of its seconds.
 const POINTS_MAX: usize = 600;
 
-/// A line of a panel.
-struct Line {
-    name: &'static str,
-    /// From Okabe and Ito, told apart by colour-blind eyes too.
-    colour: &'static str,
-    of: fn(&Sample) -> f64,
-}
+/// A line's name, and its value in a second.
+type Line = (&'static str, fn(&Sample) -> u64);
 
-const PANELS: [(&str, &[Line]); 4] = [
-    (
-        "operations and errors, 1/s",
-        &[
-            Line {
-                name: "operations",
-                colour: "#0072b2",
-                of: |sample| sample.operations as f64,
-            },
-            Line {
-                name: "errors",
-                colour: "#d55e00",
-                of: |sample| sample.errors as f64,
-            },
-        ],
-    ),
-    (
-        "writes by stand-ins and reads of siblings, 1/s",
-        &[
-            Line {
-                name: "by stand-ins",
-                colour: "#009e73",
-                of: |sample| sample.sloppy as f64,
-            },
-            Line {
-                name: "siblings",
-                colour: "#cc79a7",
-                of: |sample| sample.siblings as f64,
-            },
-        ],
-    ),
-    (
-        "hints waiting, records repaired per second",
-        &[
-            Line {
-                name: "hints",
-                colour: "#e69f00",
-                of: |sample| sample.hints as f64,
-            },
-            Line {
-                name: "repairs",
-                colour: "#56b4e9",
-                of: |sample| sample.repairs as f64,
-            },
-        ],
-    ),
-    (
-        "memory, MiB",
-        &[
-            Line {
-                name: "all nodes",
-                colour: "#0072b2",
-                of: |sample| sample.memory_bytes as f64 / 1_048_576.0,
-            },
-            Line {
-                name: "largest node",
-                colour: "#d55e00",
-                of: |sample| sample.memory_bytes_max as f64 / 1_048_576.0,
-            },
-        ],
-    ),
+const PANELS: [[Line; 2]; 4] = [
+    [
+        ("operations a second", |sample| sample.operations),
+        ("errors a second", |sample| sample.errors),
+    ],
+    [
+        ("writes by stand-ins a second", |sample| sample.sloppy),
+        ("reads of siblings a second", |sample| sample.siblings),
+    ],
+    [
+        ("hints that wait", |sample| sample.hints),
+        ("records repaired a second", |sample| sample.repairs),
+    ],
+    [
+        ("MiB of memory, all nodes", |sample| sample.memory_bytes >> 20),
+        ("the largest node", |sample| sample.memory_bytes_max >> 20),
+    ],
 ];
 
 /// The whole picture, as SVG.
 pub fn draw(report: &Report) -> String {
-    let height = TOP + PANELS.len() as f64 * (PANEL_HEIGHT + PANEL_GAP) + 20.0;
+    let top_of = |panel: usize| TOP + panel as f64 * (PANEL_HEIGHT + PANEL_GAP);
+    let height = top_of(PANELS.len());
     let end_s = report.samples.last().map_or(1.0, |sample| sample.at_s.max(1.0));
     let x = |at_s: f64| LEFT + (RIGHT - LEFT) * (at_s / end_s).clamp(0.0, 1.0);
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" width=\"{WIDTH}\" height=\"{height}\" font-family=\"system-ui, sans-serif\" font-size=\"12\" fill=\"#222\">\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n"
-    );
-    let _ = writeln!(
-        svg,
-        "<text x=\"{LEFT}\" y=\"28\" font-size=\"18\" font-weight=\"600\">Chaos: {:.0} minutes, {} operations, {} troubles, {} broken promises</text>",
+    let title = format!(
+        "Chaos: {:.0} minutes, {} operations, {} troubles, {} broken promises",
         report.seconds / 60.0,
         report.reads + report.writes,
         report.troubles.len(),
         report.broken_promises
     );
-    let _ = writeln!(
-        svg,
-        "<text x=\"{LEFT}\" y=\"48\" fill=\"#555\">Grey: a trouble lasts; light grey: until all nodes are ready again. Point at a band to see which.</text>"
-    );
-    let bottom = height - 20.0 - PANEL_GAP;
+    let legend = "Grey: a trouble lasts; faint grey: until all nodes are ready again. Point at a band to see which.";
+    let mut svg = Svg::new(WIDTH, height, &title);
+    svg.text(LEFT, 24.0, "start", GREY, &title);
+    svg.text(LEFT, 44.0, "start", GREY, legend);
     for mark in &report.troubles {
-        for (from, to, colour) in [
-            (mark.began_s, mark.ended_s, "#ccc"),
-            (mark.ended_s, mark.whole_s, "#eee"),
-        ] {
-            let _ = writeln!(
-                svg,
-                "<rect x=\"{:.1}\" y=\"{TOP}\" width=\"{:.1}\" height=\"{:.1}\" fill=\"{colour}\"><title>{:.0} s: {}</title></rect>",
-                x(from),
-                (x(to) - x(from)).max(0.5),
-                bottom - TOP,
-                mark.began_s,
-                mark.what.replace('&', "and").replace('<', " ")
-            );
-        }
+        let what = format!("{:.0} s: {}", mark.began_s, mark.what);
+        svg.band(x(mark.began_s)..x(mark.ended_s), TOP..height - PANEL_GAP, 0.3, &what);
+        svg.band(x(mark.ended_s)..x(mark.whole_s), TOP..height - PANEL_GAP, 0.1, &what);
     }
-    for (number, (title, lines)) in PANELS.iter().enumerate() {
-        let top = TOP + number as f64 * (PANEL_HEIGHT + PANEL_GAP);
-        panel(&mut svg, top, title, lines, &report.samples, &x);
+    for (number, lines) in PANELS.into_iter().enumerate() {
+        panel(&mut svg, top_of(number), lines, &report.samples, x);
     }
-    svg.push_str("</svg>\n");
-    svg
+    svg.finish()
 }
 
-fn panel(svg: &mut String, top: f64, title: &str, lines: &[Line], samples: &[Sample], x: &impl Fn(f64) -> f64) {
-    let values = || {
-        samples
-            .iter()
-            .flat_map(|sample| lines.iter().map(move |line| (line.of)(sample)))
-    };
-    let high = values().fold(1.0, f64::max);
-    let _ = writeln!(
-        svg,
-        "<rect x=\"{LEFT}\" y=\"{top}\" width=\"{}\" height=\"{PANEL_HEIGHT}\" fill=\"none\" stroke=\"#888\"/>\n<text x=\"{LEFT}\" y=\"{}\">{title}</text>\n<text x=\"{}\" y=\"{}\" text-anchor=\"end\">{high:.0}</text>\n<text x=\"{}\" y=\"{}\" text-anchor=\"end\">0</text>",
-        RIGHT - LEFT,
-        top - 6.0,
-        LEFT - 6.0,
-        top + 10.0,
-        LEFT - 6.0,
-        top + PANEL_HEIGHT
-    );
-    for (number, line) in lines.iter().enumerate() {
-        let points: Vec<String> = samples
-            .chunks(samples.len().div_ceil(POINTS_MAX).max(1))
-            .map(|samples| {
-                let mean = |of: &dyn Fn(&Sample) -> f64| samples.iter().map(of).sum::<f64>() / samples.len() as f64;
-                let y = top + PANEL_HEIGHT * (1.0 - mean(&line.of) / high);
-                format!("{:.1},{y:.1}", x(mean(&|sample| sample.at_s)))
-            })
-            .collect();
-        let _ = writeln!(
-            svg,
-            "<polyline points=\"{}\" fill=\"none\" stroke=\"{}\" stroke-width=\"1.5\"/>\n<text x=\"{}\" y=\"{}\" text-anchor=\"end\" fill=\"{}\">{}</text>",
-            points.join(" "),
-            line.colour,
-            RIGHT - 10.0 - 110.0 * number as f64,
-            top - 6.0,
-            line.colour,
-            line.name
-        );
+fn panel(svg: &mut Svg, top: f64, lines: [Line; 2], samples: &[Sample], x: impl Fn(f64) -> f64) {
+    let values = lines.iter().flat_map(|(_, of)| samples.iter().map(of));
+    let (high, bottom) = (values.fold(1, u64::max), top + PANEL_HEIGHT);
+    svg.line(GREY, [(LEFT, top), (LEFT, bottom), (RIGHT, bottom)]);
+    svg.text(LEFT - 6.0, top + 10.0, "end", GREY, &high.to_string());
+    svg.text(LEFT - 6.0, bottom, "end", GREY, "0");
+    for ((name, of), colour, edge, anchor) in [(lines[0], BLUE, LEFT, "start"), (lines[1], RED, RIGHT, "end")] {
+        let point = |samples: &[Sample]| {
+            let at_s = samples.iter().map(|sample| sample.at_s).sum::<f64>() / samples.len() as f64;
+            let value = samples.iter().map(of).sum::<u64>() as f64 / samples.len() as f64;
+            (x(at_s), bottom - PANEL_HEIGHT * value / high as f64)
+        };
+        let seconds_a_point = samples.len().div_ceil(POINTS_MAX).max(1);
+        svg.line(colour, samples.chunks(seconds_a_point).map(point));
+        svg.text(edge, top - 6.0, anchor, colour, name);
     }
 }
