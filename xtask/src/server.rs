@@ -1,5 +1,6 @@
 //! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when dropped.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -170,11 +171,8 @@ impl Server {
 
     /// Starts it again, as a person would.
     pub fn start_node(&mut self, index: usize) -> anyhow::Result<()> {
-        let folder = self.folder.join(format!("n{}", index + 1));
-        let mut command = Command::new(&self.program);
-        command.arg("serve").arg("--config").arg(folder.join("torc.toml"));
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        let child = children::start(&mut command, "torc serve")?;
+        let config = self.folder.join(format!("n{}/torc.toml", index + 1));
+        let child = children::start(&mut serve(&self.program, &config)?, "torc serve")?;
         self.pids[index] = child.id();
         self.children.push(child);
         Ok(())
@@ -221,7 +219,7 @@ impl Server {
             .args(["--appendfsync", self.durability.redis()])
             .arg("--dir")
             .arg(folder);
-        self.add(&mut command, folder, "redis-server", port)
+        self.add(logged(&mut command, &folder.join("redis.log"))?, "redis-server", port)
     }
 
     fn launch_etcd(&mut self) -> anyhow::Result<()> {
@@ -236,7 +234,7 @@ impl Server {
                 .args(["--name", &name, "--initial-cluster", &members])
                 .args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients])
                 .args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
-            self.add(&mut command, &folder, "etcd", port)?;
+            self.add(logged(&mut command, &folder.join("etcd.log"))?, "etcd", port)?;
         }
         Ok(())
     }
@@ -244,18 +242,10 @@ impl Server {
     fn launch_torc(&mut self, more: &str) -> anyhow::Result<()> {
         let config = self.folder.join("torc.toml");
         std::fs::write(&config, torc_config(&self.folder.join("n1"), self.base_port, more))?;
-        let mut command = Command::new(&self.program);
-        command.arg("serve").arg("--config").arg(&config);
-        let (folder, port) = (self.folder.clone(), self.base_port + 3);
-        self.add(&mut command, &folder, "torc serve", port)
+        self.add(&mut serve(&self.program, &config)?, "torc serve", self.base_port + 3)
     }
 
-    fn add(&mut self, command: &mut Command, folder: &Path, name: &str, port: u16) -> anyhow::Result<()> {
-        let log = std::fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(folder.join("server.log"))?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    fn add(&mut self, command: &mut Command, name: &str, port: u16) -> anyhow::Result<()> {
         let child = children::start(command, name)?;
         self.pids.push(child.id());
         self.children.push(child);
@@ -265,25 +255,12 @@ impl Server {
 
     fn launch_torc_dev(&mut self) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
-        command
-            .args([
-                "dev",
-                "--nodes",
-                "3",
-                "--base-port",
-                &self.base_port.to_string(),
-                "--dir",
-            ])
+        logged(&mut command, &self.folder.join("dev.log"))?
+            .args(["dev", "--nodes", "3", "--base-port", &self.base_port.to_string()])
+            .arg("--dir")
             .arg(&self.folder)
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"));
-        let log = std::fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.folder.join("dev.log"))?;
-        let mut child = children::start(
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log),
-            "torc dev",
-        )?;
+        let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
         let stdout = child.stdout.take().context("torc dev has a stdout")?;
         // Kept first, so that a cluster that never gets ready is ended too.
         self.children.push(child);
@@ -356,6 +333,20 @@ impl Drop for Server {
             children::end_group(child);
         }
     }
+}
+
+/// `torc serve` that ends with this task. Its log is beside its configuration.
+pub fn serve(program: &Path, config: &Path) -> anyhow::Result<Command> {
+    let mut command = Command::new(program);
+    command.args(["serve", "--exit-with-parent", "--config"]).arg(config);
+    logged(&mut command, &config.with_extension("log"))?.stdin(Stdio::piped());
+    Ok(command)
+}
+
+/// All that the program says is added to a file.
+fn logged<'a>(command: &'a mut Command, log: &Path) -> anyhow::Result<&'a mut Command> {
+    let log = File::options().create(true).append(true).open(log)?;
+    Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
 }
 
 /// The configuration of a node that is called as its folder; `more` are lines of it.

@@ -1,9 +1,8 @@
 //! One node: a process of `torc` with a directory and a log of its own.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -105,20 +104,11 @@ impl Node {
     }
 
     pub fn start_with_clock(&self, clock_offset_ms: i64) -> anyhow::Result<()> {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.config.with_extension("log"))?;
-        let mut command = Command::new(&self.program);
+        let mut command = server::serve(&self.program, &self.config)?;
         command
-            .args(["serve", "--exit-with-parent", "--config"])
-            .arg(&self.config)
             // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
             .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))
-            .env("TORC_CLOCK_OFFSET_MS", clock_offset_ms.to_string())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log);
+            .env("TORC_CLOCK_OFFSET_MS", clock_offset_ms.to_string());
         let child = children::start(&mut command, "torc serve")?;
         *self.process.lock().expect("no holder panics") = Some(child);
         Ok(())
