@@ -7,11 +7,11 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal};
 
 /// Runs a program to its end with our own output; an error names the program and how it ended.
@@ -83,6 +83,13 @@ pub fn start(command: &mut Command, name: &str) -> anyhow::Result<Child> {
         .with_context(|| format!("cannot start `{name}`"))
 }
 
+/// Sends a signal to a child, unless it has ended.
+pub fn signal(child: &mut Child, signal: Signal) {
+    if matches!(child.try_wait(), Ok(None)) {
+        let _ = rustix::process::kill_process(Pid::from_child(child), signal);
+    }
+}
+
 /// Ends a child and its whole process group at once.
 pub fn end_group(child: &mut Child) {
     if let Some(group) = Pid::from_raw(child.id().cast_signed()) {
@@ -93,22 +100,20 @@ pub fn end_group(child: &mut Child) {
 }
 
 /// Waits for the end, but not for ever; what the program leaves in its group is ended either way.
-fn finish(child: &mut Child, name: &str, time_max: Duration) -> anyhow::Result<()> {
+pub fn await_end(child: &mut Child, name: &str, time_max: Duration) -> anyhow::Result<ExitStatus> {
     let started = Instant::now();
-    loop {
-        if let Some(status) = child.try_wait()? {
-            end_group(child);
-            if !status.success() {
-                bail!("`{name}` failed: {status}");
-            }
-            return Ok(());
-        }
-        if started.elapsed() > time_max {
-            end_group(child);
-            bail!("`{name}` took longer than {} s and was ended", time_max.as_secs());
-        }
+    while child.try_wait()?.is_none() && started.elapsed() < time_max {
         std::thread::sleep(Duration::from_millis(20));
     }
+    let status = child.try_wait()?;
+    end_group(child);
+    status.with_context(|| format!("`{name}` took longer than {} s and was ended", time_max.as_secs()))
+}
+
+fn finish(child: &mut Child, name: &str, time_max: Duration) -> anyhow::Result<()> {
+    let status = await_end(child, name, time_max)?;
+    ensure!(status.success(), "`{name}` failed: {status}");
+    Ok(())
 }
 
 fn describe(command: &Command) -> String {

@@ -320,17 +320,11 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        for child in &self.children {
-            if let Some(pid) = Pid::from_raw(child.id().cast_signed()) {
-                let _ = rustix::process::kill_process(pid, Signal::TERM);
-            }
-        }
-        let asked = Instant::now();
         for child in &mut self.children {
-            while asked.elapsed() < STOP_TIME_MAX && matches!(child.try_wait(), Ok(None)) {
-                std::thread::sleep(Duration::from_millis(20));
-            }
-            children::end_group(child);
+            children::signal(child, Signal::TERM);
+        }
+        for child in &mut self.children {
+            let _ = children::await_end(child, "the server", STOP_TIME_MAX);
         }
     }
 }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{bail, ensure};
-use rustix::process::{Pid, Signal};
+use anyhow::{Context, bail, ensure};
+use rustix::process::Signal;
 use serde_json::Value;
 
 use super::cluster::View;
@@ -190,11 +190,8 @@ impl Node {
     }
 
     pub fn signal(&self, signal: Signal) {
-        if let Some(child) = &mut *self.process.lock().expect("no holder panics")
-            && matches!(child.try_wait(), Ok(None))
-            && let Some(pid) = Pid::from_raw(child.id().cast_signed())
-        {
-            let _ = rustix::process::kill_process(pid, signal);
+        if let Some(child) = &mut *self.process.lock().expect("no holder panics") {
+            children::signal(child, signal);
         }
     }
 
@@ -211,26 +208,11 @@ impl Node {
         let Some(mut child) = self.process.lock().expect("no holder panics").take() else {
             return Ok(());
         };
-        let stdin = child.stdin.take();
-        let asked = Instant::now();
-        loop {
-            if let Some(status) = child.try_wait()? {
-                drop(stdin);
-                if !status.success() && self.standing() == Standing::Member {
-                    bail!("{} ended with {status}: {}", self.name, self.last_words());
-                }
-                return Ok(());
-            }
-            if asked.elapsed() > STOP_TIME_MAX {
-                children::end_group(&mut child);
-                bail!(
-                    "{} had not ended {} s after SIGTERM",
-                    self.name,
-                    STOP_TIME_MAX.as_secs()
-                );
-            }
-            std::thread::sleep(Duration::from_millis(20));
+        let status = children::await_end(&mut child, &self.name, STOP_TIME_MAX).context("after SIGTERM")?;
+        if !status.success() && self.standing() == Standing::Member {
+            bail!("{} ended with {status}: {}", self.name, self.last_words());
         }
+        Ok(())
     }
 
     /// Resident memory in bytes; 0 while it is down.
