@@ -14,6 +14,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal};
 
+/// The cargo that has started this task, in the project's root.
+pub fn cargo(root: &Path) -> Command {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.current_dir(root);
+    command
+}
+
 /// Runs a program to its end with our own output; an error names the program and how it ended.
 pub fn run(command: &mut Command, time_max: Duration) -> anyhow::Result<()> {
     let name = describe(command);

@@ -114,10 +114,8 @@ pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
 }
 
 fn build_with(root: &Path, profile: &str) -> anyhow::Result<()> {
-    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    build
-        .current_dir(root)
-        .args(["build", "--profile", profile, "--locked", "--package", "torc"]);
+    let mut build = children::cargo(root);
+    build.args(["build", "--profile", profile, "--locked", "--package", "torc"]);
     children::run(&mut build, BUILD_TIME_MAX)
 }
 

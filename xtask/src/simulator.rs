@@ -26,8 +26,8 @@ pub fn run(root: &Path, job: Job, arguments: &[String], time_max: Duration) -> a
 }
 
 fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.current_dir(root).args([
+    let mut command = children::cargo(root);
+    command.args([
         "run",
         "--quiet",
         "--locked",

@@ -9,6 +9,7 @@ use anyhow::Context;
 
 use super::programs::{Kind, Program};
 use super::{Round, clients, testing};
+use crate::children::cargo;
 use crate::simulator::Job;
 use crate::{children, packages, simulator, tidy};
 
@@ -82,12 +83,6 @@ pub const AFTER_AN_EDIT: &[Step] = &[
 ];
 
 const TESTS: &[&str] = &["test", "--workspace", "--locked"];
-
-fn cargo(root: &Path) -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.current_dir(root);
-    command
-}
 
 /// Runs cargo beside another step: its words would be mixed with the other's.
 fn cargo_aside(root: &Path, name: &str, command: &mut Command) -> anyhow::Result<()> {

@@ -62,10 +62,8 @@ pub struct Notes {
 
 /// Builds the judge, and says where it is.
 pub fn build_judge(root: &Path) -> anyhow::Result<PathBuf> {
-    let mut build = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    build
-        .current_dir(root)
-        .args(["build", "--locked", "--manifest-path", "xtask/judge/Cargo.toml"]);
+    let mut build = children::cargo(root);
+    build.args(["build", "--locked", "--manifest-path", "xtask/judge/Cargo.toml"]);
     children::run(build.args(["--target-dir", "target/judge"]), JUDGE_TIME_MAX)?;
     Ok(root.join("target/judge/debug/torc-judge"))
 }
