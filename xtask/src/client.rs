@@ -1,5 +1,6 @@
 //! A client that talks HTTP to whichever node it is told to, and names what went wrong.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -72,6 +73,11 @@ impl Client {
         Ok(serde_json::from_str(&answer.body).unwrap_or_default())
     }
 
+    /// A node's metrics, each summed over its labels; none if it does not answer.
+    pub fn metrics(&self, url: &str) -> BTreeMap<String, f64> {
+        self.get(url).map(|answer| sums(&answer.body)).unwrap_or_default()
+    }
+
     /// # Errors
     /// The kind of transport failure: the request may or may not have been carried out.
     pub fn get(&self, url: &str) -> Result<Answer, String> {
@@ -96,17 +102,6 @@ impl Client {
             request = request.header("torc-context", context);
         }
         read(request.call())
-    }
-
-    /// # Errors
-    /// As [`Self::get`].
-    pub fn post(&self, url: &str, body: &str) -> Result<Answer, String> {
-        read(
-            self.agent
-                .post(url)
-                .header("content-type", "application/json")
-                .send(body),
-        )
     }
 }
 
@@ -138,5 +133,24 @@ fn kind_of(error: &ureq::Error) -> String {
         ureq::Error::Io(error) => format!("connection: {}", error.kind()),
         ureq::Error::ConnectionFailed => "connection: failed".to_owned(),
         _ => "connection: other".to_owned(),
+    }
+}
+
+fn sums(metrics: &str) -> BTreeMap<String, f64> {
+    let mut sums = BTreeMap::new();
+    let lines = metrics.lines().filter(|line| !line.starts_with('#'));
+    for (series, value) in lines.filter_map(|line| line.rsplit_once(' ')) {
+        let name = series.split('{').next().unwrap_or_default();
+        *sums.entry(name.to_owned()).or_default() += value.parse().unwrap_or(0.0);
+    }
+    sums
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn all_series_of_a_metric_and_no_other_are_added() {
+        let sums = super::sums("# TYPE a counter\na{peer=\"n1\"} 3\na{peer=\"n 2\"} 4.5\na_more 100\n");
+        assert_eq!(sums, [("a".to_owned(), 7.5), ("a_more".to_owned(), 100.0)].into());
     }
 }

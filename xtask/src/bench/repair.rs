@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::load::{Generator, Measurement};
 use super::{Bench, Results};
@@ -106,11 +107,11 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
     }
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for pair in 0..bench.pairs {
-        nodes.anti_entropy(r#"{"paused":true}"#)?;
+        nodes.anti_entropy(&json!({"paused": true}))?;
         nodes.make_differ(&generator, MANY, &format!("many{pair}:"))?;
         let alone = generator.measure_at(&server, CONNECTIONS, RATE)?;
         let before = nodes.total("keys_repaired")?;
-        nodes.anti_entropy(r#"{"paused":false,"run_now":true}"#)?;
+        nodes.anti_entropy(&json!({"paused": false, "run_now": true}))?;
         let started = Instant::now();
         let clients = generator.measure_at(&server, CONNECTIONS, RATE)?;
         let in_time = nodes.total("keys_repaired")? - before;
@@ -151,23 +152,16 @@ impl<'a> Nodes<'a> {
         Self { server, client }
     }
 
-    fn post(&self, node: &str, path: &str, body: &str) -> anyhow::Result<()> {
-        match self.client.post(&format!("http://{node}{path}"), body) {
-            Ok(answer) if answer.status == 200 => Ok(()),
-            Ok(answer) => bail!("{node} refuses {body}: {}", answer.body),
-            Err(error) => bail!("{node} does not answer: {error}"),
-        }
+    fn post(&self, node: &str, path: &str, body: &Value) -> anyhow::Result<()> {
+        let url = format!("http://{node}{path}");
+        self.client.json("POST", &url, Some(body)).map(drop)
     }
 
-    fn get(&self, node: &str, path: &str) -> anyhow::Result<String> {
-        match self.client.get(&format!("http://{node}{path}")) {
-            Ok(answer) if answer.status == 200 => Ok(answer.body),
-            Ok(answer) => bail!("{node}{path}: {}", answer.body),
-            Err(error) => bail!("{node} does not answer: {error}"),
-        }
+    fn get(&self, node: &str, path: &str) -> anyhow::Result<Value> {
+        self.client.json("GET", &format!("http://{node}{path}"), None)
     }
 
-    fn anti_entropy(&self, body: &str) -> anyhow::Result<()> {
+    fn anti_entropy(&self, body: &Value) -> anyhow::Result<()> {
         let mut nodes = self.server.http.iter();
         nodes.try_for_each(|node| self.post(node, "/v1/admin/anti_entropy", body))
     }
@@ -175,9 +169,9 @@ impl<'a> Nodes<'a> {
     /// Writes keys while the third node is cut off: nobody keeps hints for it, since all others are homes themselves.
     fn make_differ(&self, generator: &Generator, keys: u64, prefix: &str) -> anyhow::Result<()> {
         let third = self.server.http.get(2).context("three nodes")?;
-        self.post(third, "/v1/faults", r#"{"cut":["n1","n2"]}"#)?;
+        self.post(third, "/v1/faults", &json!({"cut": ["n1", "n2"]}))?;
         let written = generator.write_beside(&self.server.addresses[..2], prefix, keys);
-        self.post(third, "/v1/faults", "{}")?;
+        self.post(third, "/v1/faults", &json!({}))?;
         written?;
         self.wait_until_alive()
     }
@@ -185,7 +179,7 @@ impl<'a> Nodes<'a> {
     /// Waits until every node finds all others alive.
     fn wait_until_alive(&self) -> anyhow::Result<()> {
         self.wait_for_each("does not find all others alive", |node| {
-            let cluster: serde_json::Value = serde_json::from_str(&self.get(node, "/v1/cluster")?)?;
+            let cluster = self.get(node, "/v1/cluster")?;
             let members = cluster["nodes"].as_array().context("members")?;
             Ok(members.iter().all(|member| member["liveness"] == "alive"))
         })
@@ -214,7 +208,7 @@ impl<'a> Nodes<'a> {
     /// Waits until no other background work reads the keys that were written.
     fn wait_until_at_rest(&self) -> anyhow::Result<()> {
         self.wait_for_each("is not at rest", |node| {
-            let status = self.status(node)?;
+            let status = self.get(node, "/v1/status")?;
             let is_walked = status["reaping"]["walks"].as_u64() > Some(0);
             Ok(is_walked && status["scrub"]["running"] == false && status["scrub"]["ended_at"].is_string())
         })
@@ -238,9 +232,9 @@ impl<'a> Nodes<'a> {
         let mut sums = [0.0; 4];
         for _ in 0..IDLE_PAIRS {
             let (cpu, bytes) = self.watch()?;
-            self.anti_entropy(r#"{"paused":true}"#)?;
+            self.anti_entropy(&json!({"paused": true}))?;
             let (cpu_paused, bytes_paused) = self.watch()?;
-            self.anti_entropy(r#"{"paused":false}"#)?;
+            self.anti_entropy(&json!({"paused": false}))?;
             let pair = [cpu, cpu_paused, bytes, bytes_paused];
             sums.iter_mut().zip(pair).for_each(|(sum, one)| *sum += one);
         }
@@ -283,13 +277,9 @@ impl<'a> Nodes<'a> {
         }
     }
 
-    fn status(&self, node: &str) -> anyhow::Result<serde_json::Value> {
-        Ok(serde_json::from_str(&self.get(node, "/v1/status")?)?)
-    }
-
     fn is_counting_or_dirty(&self) -> anyhow::Result<bool> {
         for node in &self.server.http {
-            let status = self.status(node)?;
+            let status = self.get(node, "/v1/status")?;
             let trees = &status["anti_entropy"];
             if trees["trees"] != trees["trees_counted"] || status["dirty_ranges"] != 0 {
                 return Ok(true);
@@ -302,7 +292,7 @@ impl<'a> Nodes<'a> {
     fn total(&self, name: &str) -> anyhow::Result<u64> {
         let mut total = 0;
         for node in &self.server.http {
-            let number = &self.status(node)?["anti_entropy"][name];
+            let number = &self.get(node, "/v1/status")?["anti_entropy"][name];
             total += number
                 .as_u64()
                 .with_context(|| format!("{name} of {node} is {number}"))?;
@@ -322,31 +312,9 @@ impl<'a> Nodes<'a> {
     fn metric(&self, name: &str) -> anyhow::Result<f64> {
         let mut total = 0.0;
         for node in &self.server.http {
-            total += sum_of(&self.get(node, "/metrics")?, name).with_context(|| format!("{node} has no {name}"))?;
+            let metrics = self.client.metrics(&format!("http://{node}/metrics"));
+            total += metrics.get(name).with_context(|| format!("{node} has no {name}"))?;
         }
         Ok(total)
-    }
-}
-
-/// All series of a metric together; `None` if there are none.
-fn sum_of(exposition: &str, metric: &str) -> Option<f64> {
-    let values = exposition.lines().filter_map(|line| {
-        let rest = line.strip_prefix(metric)?;
-        let is_series = rest.starts_with('{') || rest.starts_with(' ');
-        is_series.then(|| rest.rsplit(' ').next()?.parse::<f64>().ok())?
-    });
-    values.reduce(|total, value| total + value)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn all_series_of_a_metric_and_no_other_are_added() {
-        let exposition = "# TYPE a counter\na_total{peer=\"n1\"} 3\na_total{peer=\"n 2\"} 4.5\na_total_more 100\n";
-        let total = sum_of(exposition, "a_total").expect("it is there");
-        assert!((total - 7.5).abs() < 1e-9);
-        assert_eq!(sum_of(exposition, "a_to"), None);
     }
 }

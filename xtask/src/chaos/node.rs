@@ -163,17 +163,8 @@ impl Node {
 
     /// Its metrics, each summed over its labels; none while it is down.
     pub fn metrics(&self) -> BTreeMap<String, u64> {
-        let text = Client::new()
-            .get(&self.url("/metrics"))
-            .map(|answer| answer.body)
-            .unwrap_or_default();
-        let mut sums = BTreeMap::new();
-        let lines = text.lines().filter(|line| !line.starts_with('#'));
-        for (name, value) in lines.filter_map(|line| line.rsplit_once(' ')) {
-            let name = name.split('{').next().unwrap_or_default();
-            *sums.entry(name.to_owned()).or_default() += value.parse::<f64>().unwrap_or(0.0) as u64;
-        }
-        sums
+        let sums = Client::new().metrics(&self.url("/metrics"));
+        sums.into_iter().map(|(name, sum)| (name, sum as u64)).collect()
     }
 
     /// Replaces the faults in force; `{}` heals. `set` is asked anew for each try.
