@@ -4,7 +4,7 @@
 //! applied, and how far the next commit of records may reach. A restart applies that commit again. Entries hold
 //! whole records, so that does no harm.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 
@@ -455,13 +455,17 @@ impl Journal {
     }
 
     fn apply(&mut self, upto: u64, site: &mut Site) {
-        let mut changes = BTreeMap::new();
+        let mut changes = Vec::new();
         for entry in (self.applied + 1..=upto).filter_map(|index| self.raft.entry(index)) {
             if let Content::Data(data) = &entry.content {
                 // No leader writes a malformed entry. All members would read the same part of it.
-                let _ = records::read_entry(data, |name, value| drop(changes.insert(name, value)));
+                let _ = records::read_entry(data, |name, value| changes.push((name, value)));
             }
         }
+        // The last value of each name counts. Its first bytes are a hash, and compare faster as a number.
+        changes.reverse();
+        changes.sort_by_key(|&(name, _)| (name.first_chunk().copied().map(u64::from_be_bytes), name));
+        changes.dedup_by_key(|change| change.0);
         let changes = changes
             .into_iter()
             .map(|(name, value)| (records::key_of(self.bucket, name), value));

@@ -1,6 +1,6 @@
 //! The records that a leader has written and that its store does not show yet. They lie over the store's.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_redis::{Name, Page, Range};
@@ -15,8 +15,8 @@ pub struct Latest {
     open_bytes: usize,
     /// What entries hold, with the last entry that wrote each record.
     logged: BTreeMap<Name, (u64, Option<Bytes>)>,
-    /// Their names, by entry.
-    order: VecDeque<(u64, Name)>,
+    /// No entry up to this one has a record there.
+    forgotten: u64,
 }
 
 impl Latest {
@@ -56,19 +56,15 @@ impl Latest {
     pub fn on_logged(&mut self, index: u64) {
         self.open_bytes = 0;
         for (name, value) in std::mem::take(&mut self.open) {
-            self.order.push_back((index, name.clone()));
             self.logged.insert(name, (index, value));
         }
     }
 
     /// The store shows all entries up to this one, and no older read of it is open.
     pub fn forget(&mut self, stored: u64) {
-        while let Some((_, name)) = self.order.pop_front_if(|oldest| oldest.0 <= stored) {
-            if let std::collections::btree_map::Entry::Occupied(record) = self.logged.entry(name)
-                && record.get().0 <= stored
-            {
-                record.remove();
-            }
+        if stored > self.forgotten {
+            self.forgotten = stored;
+            self.logged.retain(|_, record| record.0 > stored);
         }
     }
 }
