@@ -45,7 +45,10 @@ pub struct Client {
 impl Client {
     pub fn new() -> Self {
         let config = Agent::config_builder()
-            .timeout_global(Some(ANSWER_TIME_MAX))
+            // With a global timeout each request would start a thread to look up its address.
+            .timeout_send_body(Some(ANSWER_TIME_MAX))
+            .timeout_recv_response(Some(ANSWER_TIME_MAX))
+            .timeout_recv_body(Some(ANSWER_TIME_MAX))
             .timeout_connect(Some(Duration::from_secs(1)))
             .http_status_as_error(false)
             // 300 is several siblings, not another place.
