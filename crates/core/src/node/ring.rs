@@ -12,7 +12,7 @@ use crate::id::NodeId;
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Failure, Outcome};
 
-/// How long a node that has started waits for a peer to confirm its ring, in milliseconds. Connections are there within a second,
+/// How long a node that has started waits for its peers to confirm its ring, in milliseconds. Connections are there within a second,
 /// and a node that is alone must still take writes.
 pub(super) const DOUBT_MS: u64 = 2_000;
 
@@ -81,8 +81,8 @@ impl Node {
         self.gossip.set_members(peers.into_iter(), now);
     }
 
-    /// True for a command that this node could answer alone, while its ring may be an old one: that of a restored disk, or one that a
-    /// peer with such a disk has given it. It may have left the partition long ago. It would miss writes, and clear new ones out.
+    /// True for a command that one node could answer alone, while this node's ring may be an old one: that of a restored disk, or one that a
+    /// peer with such a disk has given it. A home that has left long ago would miss writes, and clear new ones out.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
         if self.doubts_ring_until.is_none() || active(Mutant::WritesOnOldRing) {
             return false;
@@ -93,28 +93,23 @@ impl Node {
         };
         let Some((target, options)) = write else {
             let ring = self.ring();
-            let is_alone = |place| matches!(ring.home_slice(place), [home] if home.node == self.site.id);
-            let holds_alone = |bucket| ring.partitions().all().any(|partition| is_alone((partition, bucket)));
-            return command.bucket().is_some_and(holds_alone);
+            let is_alone = |place| ring.home_slice(place).len() == 1;
+            let has_one_copy = |bucket| ring.partitions().all().any(|partition| is_alone((partition, bucket)));
+            return command.bucket().is_some_and(has_one_copy);
         };
         let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));
         need.is_ok_and(|need| need.count() == 1)
     }
 
-    /// The doubt ends once peers have accepted this disk or the time is up, unless a peer has named a newer ring. One peer is enough
-    /// for a disk with a past. A new disk can't tell a restored peer from a sound one, so it waits for all.
+    /// The doubt ends once all peers have accepted this disk or the time is up, unless a peer has named a newer ring. One peer is not
+    /// enough: a restored node and a wiped one would confirm each other.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
         let (peers, members) = (&self.site.peers, self.site.places.members());
         let (is_late, own) = (until <= self.site.now.time, self.site.places.ring_epoch().number);
-        let needed = if self.boots.has_a_past() {
-            1
-        } else {
-            members.len().saturating_sub(1)
-        };
         // A connection that has broken is soon back. A peer that stays away must not hold this node up.
         let is_ahead = |peer| (!is_late || peers.is_heard(peer)) && peers.ring_number_of(peer) > own;
-        if (is_late || peers.up().count() >= needed) && !members.iter().any(|member| is_ahead(member.id)) {
+        if (is_late || peers.up().count() + 1 >= members.len()) && !members.iter().any(|member| is_ahead(member.id)) {
             self.doubts_ring_until = None;
             self.begin_postponed();
         }
