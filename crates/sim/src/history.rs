@@ -72,8 +72,10 @@ pub struct Key {
     pub lookup: Lookup,
     /// When a home last lost something of it.
     pub lost_at_us: Option<u64>,
-    /// Copies that hosts have cleared out because they were no homes, or kept them for a home that was removed; and when.
+    /// Copies that hosts have cleared out because they were no homes, and when.
     pub cleared_out: Vec<(u64, Arc<Record>)>,
+    /// Hints for removed homes that these hosts have handed to the other homes.
+    pub handed_over: Vec<(usize, Arc<Record>)>,
     /// Client request ids used so far.
     pub request_ids: usize,
     /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
@@ -285,6 +287,7 @@ impl History {
             lookup: Lookup::default(),
             lost_at_us: None,
             cleared_out: Vec::new(),
+            handed_over: Vec::new(),
             request_ids: 0,
             pruned: BTreeSet::new(),
         });

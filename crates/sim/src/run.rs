@@ -332,9 +332,7 @@ impl Run {
                 if let Some(key) = self.history.key_of(&hint.key)
                     && self.world.is_removed(self.world.index_of(hint.home))
                 {
-                    self.history.keys[key]
-                        .cleared_out
-                        .push((self.world.now_us, hint.record));
+                    self.history.keys[key].handed_over.push((host, hint.record));
                 }
                 Ok(())
             }

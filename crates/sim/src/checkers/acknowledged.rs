@@ -2,6 +2,8 @@
 //! buckets: that they applied it), and what they said is so as far as their disks can be believed. Unless the put was
 //! strict, a node that keeps it durably for a home stands in for that home. Where a quorum counts by data centre, so does this.
 
+use std::collections::BTreeSet;
+
 use crate::checkers::Violation;
 use crate::history::{History, PutId};
 use crate::places;
@@ -41,17 +43,13 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
         let homes = key.homes.iter().filter(|home| is_there(home) && held(**home)).count();
         // By data centre, who stands in counts for a home of its own alone.
         let stand_ins = history.keepers_for(id, world, |home| is_there(&home));
-        let stand_ins = stand_ins.filter(|host| !put.strict && is_there(host));
         // A batch is answered when its last part ends. By then a stand-in for a removed home may have handed the put to the others.
-        let removed = key
-            .homes
+        let earlier = key
+            .handed_over
             .iter()
-            .filter(|home| !put.strict && is_there(home) && world.is_removed(**home));
-        let handed_over = key
-            .cleared_out
-            .iter()
-            .filter(|copy| copy.0 >= put.started_us && history.holds(id, Some(&copy.1)));
-        let holders = homes + stand_ins.count() + removed.count().min(handed_over.count());
+            .filter(|(host, hint)| !key.homes.contains(host) && history.holds(id, Some(hint)));
+        let stand_ins = BTreeSet::from_iter(stand_ins.chain(earlier.map(|hint| hint.0)));
+        let holders = homes + stand_ins.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(
                 "acknowledged",
