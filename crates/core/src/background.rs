@@ -2,6 +2,8 @@
 //! An operator can pause each, bound its rate or ask for a run now (`Input::Control`).
 //! Settings live as long as the process.
 
+use crate::time::Time;
+
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Work {
@@ -65,6 +67,8 @@ pub struct Pace {
 
 /// By how much background work slows down while clients wait.
 pub const YIELD_FACTOR: u64 = 8;
+/// The default bound of transfers, in bytes a second.
+const TRANSFER_RATE: u64 = 32 << 20;
 
 impl Pace {
     /// Not paused, at this rate.
@@ -85,6 +89,12 @@ impl Pace {
     pub fn microseconds_for(&self, bytes: u64) -> u64 {
         let factor = if self.is_yielding { YIELD_FACTOR } else { 1 };
         bytes.saturating_mul(1_000_000 * factor) / self.bytes_per_second.max(1)
+    }
+
+    /// When a gap between two pages ends. A rate of transfers above the default shortens it.
+    #[must_use]
+    pub fn after_gap(&self, gap_us: u64, now: Time) -> Time {
+        Time(now.0 + gap_us * TRANSFER_RATE / self.bytes_per_second.max(TRANSFER_RATE))
     }
 }
 
@@ -214,7 +224,7 @@ impl Default for Background {
             anti_entropy: Pace::at(8 << 20),
             scrub: Pace::at(4 << 20),
             reaping: Pace::at(4 << 20),
-            transfers: Pace::at(32 << 20),
+            transfers: Pace::at(TRANSFER_RATE),
         }
     }
 }

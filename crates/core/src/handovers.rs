@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::cluster::PartId;
 use crate::time::Time;
 
-/// How long updates are held back at most, and how long other homes wait, in milliseconds.
+/// How long updates are held back at most, in milliseconds. Other homes wait a beat longer.
 const PATIENCE_MS: u64 = 1_000;
 
 /// The partitions whose next step gives them another first home.

@@ -526,6 +526,8 @@ pub struct Pull {
     pub range: Range,
     /// Fingerprints of the records that the asking node has there. They are not sent.
     pub held: Vec<u64>,
+    /// The page is to be a short one, because clients would wait behind it.
+    pub is_short: bool,
 }
 
 /// A page for a rebuilding replica.

@@ -11,10 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::{self, Change, Cluster, Homes, Move, Part, Stage, Step};
 use crate::id::{NodeId, Place, Token};
 use crate::mutants::{Mutant, active};
+use crate::site::Site;
 use crate::time::Time;
 
 /// Steps that become ready within so many milliseconds share an entry of the group's log.
 const GATHER_MS: u64 = 100;
+/// Each entry costs every node two syncs and a new ring. So beside clients, nodes propose when their wall clocks show a multiple of
+/// so many milliseconds, and their entries share that work. Clocks that differ only cost the sharing.
+pub const BEAT_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
@@ -109,6 +113,8 @@ pub struct Moves {
     pub greeted_in: BTreeMap<NodeId, u64>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
+    /// Steps never wait for the beat.
+    pub skips_beat: bool,
     /// The first step of the last proposal, and when that was made.
     proposed: Option<((cluster::PartId, u64, Step), Time)>,
 }
@@ -149,8 +155,19 @@ impl Moves {
     }
 
     /// A step may be ready.
-    pub fn look_soon(&mut self, now: Time) {
-        self.due = self.due.min(now.plus_ms(GATHER_MS));
+    pub fn look_soon(&mut self, site: &Site) {
+        let ms = if self.keeps_beat(site) {
+            BEAT_MS - site.now.wall.0 % BEAT_MS
+        } else {
+            GATHER_MS
+        };
+        self.due = self.due.min(site.now.time.plus_ms(ms));
+    }
+
+    /// True if steps wait for the next beat.
+    #[must_use]
+    pub fn keeps_beat(&self, site: &Site) -> bool {
+        site.traffic.has_clients && !self.skips_beat
     }
 }
 

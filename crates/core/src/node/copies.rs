@@ -34,7 +34,13 @@ pub(super) struct Giving {
 impl Node {
     /// A peer asks for a page.
     pub(super) fn on_pull(&mut self, from: NodeId, pull: Pull) {
-        let Pull { op, epoch, range, held } = pull;
+        let Pull {
+            op,
+            epoch,
+            range,
+            held,
+            is_short,
+        } = pull;
         let partitions = self.site.places.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // Who does not know of a change yet may still acknowledge something, or forget what the asking node copies.
@@ -46,7 +52,7 @@ impl Node {
         if self.pulls.len() >= PULLS_GIVEN_MAX {
             return self.site.refuse(from, Some(op), 0, Refusal::Busy);
         }
-        let token = ask_page(range.clone(), &mut self.site);
+        let token = ask_page(range.clone(), is_short, &mut self.site);
         let giving = Giving {
             to: from,
             held: held.into_iter().take(PULL_RECORDS_MAX as usize).collect(),

@@ -8,7 +8,7 @@ use crate::cluster::{self, Command, Part, Step};
 use crate::coordinator::Operation;
 use crate::id::{NodeId, Place, Token};
 use crate::leftovers::Extent;
-use crate::moves::{Role, inherits, next_step, role_of};
+use crate::moves::{BEAT_MS, Role, inherits, next_step, role_of};
 use crate::mutants::{Mutant, active};
 use crate::rebuild::Aim;
 use crate::ring::Ring;
@@ -45,14 +45,24 @@ impl Node {
                 .all()
                 .for_each(|partition| self.take_up((partition, bucket.id)));
         }
-        self.moves.look_soon(self.site.now.time);
+        self.moves.look_soon(&self.site);
     }
 
     /// How fast a move would go at this node now.
     #[must_use]
     pub fn move_bytes_per_second(&self) -> u64 {
-        let factor = if self.site.traffic.has_clients { YIELD_FACTOR } else { 1 };
+        // Beside clients the gaps between pages bound it. This is the pace at the longest gaps.
+        let factor = if self.site.traffic.has_clients {
+            4 * YIELD_FACTOR
+        } else {
+            1
+        };
         self.site.background.transfers.bytes_per_second / factor
+    }
+
+    /// For the simulator: more steps of moves then fit into a run.
+    pub fn skip_beat(&mut self) {
+        self.moves.skips_beat = true;
     }
 
     fn role(&self, place: Place) -> Role {
@@ -107,7 +117,7 @@ impl Node {
 
     /// All that was to be read of a place is here, durably.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
-        self.moves.look_soon(self.site.now.time);
+        self.moves.look_soon(&self.site);
         if aim == Aim::FirstCopy || self.site.holdings.is_complete(place) {
             self.moves.copied.insert(place);
             return;
@@ -139,11 +149,14 @@ impl Node {
         if self.site.holdings.of(place) == Some(Holding::Clearing) {
             self.leftovers.add(place, Extent::Everything);
         }
-        self.moves.look_soon(self.site.now.time);
+        self.moves.look_soon(&self.site);
     }
 
     /// Ends the clearing of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
+        if self.site.now.time < self.moves.due && self.moves.keeps_beat(&self.site) {
+            return self.moves.look_soon(&self.site);
+        }
         self.moves.due = Time::NEVER;
         let is_clear = |place: &Place| self.moves.is_saved(*place) && self.leftovers.is_clear(*place);
         for place in self
@@ -195,7 +208,9 @@ impl Node {
         site.handovers.set(ready.map(|step| (step.0, step.1)), now);
         steps.retain(|&(place, epoch, _)| {
             let is_for_peer = first(place).is_some_and(|first| site.peers.is_up(first));
-            !is_for_peer || site.handovers.waits_until(place, epoch, now).is_none()
+            // The first home may have begun a beat later.
+            let then = Time(now.0.saturating_sub(BEAT_MS * 1_000));
+            !is_for_peer || site.handovers.waits_until(place, epoch, then).is_none()
         });
         let delays =
             |operation: &Operation| matches!(operation, Operation::Update(update) if update.delays_handover(site));

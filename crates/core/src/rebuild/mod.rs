@@ -15,7 +15,7 @@ use crate::causality::codec;
 use crate::causality::codec::record_hash;
 use crate::id::{BucketId, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
-use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING};
+use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING, SHORT_PAGE};
 use crate::message::{Message, Pull, PullReply};
 use crate::mutants::{Mutant, active};
 use crate::rebuild::sources::Sources;
@@ -35,8 +35,12 @@ const MERGE_MS: u64 = 2;
 /// A record counts as so many bytes more for the pace: small ones cost the processor, not the network.
 const RECORD_COST_BYTES: u64 = 128;
 
-/// Beside clients, pages are asked for so many milliseconds apart: a request then waits behind one page, not behind four.
-const GAP_MS: u64 = 2;
+/// Beside clients, the gap between two pages is so many times as long as the last page took. Busy nodes so get fewer pages.
+const GAP_FACTOR: u64 = 8;
+/// No gap is shorter, in microseconds.
+const GAP_US_MIN: u64 = 2_000;
+/// No gap is longer, in microseconds: a page may have taken long only because its home is far away.
+const GAP_US_MAX: u64 = 12_000;
 
 /// A page on its way.
 #[derive(Debug)]
@@ -70,8 +74,9 @@ pub struct Rebuild {
     refused: BTreeMap<NodeId, Time>,
     /// The pace allows the next page then.
     paced_until: Time,
-    /// If the last page had to spare clients: no page is asked for before then.
+    /// If the last page had to spare clients: the next one is short, and is not asked for before then.
     gap_until: Option<Time>,
+    gap_us: u64,
     runs: Runs,
     due: Time,
 }
@@ -83,12 +88,17 @@ pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
 }
 
 /// Reads the first page of a range, as both sides of a pull do.
-pub fn ask_page(range: Range, site: &mut Site) -> Token {
+pub fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
+    let (records_max, bytes_max) = if is_short {
+        SHORT_PAGE
+    } else {
+        (PULL_RECORDS_MAX, PULL_BYTES_MAX)
+    };
     site.ask_store(StoreOp::Scan {
         class: site.class_of(range.bucket),
         range,
-        records_max: PULL_RECORDS_MAX,
-        bytes_max: PULL_BYTES_MAX,
+        records_max,
+        bytes_max,
         may_wait: true,
     })
 }
@@ -172,14 +182,14 @@ impl Rebuild {
             let pulling = Pulling {
                 aim,
                 from,
-                looking: Some(ask_page(range.clone(), site)),
+                looking: Some(ask_page(range.clone(), self.gap_until.is_some(), site)),
                 range,
                 op: OpId(site.random.next_u64()),
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
             };
             self.pulling.insert(place, pulling);
             if let Some(until) = &mut self.gap_until {
-                *until = now.plus_ms(GAP_MS);
+                *until = site.background.transfers.after_gap(self.gap_us, now);
                 self.due = self.due.min(*until);
             }
         }
@@ -222,6 +232,7 @@ impl Rebuild {
             op: pulling.op,
             epoch: site.places.epoch_at(place),
             range: pulling.range.clone(),
+            is_short: self.gap_until.is_some(),
             held: own
                 .records
                 .iter()
@@ -259,6 +270,8 @@ impl Rebuild {
         }
         take_over(place, reply.generation, site);
         self.count(aim, place, reply, site);
+        let took_us = site.now.time.plus_ms(PULL_TIMEOUT_MS).0 - deadline.0;
+        self.gap_us = (took_us * GAP_FACTOR).clamp(GAP_US_MIN, GAP_US_MAX);
         let end = site.places.partitions().range(place).end;
         let next = reply
             .next
@@ -296,7 +309,7 @@ impl Rebuild {
         }
         // A copy that is missing is more urgent than the clients' latency.
         let homes = site.places.homes(place);
-        let is_urgent = aim == Aim::Restore || site.places.living(&homes) < homes.len();
+        let is_urgent = !self.begun.is_empty() || site.places.living(&homes) < homes.len();
         let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
         self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
         let mut pace = site.background.transfers;

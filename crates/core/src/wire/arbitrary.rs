@@ -402,7 +402,13 @@ fn message() -> impl Strategy<Value = Message> {
         ),
         (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
             let epoch = Epoch(epoch);
-            Message::Pull(Pull { op, epoch, range, held })
+            Message::Pull(Pull {
+                op,
+                epoch,
+                range,
+                held,
+                is_short: op.0.is_multiple_of(2),
+            })
         }),
         (
             op(),

@@ -187,6 +187,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     );
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            is_short: false,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),
@@ -210,6 +211,7 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
     };
     let envelope = Envelope {
         message: Message::Pull(Pull {
+            is_short: false,
             held: Vec::new(),
             epoch: Epoch(0),
             op: OpId(1),

@@ -393,6 +393,8 @@ pub(super) struct Pull {
     pub(super) epoch: u64,
     #[prost(fixed64, repeated, tag = "4")]
     pub(super) held: Vec<u64>,
+    #[prost(bool, tag = "5")]
+    pub(super) is_short: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -361,3 +361,35 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     );
     assert_eq!(cluster.get(home, DEFAULT, "new").siblings.len(), 1);
 }
+
+/// Whole partitions in one page, and fifty new rings a second, made the slowest requests five times slower.
+#[test]
+fn beside_clients_pages_are_short_and_steps_keep_the_beat() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    for number in 0..1_000 {
+        cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
+    }
+    let pass = |cluster: &mut Cluster| {
+        for node in [gives, takes] {
+            cluster.begin(node, get(DEFAULT, "none", STRICT));
+        }
+        cluster.run_in_steps(1, 2);
+        (
+            [gives, takes].map(|node| held(cluster, node)),
+            cluster.ring().epoch().number,
+        )
+    };
+    (0..600).for_each(|_| _ = pass(&mut cluster));
+    cluster.decide(goal(&[takes, a, b]));
+    let mut before = pass(&mut cluster);
+    for _ in 0..2_000 {
+        let (held, ring) = pass(&mut cluster);
+        assert!(
+            (0..2).all(|at| held[at].abs_diff(before.0[at]) <= 64),
+            "{before:?}, then {held:?}"
+        );
+        assert!(ring == before.1 || cluster.now.wall.0 % 500 < 20, "{:?}", cluster.now);
+        before = (held, ring);
+    }
+    assert_eq!(before.0, [0, 1_000]);
+}

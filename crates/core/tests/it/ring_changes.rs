@@ -129,11 +129,16 @@ fn no_update_fails_while_the_first_home_changes() {
     let goals: [&[u32]; 6] = [&[1, 2, 3], &[4, 2, 3], &[2, 3, 4], &[1, 2, 3], &[3, 2, 1], &[2, 1]];
     let mut appends = Vec::new();
     cluster.is_slow = true;
-    for wanted in goals.iter().cycle().take(18) {
+    for (number, wanted) in goals.iter().cycle().take(18).enumerate() {
+        // Without the beat, a change that takes a second has waited for a handover that did not come.
+        let keeps_beat = number < 4;
+        if !keeps_beat {
+            cluster.nodes.values_mut().for_each(|node| node.skip_beat());
+        }
         let wanted: Vec<NodeId> = wanted.iter().copied().map(NodeId).collect();
         let command = goal(&wanted)(cluster.ring().epoch().number);
         cluster.step(NodeId(1), Input::Propose(Box::new(command)));
-        let give_up = cluster.now.time.plus_ms(950);
+        let give_up = cluster.now.time.plus_ms(if keeps_beat { 8_000 } else { 950 });
         while homes(&cluster) != wanted || !cluster.ring().cluster().is_at_rest() {
             assert!(cluster.now.time < give_up, "somebody has waited in vain for {wanted:?}");
             appends.push(cluster.begin(cluster.names[appends.len() % 4], append("a")));

@@ -65,6 +65,9 @@ impl World {
         if nonce & 2 != 0 {
             node.skip_handovers();
         }
+        if self.scenario.seed % 7 != 5 {
+            node.skip_beat();
+        }
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
         if let Some(plan) = &self.scenario.group {
