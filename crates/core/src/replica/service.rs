@@ -21,7 +21,7 @@ use crate::replica::Asker;
 use crate::replica::clears::{Cleared, above_clear};
 use crate::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::replica::reads::ReadJob;
-use crate::replica::writes::{Purpose, WriteJob, is_cleared_out, is_stray, may_have_held_dots};
+use crate::replica::writes::{Purpose, WriteJob, holds_up_move, is_cleared_out, is_stray, may_have_held_dots};
 use crate::ring::Partitions;
 use crate::site::{Site, is_of_a_write};
 use crate::storage::{StoreError, StoreOp, StoreReply, Write};
@@ -298,7 +298,7 @@ impl Replica {
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
-                Current::Damaged if job.purpose == Purpose::Sign => {
+                Current::Damaged if job.purpose == Purpose::Sign || holds_up_move(job.purpose, &key, site) => {
                     site.note_only_copy_replaced(&key);
                     None
                 }

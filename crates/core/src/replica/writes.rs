@@ -204,6 +204,14 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     is_unasked && place.is_some_and(|place| !site.places.is_to_hold(place))
 }
 
+/// True for a hint that must replace a damaged record: no other home is left to mend that, and a node can't clear out of the
+/// partition before its hints are delivered.
+pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
+    let part = site.places.part(site.places.place_of(key));
+    let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
+    purpose == Purpose::Merge && is_awaited && site.places.living(&site.places.homes_of(key)) == 1
+}
+
 /// True if the place is being cleared out: what is written now would go with the leftovers.
 pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let clearing = site.holdings.clearing();
