@@ -113,6 +113,8 @@ impl Operator {
             }
             Deed::Leave if self.may_go(host, world) => return Some(wish(vec![(world.hosts[host].id, 0)], world)),
             Deed::Lose | Deed::GiveUp if !self.may_lose => {}
+            // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the highest.
+            Deed::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
             Deed::Lose if self.may_go(host, world) => world.destroy(host),
             Deed::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
             Deed::Leave | Deed::Lose | Deed::GiveUp => {}
@@ -320,6 +322,13 @@ fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
 /// Rescues the group at a host that offers it. The operator agrees only after a disk was lost, and if all that would be removed
 /// are gone for good.
 fn rescue(host: usize, world: &mut World) {
+    // As the docs say, the operator does not repeat a rescue at a node that has yet to hear of it.
+    let is_behind = world
+        .cluster_at(host)
+        .is_some_and(|known| known.epoch() < world.ring.epoch().number);
+    if world.is_rescued && is_behind && world.is_ring_known_beside(host) {
+        return;
+    }
     let this = &world.hosts[host];
     let node = this
         .node
@@ -332,6 +341,7 @@ fn rescue(host: usize, world: &mut World) {
         world
             .trace
             .event(world.now_us, host, || format!("rescues the group without {lost:?}"));
+        world.is_rescued = true;
         world.step(host, Input::Rescue(lost));
     }
 }

@@ -17,7 +17,10 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
         if put.fate != Fate::Acknowledged || !is_at_homes || !is_unharmed || history.was_pruned(id) {
             continue;
         }
-        let holders = history.holders(id, world).len();
+        // The same ring may have removed a home. That loss is told only after the change.
+        let removed = key.homes.iter().filter(|home| world.is_removed(**home));
+        let had_it = |home: &&usize| history.holds(id, world.hosts[**home].disk.believed(&key.name).map(AsRef::as_ref));
+        let holders = history.holders(id, world).len() + removed.filter(had_it).count();
         let stays = |home: &&usize| world.hosts[**home].standing == Standing::Wanted;
         if holders
             < usize::from(places::least(put.size, &key.homes, world.scenario.dcs))

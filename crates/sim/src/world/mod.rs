@@ -203,6 +203,8 @@ pub struct World {
     stepped: u64,
     /// A disk was lost, replaced by an older copy, or had lied when the power failed.
     pub has_lost_disk: bool,
+    /// The operator has rescued the cluster group.
+    pub is_rescued: bool,
 }
 
 impl World {
@@ -245,6 +247,7 @@ impl World {
             stepped: 0,
             last_boot_us: vec![0; count],
             has_lost_disk: false,
+            is_rescued: false,
         };
         for index in 0..world.scenario.nodes {
             let at = world.chance.between(0, 200_000);

@@ -194,6 +194,33 @@ fn the_last_decision_is_asked_of_a_running_node() {
     is_clean(1_000_030_266);
 }
 
+/// Two homes were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not
+/// clear out, so the partition never got new homes.
+#[test]
+fn a_damaged_record_that_nobody_can_mend_holds_up_no_move() {
+    is_clean(1_000_003_579);
+}
+
+/// A rescuer was lost before another node knew of its rescue. The last node rescued again and came to rest, but the simulator
+/// still looked at the first rescuer's ring.
+#[test]
+fn the_simulator_keeps_the_only_node_that_knows_a_rescue() {
+    is_clean(1_000_003_797);
+}
+
+/// The operator rescued at two nodes, a second apart and across a fresh cut. The second rescue undid a move of the first, and a write
+/// was lost. The docs now warn of that, and the simulator's operator heeds them.
+#[test]
+fn the_operator_rescues_at_one_node() {
+    is_clean(1_000_016_981);
+}
+
+/// One ring switched a partition and removed one of the two homes that held a put. The checker saw the switch before the loss.
+#[test]
+fn a_home_that_is_removed_with_a_switch_still_counts_for_it() {
+    is_clean(1_000_019_264);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
