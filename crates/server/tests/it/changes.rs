@@ -141,7 +141,7 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
     cluster
         .nodes
         .iter()
-        .for_each(|node| _ = node.admin("transfers", r#"{"bytes_per_second":20000}"#));
+        .for_each(|node| node.admin("transfers", r#"{"bytes_per_second":20000}"#));
     run(&cluster, "cluster leave n4 --yes --no-wait");
     await_status(&cluster, "/s, about");
 }
