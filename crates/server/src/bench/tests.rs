@@ -109,7 +109,8 @@ fn phase<'a, P>(protocol: &'a P, addresses: &'a [SocketAddr], values: &'a Values
         pipeline: 1,
         rate: None,
         warm_up: Duration::ZERO,
-        end: End::After(Duration::from_millis(500)),
+        // A busy machine may stand still for a part of it.
+        end: End::After(Duration::from_secs(2)),
         timeout: Duration::from_secs(5),
         seed: 1,
         server_pids: &[],
@@ -139,6 +140,8 @@ fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
         )];
         let (recorder, measured) = run(&Phase {
             rate,
+            // Of several connections, a quick one may spend the budget on operations that came due after the stall.
+            connections: 1,
             threads: 1,
             end: End::Operations(200),
             ..phase(&resp, &address, &values, Mix::Get)
@@ -150,7 +153,7 @@ fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
     // All are due in the first 100 ms. A busy machine only makes them wait longer.
     let open = slow_of_200(Some(2_000.0));
     assert!(open >= 200, "{open}");
-    // Each of the four connections has one under way. Every stall of the machine adds four more.
+    // The connection has one under way. Every stall of the machine adds one more.
     let closed = slow_of_200(None);
     assert!((1..100).contains(&closed), "{closed}");
 }
@@ -168,6 +171,7 @@ fn a_rate_that_the_server_cannot_take_leaves_a_backlog_that_counts() {
     // Four connections at 20 ms each take 200 a second; 1,000 are due.
     let (recorder, measured) = run(&Phase {
         rate: Some(1_000.0),
+        end: End::After(Duration::from_millis(500)),
         ..phase(&resp, &address, &values, Mix::Set)
     });
     assert!(measured.backlog > 300, "{}", measured.backlog);
@@ -221,14 +225,12 @@ fn a_connection_that_a_node_breaks_goes_on_at_the_next() {
     let alive = serve(resp_length, Arc::new(|request| Some(resp_reply(request))));
     let dead = serve(resp_length, Arc::new(|_| None));
     let (_, measured) = run(&Phase {
+        connections: 1,
+        threads: 1,
         end: End::Operations(1_000),
         ..phase(&resp, &[dead, alive], &values, Mix::Get)
     });
-    assert_eq!(
-        measured.failed, 2,
-        "one request of each connection that began at the dead node"
-    );
-    assert!(measured.operations > 100, "{}", measured.operations);
+    assert_eq!((measured.failed, measured.operations), (1, 999));
 }
 
 #[test]
@@ -283,10 +285,8 @@ fn a_server_that_never_answers_times_out_and_a_closed_port_is_an_error() {
         measured.failed
     );
 
-    let closed = {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        [listener.local_addr().expect("bound")]
-    };
+    // Another test might get a port that was just given back.
+    let closed = [SocketAddr::from(([127, 0, 0, 1], 1))];
     let (_, measured) = run(&phase(&resp, &closed, &values, Mix::Get));
     assert_eq!(
         (measured.operations, measured.errors[0].kind.as_str()),
