@@ -8,6 +8,7 @@ use torc_core::causality::codec;
 use torc_core::key::{RecordKey, after_prefix};
 use torc_core::storage::{Page, Range, StoreError};
 
+use crate::names::Name;
 use crate::tables::Tables;
 use crate::unflushed::Unflushed;
 
@@ -21,7 +22,7 @@ pub(crate) type Read = Result<(Bytes, Bytes), StoreError>;
 pub(crate) struct Scan {
     pub items: Box<dyn Iterator<Item = Read> + Send>,
     records_max: usize,
-    /// The range was cut here, because the log holds too many names.
+    /// The range was cut here, because the log holds more names than the page needs.
     rest: Option<Bytes>,
 }
 
@@ -31,8 +32,11 @@ impl Scan {
         let (range, records_max) = (within_bucket(range), records_max as usize);
         let names = unflushed.from(&range.start);
         let mut names = names.take_while(|(name, _)| is_before_end(name, &range));
+        // One record more than the page holds shows where the next page begins.
+        let mut records = 0..records_max;
         let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
-        let in_log: Arc<[_]> = in_log.map(|(name, found)| (name.clone(), found)).collect();
+        let in_log = in_log.take_while_inclusive(|(_, found)| found.is_removal() || records.next().is_some());
+        let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
         let rest = names.next().map(|(name, _)| Bytes::copy_from_slice(name));
         let newer = Arc::clone(&in_log);
         let is_current = move |name: &[u8]| newer.binary_search_by(|entry| entry.0[..].cmp(name)).is_err();
@@ -94,7 +98,6 @@ mod tests {
     use torc_core::id::BucketId;
 
     use super::*;
-    use crate::names::Name;
     use crate::shared::tests::new_log;
 
     /// The scan had waited for the reader. Of two fields that were set together it showed one as it was before.

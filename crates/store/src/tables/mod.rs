@@ -9,6 +9,7 @@ mod runs;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod trickle;
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -31,6 +32,7 @@ pub use error::is_guarded;
 use error::{guard, guarded};
 pub(crate) use files::TableFile;
 use tree::Tree;
+use trickle::trickling;
 
 /// The most files that a store has open: those that stay open for later reads, the log, and what flushes, merges and readers are
 /// at.
@@ -167,7 +169,7 @@ fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static)
     let _alone = lock(&tree.merging);
     let merged = tree.write(|tree| {
         let before = tree.current_version().id();
-        tree.compact(Arc::new(strategy), NEWEST)?;
+        trickling(&tree.tree_config().path, || tree.compact(Arc::new(strategy), NEWEST))?;
         let is_merged = tree.current_version().id() != before;
         if is_merged {
             sync_blobs(tree)?;
@@ -193,7 +195,7 @@ fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> Result<(), TablesErr
         })
     });
     tree.write(|tree| {
-        if let Some((tables, blobs)) = tree.flush_to_tables(values)? {
+        if let Some((tables, blobs)) = trickling(&tree.tree_config().path, || tree.flush_to_tables(values))? {
             sync_blobs(tree)?;
             tree.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)?;
         }
