@@ -16,6 +16,7 @@ mod faults;
 mod handover;
 mod hot_keys;
 mod http;
+mod huge_pages;
 mod links;
 mod measures;
 mod membership;
@@ -177,6 +178,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(bursts::end_each(Rc::clone(shell)));
+    tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
     steering::start(shell);
     let membership = Membership::start(shell, peers);
     let accepting = tokio::task::spawn_local(farewell::accept_clients(

@@ -1,16 +1,17 @@
 //! Connections of Redis clients: bytes to the protocol's state machine and back, one task each.
 
 use std::future::Future;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::task::{JoinHandle, spawn_local};
 use torc_core::bucket::Catalog;
 use torc_core::command::{Command, Options};
 use torc_core::id::BucketId;
@@ -20,7 +21,7 @@ use torc_core::seal::Seals;
 use torc_core::time::Wall;
 use torc_frontends::resp::{Connection, Host, Scope, ServerFacts, Ticket};
 
-use super::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, State};
+use super::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State};
 use super::notices;
 use super::shards::Shard;
 use super::waiters::Waiter;
@@ -57,6 +58,8 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         kept_bytes: 0,
         is_stalled: false,
         looks: 0,
+        pipelined: 0,
+        queued: None,
         outcomes: Vec::new(),
         client: Rc::clone(client),
         shard: Rc::clone(shard),
@@ -90,6 +93,10 @@ struct Talk {
     is_stalled: bool,
     /// How often it has looked for room in vain.
     looks: u32,
+    /// The operations that the last read began. The next read may bring as many.
+    pipelined: usize,
+    /// Its wait among the pipelines. That is a task of its own, so a connection that gets stuck holds up no other.
+    queued: Option<JoinHandle<()>>,
     /// Empty between turns.
     outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
@@ -123,7 +130,7 @@ impl Talk {
             State::Reading
         } else if self.connection.is_blocked() {
             State::Listening
-        } else if self.connection.in_flight() > 0 {
+        } else if self.connection.in_flight() > 0 || self.queued.as_ref().is_some_and(|wait| !wait.is_finished()) {
             State::Waiting
         } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
             State::Sending
@@ -301,8 +308,24 @@ impl Talk {
         Ok(Poll::Ready(()))
     }
 
+    /// After a pipeline, waits for more input and then for its turn.
+    fn poll_queue(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if self.pipelined >= PIPELINE_OPERATIONS_MIN && !self.client.is_silent() {
+            // The read reports an error of the socket.
+            let _ = ready!(self.stream.poll_read_ready(context));
+            let (shard, operations) = (Rc::clone(&self.shard), self.pipelined);
+            let queue = || spawn_local(async move { shard.pipelines.turn(operations).await });
+            let _ = ready!(Pin::new(self.queued.get_or_insert_with(queue)).poll(context));
+        }
+        self.queued = None;
+        Poll::Ready(())
+    }
+
     /// Reads at most `room` bytes.
     fn read(&mut self, context: &mut Context<'_>, room: usize) -> std::io::Result<Poll<usize>> {
+        if self.poll_queue(context).is_pending() {
+            return Ok(Poll::Pending);
+        }
         let most = self.read_bytes.min(room);
         self.input.reserve(most);
         self.has_grown_to(self.input.len() + most);
@@ -317,7 +340,9 @@ impl Talk {
         }
         if count > 0 {
             self.shard.begin_turn();
+            let before = self.connection.in_flight();
             self.receive();
+            self.pipelined = self.connection.in_flight().saturating_sub(before);
         }
         Ok(Poll::Ready(count))
     }

@@ -130,9 +130,11 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
 #[test]
 fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
     let cluster = start(4);
+    // With an id the next home takes a write whose first one is starved.
+    let id = [("torc-request-id", "fill")];
     for key in 0..200 {
         cluster[0]
-            .ask("PUT", &format!("/v1/kv/default/{key}"), &[], &[b'x'; 8_000])
+            .ask("PUT", &format!("/v1/kv/default/{key}"), &id, &[b'x'; 8_000])
             .expect(204);
     }
     let plan = run(&cluster, "cluster plan --leave n4");
@@ -144,6 +146,25 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
         .for_each(|node| node.admin("transfers", r#"{"bytes_per_second":20000}"#));
     run(&cluster, "cluster leave n4 --yes --no-wait");
     await_status(&cluster, "/s, about");
+}
+
+#[test]
+fn a_node_takes_no_new_huge_pages_while_partitions_move() {
+    let cluster = start(4);
+    let takes_them = |pid: u32| {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
+        status.contains("THP_enabled:\t1")
+    };
+    cluster[0].admin("transfers", PAUSE);
+    run(&cluster, "cluster leave n4 --yes --no-wait");
+    eventually("they are off", Duration::from_secs(30), || {
+        !takes_them(cluster[0].pid())
+    });
+    cluster[0].admin("transfers", RESUME);
+    wait(&cluster);
+    eventually("it is as before", Duration::from_secs(30), || {
+        takes_them(cluster[0].pid()) == takes_them(std::process::id())
+    });
 }
 
 /// A script starts a node and waits at it. The command ended at once, because the node did not listen yet.

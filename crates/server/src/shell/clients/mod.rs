@@ -4,6 +4,7 @@
 mod client;
 mod files;
 mod patience;
+mod pipelines;
 mod room;
 mod stream;
 
@@ -16,6 +17,7 @@ use torc_frontends::resp::Channels;
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
 pub use patience::{Patience, ROUND};
+pub use pipelines::{PIPELINE_OPERATIONS_MIN, Pipelines};
 pub use room::{LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, Room, Share};
 pub use stream::Watched;
 

@@ -19,7 +19,7 @@ use torc_core::time::Now;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
 use torc_frontends::resp::ServerFacts;
 
-use super::super::clients::{Client, ROUND};
+use super::super::clients::{Client, Pipelines, ROUND};
 use super::super::common::Common;
 use super::super::waiters::Waiter;
 use super::super::{Shell, answers, facts};
@@ -38,6 +38,8 @@ pub enum Way {
 pub struct Shard {
     /// What all threads of the node share.
     pub common: Arc<Common>,
+    /// Its connections that wait for their turn.
+    pub pipelines: Pipelines,
     way: Way,
     /// The ring that it saw last, and what tells of the next one.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
@@ -53,6 +55,7 @@ impl Shard {
         Self {
             ring: RefCell::new((common.ring(), rings)),
             common,
+            pipelines: Pipelines::default(),
             way,
             random: RefCell::new(Random::new(seed)),
             clients: RefCell::default(),

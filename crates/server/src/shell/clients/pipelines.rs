@@ -1,0 +1,67 @@
+//! Clients that send many operations at once take turns. Otherwise a client with one request would wait for all their pipelines.
+//!
+//! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are answered at
+//! once don't count, and commands that a consistent bucket runs together count as one.
+
+use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+
+/// A connection whose last read began so many operations waits for a turn before it is read again.
+pub const PIPELINE_OPERATIONS_MIN: usize = 4;
+/// Between two looks at the sockets, pipelines of so many operations together get their turn. As SETs they take a millisecond or two.
+const OPERATIONS_MAX: usize = 128;
+
+/// The pipelines of one shard that wait, in the order in which they came.
+pub struct Pipelines(Semaphore);
+
+impl Default for Pipelines {
+    fn default() -> Self {
+        Self(Semaphore::new(OPERATIONS_MAX))
+    }
+}
+
+impl Pipelines {
+    /// Waits for the turn of a pipeline of about so many operations.
+    pub async fn turn(&self, operations: usize) {
+        let _share = self.0.acquire_many(operations.min(OPERATIONS_MAX) as u32).await;
+        // The runtime looks at the sockets before it goes on here.
+        yield_now().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+    use std::io::Write;
+    use std::os::unix::net::UnixStream;
+    use std::rc::Rc;
+
+    use tokio::runtime::LocalRuntime;
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    #[test]
+    fn a_request_that_comes_while_fifty_pipelines_wait_overtakes_most_of_them() -> std::io::Result<()> {
+        LocalRuntime::new()?.block_on(async {
+            let (client, socket) = UnixStream::pair()?;
+            socket.set_nonblocking(true)?;
+            let socket = tokio::net::UnixStream::from_std(socket)?;
+            let shared = Rc::new((Pipelines::default(), RefCell::new(Vec::new()), client));
+            let mut tasks = JoinSet::new();
+            for operations in [16; 49].into_iter().chain([100_000]) {
+                let shared = Rc::clone(&shared);
+                tasks.spawn_local(async move {
+                    shared.0.turn(operations).await;
+                    shared.1.borrow_mut().push(operations);
+                    (&shared.2).write_all(b"x").expect("open");
+                });
+            }
+            socket.readable().await?;
+            assert!(shared.1.borrow().iter().sum::<usize>() <= 2 * OPERATIONS_MAX);
+            tasks.join_all().await;
+            assert_eq!(shared.1.borrow().len(), 50, "even the longest gets its turn");
+            Ok(())
+        })
+    }
+}
