@@ -125,9 +125,9 @@ impl History {
         sum.join(sum, |sum, _| sum / f64::max(count, 1.0))
     }
 
-    /// The highest that there was.
-    pub(super) fn peak(&self) -> Levels {
-        let levels = self.samples.iter().map(|sample| sample.levels);
+    /// The highest of the last milliseconds.
+    pub(super) fn peak(&self, ms: u64) -> Levels {
+        let levels = self.last(ms).map(|sample| sample.levels);
         levels.fold(Levels::default(), |peak, level| peak.join(level, f64::max))
     }
 

@@ -13,6 +13,7 @@ mod scaler;
 mod stories;
 
 use crate::id::NodeId;
+use crate::scaling::history::Levels;
 pub use crate::scaling::history::{History, Load};
 pub use crate::scaling::scaler::{Action, Mode, Order, Scaler, State, ordinal};
 
@@ -112,16 +113,23 @@ pub fn decide(history: &History, limits: &Limits) -> Decision {
     if needed > nodes {
         return Decision::Scale(needed);
     }
-    let peak = history.peak();
-    let enough = limits
-        .busy
-        .enough(nodes, peak.busy)
-        .max(limits.disk.enough(nodes, peak.fullest));
-    let saved = nodes.saturating_sub(enough.max(limits.nodes_min));
-    if saved > 0 && saved * SHARE_SAVED >= nodes && history.lasts_ms() >= times.shrink_after_ms {
-        return Decision::Scale(nodes - saved);
+    let enough_for = |peak: Levels| {
+        let for_work = limits.busy.enough(nodes, peak.busy);
+        for_work
+            .max(limits.disk.enough(nodes, peak.fullest))
+            .max(limits.nodes_min)
+    };
+    let enough = enough_for(history.peak(u64::MAX));
+    // While the load still falls, a second step would follow this one, and move some of its bytes again.
+    let still_falls = is_worth_a_step(enough, enough_for(history.peak(times.shrink_after_ms / 2)));
+    if is_worth_a_step(nodes, enough) && !still_falls && history.lasts_ms() >= times.shrink_after_ms {
+        return Decision::Scale(enough);
     }
     history.outlier(limits).map_or(Decision::Stay, Decision::Look)
+}
+
+fn is_worth_a_step(from: usize, down_to: usize) -> bool {
+    down_to < from && (from - down_to) * SHARE_SAVED >= from
 }
 
 impl Band {

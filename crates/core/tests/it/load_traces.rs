@@ -157,6 +157,19 @@ fn a_cluster_under_one_wave_grows_and_shrinks_in_few_steps() {
     );
 }
 
+/// Nodes left as soon as the crest was out of sight, by the measure of the wave's tail. A second step moved their bytes again.
+#[test]
+fn after_a_wave_that_ebbs_for_some_minutes_nodes_leave_in_one_step() {
+    for minutes in [1, 5, 15] {
+        let mut trace = Trace::new(9);
+        trace.run(4, |now, nodes| {
+            let ebbed = now.saturating_sub(HOUR) as f64 / (minutes * MINUTE) as f64;
+            vec![((4.4 - 3.0 * ebbed.min(1.0)) / nodes as f64, 0.01); nodes]
+        });
+        assert_eq!(trace.sizes(), [4], "{minutes} minutes");
+    }
+}
+
 #[test]
 fn one_hot_node_is_named_and_brings_no_others() {
     let mut trace = Trace::new(5);
