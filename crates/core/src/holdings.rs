@@ -4,13 +4,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::id::{BucketId, PartitionId, Place};
+use crate::map::FastMap;
 use crate::ring::Partitions;
 use crate::storage::{Holding, Range};
 
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Holdings {
-    held: BTreeMap<Place, Holding>,
+    /// Every read looks here.
+    held: FastMap<Place, Holding>,
     /// How many places of a bucket are being rebuilt, if any.
     rebuilding: BTreeMap<BucketId, usize>,
     clearing: BTreeSet<Place>,
@@ -39,10 +41,10 @@ impl Holdings {
         touched.all(|partition| self.is_complete((PartitionId(partition), range.bucket)))
     }
 
-    /// Places whose copies are being rebuilt.
+    /// Places whose copies are being rebuilt, in order.
     pub fn rebuilding(&self) -> impl Iterator<Item = Place> {
         let held = self.held.iter().filter(|entry| *entry.1 == Holding::Rebuilding);
-        held.map(|entry| *entry.0)
+        BTreeSet::from_iter(held.map(|entry| *entry.0)).into_iter()
     }
 
     /// Places that are being cleared out.

@@ -1,5 +1,5 @@
 //! The only hash map of the core: a fixed hasher, so that two runs of one seed visit entries in one order. Keys come
-//! from a bounded set of requests in flight, so a crafted collision costs a bounded scan.
+//! from bounded sets, such as the requests in flight, so a crafted collision costs a bounded scan.
 #![expect(clippy::disallowed_types, reason = "the alias below has a fixed hasher")]
 
 use std::collections::{HashMap, VecDeque};

@@ -180,7 +180,7 @@ impl Places {
         let is_resting = || {
             let part = self.ring.part(place);
             let is_changing = part.is_some_and(|part| part.change.is_some());
-            !is_changing && self.is_in_time(self.epoch_at(place), place)
+            !is_changing && (self.coming.is_none() || self.is_in_time(self.epoch_at(place), place))
         };
         (homes.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(homes)
     }

@@ -40,7 +40,8 @@ impl TreeId {
     pub fn is_at(self, node: NodeId, ring: &Ring) -> bool {
         let (placement, partition) = (self.group.placement, self.partition);
         let part = ring.cluster().part(cluster::PartId { placement, partition });
-        part.is_some_and(|part| part.homes.contains(&node) || part.next_homes().contains(&node))
+        let takes = |change: cluster::Change| change.takes == Some(node);
+        part.is_some_and(|part| part.homes.contains(&node) || part.change.is_some_and(takes))
     }
 }
 
@@ -105,17 +106,18 @@ impl Trees {
             .into_iter()
             .filter(|(bucket, group)| self.group(*bucket) != Some(*group));
         let spoiled: BTreeSet<Group> = left.map(|entry| entry.1).collect();
-        let mut wanted = BTreeSet::new();
-        for group in self.groups() {
-            let all = self.partitions.all().map(|partition| TreeId { partition, group });
-            wanted.extend(all.filter(|id| id.is_at(node, ring)));
-        }
-        let stays = |id: &TreeId| wanted.contains(id) && !spoiled.contains(&id.group);
+        let groups = self.groups();
+        let stays = |id: &TreeId| groups.contains(&id.group) && !spoiled.contains(&id.group) && id.is_at(node, ring);
         self.counted.retain(|id, _| stays(id));
         self.stale.retain(|entry| stays(&entry.0));
         self.count.take_if(|count| !stays(&count.id));
-        wanted.retain(|id| !self.counted.contains_key(id));
-        self.uncounted = wanted;
+        let of_partition = |partition| groups.iter().map(move |&group| TreeId { partition, group });
+        let own = self
+            .partitions
+            .all()
+            .flat_map(of_partition)
+            .filter(|id| id.is_at(node, ring));
+        self.uncounted = own.filter(|id| !self.counted.contains_key(id)).collect();
     }
 
     /// What is known, to be kept over a clean stop: nothing is in flight.

@@ -4,7 +4,6 @@ mod balance;
 pub mod hash;
 pub mod partitions;
 pub mod placement;
-mod row;
 mod share;
 #[doc(hidden)] // Public for the tests of placements.
 pub mod spread;

@@ -8,12 +8,11 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::bucket::{Catalog, Mode};
-use crate::cluster::{self, Cluster, Part, PlacementId};
+use crate::cluster::{self, Cluster, Part, PlacementId, Stage};
 use crate::id::{BucketId, Epoch, NodeId, PartitionId, Place};
 use crate::message::RingEpoch;
 use crate::quorum::{DcId, Home};
 use crate::ring::Partitions;
-use crate::ring::row::Row;
 
 /// What places copies on a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -52,7 +51,14 @@ pub struct Homes {
 }
 
 impl Homes {
-    pub(super) fn new(epoch: Epoch, nodes: SmallVec<[Home; 3]>, others: SmallVec<[Home; 3]>) -> Self {
+    fn of(part: &Part, dc_of: impl Fn(NodeId) -> DcId) -> Self {
+        let placed = |nodes: &[NodeId]| nodes.iter().map(|&node| Home { node, dc: dc_of(node) }).collect();
+        let (nodes, others) = match part.change.map(|change| change.stage) {
+            None => (placed(&part.homes), SmallVec::new()),
+            Some(Stage::Joining) => (placed(&part.homes), placed(&part.next_homes())),
+            Some(Stage::Leaving) => (placed(&part.next_homes()), placed(&part.homes)),
+        };
+        let epoch = Epoch(part.epoch);
         Self { epoch, nodes, others }
     }
 
@@ -104,7 +110,7 @@ pub struct Ring {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Layout {
     placement: PlacementId,
-    rows: Vec<Row>,
+    rows: Vec<Homes>,
 }
 
 impl Ring {
@@ -115,7 +121,7 @@ impl Ring {
             .members()
             .map(|(id, member)| (id, cluster.dc_of(member)))
             .collect();
-        let row = |part: &Part| Row::new(part.clone(), |node| dcs.get(&node).copied().unwrap_or_default());
+        let row = |part: &Part| Homes::of(part, |node| dcs.get(&node).copied().unwrap_or_default());
         let mut layouts = BTreeMap::new();
         for (placement, placed) in cluster.placements() {
             let rows = placed.parts.iter().map(row).collect();
@@ -211,19 +217,19 @@ impl Ring {
     /// The homes of a place, in order.
     #[must_use]
     pub fn homes(&self, place: Place) -> Homes {
-        self.row(place).map(Row::homes).cloned().unwrap_or_default()
+        self.row(place).cloned().unwrap_or_default()
     }
 
     /// [`Ring::homes`] without a copy.
     #[must_use]
     pub fn home_slice(&self, place: Place) -> &[Home] {
-        self.row(place).map_or(&[], |row| row.homes())
+        self.row(place).map_or(&[], |homes| homes)
     }
 
     /// Which change concerned a place last.
     #[must_use]
     pub fn epoch_of(&self, place: Place) -> Option<Epoch> {
-        self.row(place).map(|row| row.homes().epoch)
+        self.row(place).map(|homes| homes.epoch)
     }
 
     /// Homes and fallbacks.
@@ -238,14 +244,15 @@ impl Ring {
 
     /// What was decided about a place.
     #[must_use]
-    pub fn part(&self, place: Place) -> Option<&Part> {
-        self.row(place).map(Row::part)
+    pub fn part(&self, (partition, bucket): Place) -> Option<&Part> {
+        let placement = self.placement_of(bucket)?;
+        self.cluster.part(cluster::PartId { placement, partition })
     }
 
     /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
     #[must_use]
     pub fn is_home(&self, node: NodeId, place: Place) -> bool {
-        let homes = self.row(place).map(Row::homes);
+        let homes = self.row(place);
         homes.is_some_and(|homes| homes.iter().chain(homes.others()).any(|home| home.node == node))
     }
 
@@ -256,7 +263,7 @@ impl Ring {
             .filter(move |&partition| self.is_home(node, (partition, bucket)))
     }
 
-    fn row(&self, (partition, bucket): Place) -> Option<&Row> {
+    fn row(&self, (partition, bucket): Place) -> Option<&Homes> {
         self.layouts.get(&bucket)?.rows.get(usize::from(partition.0))
     }
 }
