@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
@@ -119,6 +119,28 @@ struct Process {
     peak_memory_bytes: u64,
 }
 
+impl Phase {
+    fn measurement(self, name: &str) -> anyhow::Result<Measurement> {
+        ensure!(
+            self.failed == 0,
+            "{name}: {} operations failed: {:?}",
+            self.failed,
+            self.errors
+        );
+        let latency = self.latency.all.with_context(|| format!("{name}: nothing was done"))?;
+        let server = self.server.context("the generator watches the server")?;
+        Ok(Measurement {
+            operations_per_second: self.operations_per_second,
+            server_cpu_us: server.cpu_us_per_operation.context("operations were done")?,
+            client_cpu_us: self.client.cpu_us_per_operation.context("operations were done")?,
+            p50_us: latency.p50_us,
+            p99_us: latency.p99_us,
+            p99_9_us: latency.p99_9_us,
+            peak_memory_bytes: server.processes.iter().map(|process| process.peak_memory_bytes).sum(),
+        })
+    }
+}
+
 impl Generator {
     /// Writes every key once; gives back the disk's rate, measured before.
     pub fn fill(&self, server: &Server) -> anyhow::Result<Disk> {
@@ -138,6 +160,30 @@ impl Generator {
             );
         }
         report.disk.context("the generator reports the disk")
+    }
+
+    /// Writes a JSON document under every key, in pipelines.
+    pub fn load_documents(&self, server: &Server) -> anyhow::Result<Measurement> {
+        let arguments = ["--load-only", "--value-random-json"];
+        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
+        report
+            .load
+            .context("the generator reports the fill")?
+            .measurement("loading")
+    }
+
+    /// Reads 500 keys a second, which need not be there yet.
+    pub fn read_beside(&self, server: &Server, seed: usize) -> anyhow::Result<Measurement> {
+        let arguments = format!(
+            "--mix get --rate 500 -c 20 --seed {seed} --warm-up 0 --duration {}",
+            self.seconds
+        );
+        let arguments = Vec::from_iter(arguments.split(' '));
+        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
+        report
+            .run
+            .context("the generator reports the run")?
+            .measurement("reading")
     }
 
     /// Writes as many keys of another name once, at some of the nodes.
@@ -214,25 +260,8 @@ impl Generator {
     fn run(&self, server: &Server, name: &str, arguments: &[&str]) -> anyhow::Result<Measurement> {
         let report = self.generate(&server.addresses, &server.pids, self.keys, arguments)?;
         let run = report.run.context("the generator reports the run")?;
-        if run.failed > 0 || run.missing > 0 {
-            bail!(
-                "{name}: {} operations failed, {} keys missing: {:?}",
-                run.failed,
-                run.missing,
-                run.errors
-            );
-        }
-        let latency = run.latency.all.with_context(|| format!("{name}: nothing was done"))?;
-        let server = run.server.context("the generator watches the server")?;
-        Ok(Measurement {
-            operations_per_second: run.operations_per_second,
-            server_cpu_us: server.cpu_us_per_operation.context("operations were done")?,
-            client_cpu_us: run.client.cpu_us_per_operation.context("operations were done")?,
-            p50_us: latency.p50_us,
-            p99_us: latency.p99_us,
-            p99_9_us: latency.p99_9_us,
-            peak_memory_bytes: server.processes.iter().map(|process| process.peak_memory_bytes).sum(),
-        })
+        ensure!(run.missing == 0, "{name}: {} keys missing", run.missing);
+        run.measurement(name)
     }
 
     fn generate(&self, addresses: &[String], pids: &[u32], keys: u64, arguments: &[&str]) -> anyhow::Result<Report> {

@@ -11,6 +11,7 @@ mod etcd;
 mod failover;
 mod grpc;
 mod load;
+mod loading;
 mod memory;
 mod picture;
 mod repair;
@@ -74,6 +75,8 @@ enum Part {
     Cluster,
     /// Reads from five times more data than memory.
     Memory,
+    /// Reads while two million documents are loaded.
+    Loading,
     /// Three nodes whose copies differ.
     Repair,
     /// One node with more threads.
@@ -123,6 +126,8 @@ pub struct Results {
     pub cluster: Vec<Cluster>,
     /// One node with memory for all of the data (in Redis's place) against one with memory for a fifth.
     pub memory: Vec<Comparison>,
+    /// One node that is loaded while clients read.
+    pub loading: Option<loading::Loading>,
     /// Three nodes that mend.
     pub repair: Option<Repair>,
     /// One node with one, two and three shards.
@@ -182,6 +187,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         after_kill: Vec::new(),
         cluster: Vec::new(),
         memory: Vec::new(),
+        loading: None,
         repair: None,
         shards: Vec::new(),
         failover: None,
@@ -222,6 +228,9 @@ impl Bench {
         // The others have nothing of Redis's to be checked against.
         if options.wants(Part::Memory) && !self.self_check {
             memory::measure(self, results)?;
+        }
+        if options.wants(Part::Loading) && !self.self_check {
+            loading::measure(self, results)?;
         }
         if options.wants(Part::Repair) && !self.self_check {
             repair::measure(self, options.repair_keys, results)?;

@@ -77,6 +77,9 @@ pub fn markdown(results: &Results) -> String {
     if !results.memory.is_empty() {
         append_memory(&mut text, &results.memory);
     }
+    if let Some(loading) = &results.loading {
+        loading.append(&mut text);
+    }
     if let Some(repair) = &results.repair {
         append_repair(&mut text, repair);
     }
