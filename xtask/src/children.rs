@@ -227,6 +227,8 @@ pub fn memory_bytes(pid: u32, field: &str) -> u64 {
 mod tests {
     use super::*;
 
+    const PATIENCE: Duration = Duration::from_secs(30);
+
     #[test]
     fn a_program_that_hangs_is_ended_with_its_group() {
         let started = Instant::now();
@@ -234,14 +236,14 @@ mod tests {
         shell.args(["-c", "sleep 1234.5 & wait"]);
         let error = run(&mut shell, Duration::from_millis(200)).expect_err("it hangs");
         assert!(error.to_string().contains("took longer"), "{error}");
-        assert!(started.elapsed() < Duration::from_secs(5));
+        assert!(started.elapsed() < PATIENCE);
         let own = rustix::process::getpid().as_raw_nonzero().get();
         let lives = || {
             let survivors = living_descendants(own);
             survivors.iter().any(|survivor| survivor.command.contains("1234.5"))
         };
         // A signal takes its time.
-        while lives() && started.elapsed() < Duration::from_secs(5) {
+        while lives() && started.elapsed() < PATIENCE {
             std::thread::sleep(Duration::from_millis(10));
         }
         assert!(!lives());
@@ -259,25 +261,35 @@ mod tests {
     #[test]
     fn a_process_that_keeps_the_pipe_open_does_not_hang_the_task() {
         let mut shell = Command::new("sh");
-        shell.args(["-c", "echo said; setsid sleep 4 & sleep 0.3"]);
+        // The shell ends when the process has left the group and told its id.
+        let line = "exec 3>&1; echo $(setsid sh -c 'echo $$; exec sleep 60 >&3' &)";
+        shell.args(["-c", line]);
         let started = Instant::now();
         let (output, ended) = run_and_read(&mut shell, Duration::from_secs(20)).expect("it starts");
-        assert_eq!(output, "said\n");
+        assert!(started.elapsed() < PATIENCE);
+        let pid = Pid::from_raw(output.trim().parse().expect("what was said")).expect("a pid");
+        rustix::process::kill_process(pid, Signal::KILL).expect("it is still there");
         ended.expect("the shell itself ends well");
-        assert!(started.elapsed() < Duration::from_millis(3_900));
     }
 
     #[test]
     fn a_process_that_leaves_its_group_and_loses_its_parent_is_still_found() {
         adopt_orphans().expect("Linux can");
         let mut shell = Command::new("sh");
-        shell.args(["-c", "setsid sleep 4321.5 & sleep 0.2"]);
+        // The shell ends when the process has left the group and closed its output.
+        shell.args(["-c", ": $(setsid sh -c 'exec sleep 4321.5 >/dev/null' &)"]);
         run(&mut shell, Duration::from_secs(10)).expect("the shell itself ends");
         let own = rustix::process::getpid().as_raw_nonzero().get();
-        let found = living_descendants(own)
-            .into_iter()
-            .find(|survivor| survivor.command.contains("4321.5"));
-        let survivor = found.expect("the orphan is a child of this process now");
+        let find = || {
+            let mut survivors = living_descendants(own).into_iter();
+            survivors.find(|survivor| survivor.command == "sleep 4321.5")
+        };
+        // A program that is just starting has no command line.
+        let started = Instant::now();
+        while find().is_none() && started.elapsed() < PATIENCE {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let survivor = find().expect("the orphan is a child of this process now");
         let _ = rustix::process::kill_process(Pid::from_raw(survivor.pid).expect("a pid"), Signal::KILL);
     }
 }

@@ -19,8 +19,9 @@ const READY_TIME_MAX: Duration = Duration::from_secs(120);
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// Where free ports are looked for: below the range that the kernel hands out.
-const FIRST_PORT: u16 = 20_000;
-const LAST_PORT: u16 = 32_000;
+const FIRST_PORT: u16 = 12_000;
+/// The process tests have the ports above.
+const LAST_PORT: u16 = 21_000;
 /// Eight nodes use ten ports each.
 const PORTS: u16 = 80;
 
@@ -387,8 +388,12 @@ mod tests {
 
     #[test]
     fn an_occupied_block_of_ports_is_passed_over() {
-        let base = free_base_port().expect("free ports");
-        let _occupied = TcpListener::bind(("127.0.0.1", base + PORTS - 1)).expect("it was free");
+        let occupy = |_| {
+            let base = free_base_port().expect("free ports");
+            Some((base, TcpListener::bind(("127.0.0.1", base + PORTS - 1)).ok()?))
+        };
+        // Another test may take the port first, or fork while it is tried and so keep it open.
+        let (base, _occupied) = (0..10).find_map(occupy).expect("it was free");
         assert_ne!(free_base_port().expect("free ports"), base);
     }
 }

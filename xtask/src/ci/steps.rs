@@ -222,7 +222,7 @@ fn redis_suite(root: &Path) -> anyhow::Result<String> {
     crate::redis_suite::check(root).map(|()| String::new())
 }
 
-/// Each system call of the store fails in turn.
+/// Each kind of system call of the store fails in turn.
 fn failing_calls(root: &Path) -> anyhow::Result<String> {
     let (command, package) = ("strace", "strace");
     packages::ensure(&[packages::Program { command, package }])?;

@@ -46,25 +46,29 @@ fn a_node_that_was_away_gets_what_it_missed_without_any_read() {
         let deleted = (0..10).map(|number| format!("before-{number}"));
         missed.chain(deleted).all(|key| are_equal(&held(&cluster, &key)))
     });
-    let repaired: u64 = (0..3)
-        .map(|node| cluster[node].json("/v1/status")["anti_entropy"]["keys_repaired"].as_u64())
-        .map(|count| count.expect("a number"))
-        .sum();
-    assert!(repaired >= u64::from(KEYS), "{repaired} records were mended");
+    // Those were samples: other keys may come after them.
+    eventually("all that it missed counts as mended", Duration::from_secs(30), || {
+        let repaired: u64 = (0..3)
+            .map(|node| cluster[node].json("/v1/status")["anti_entropy"]["keys_repaired"].as_u64())
+            .map(|count| count.expect("a number"))
+            .sum();
+        repaired >= u64::from(KEYS)
+    });
     for node in &cluster.nodes {
         node.admin("anti_entropy", r#"{"run_now":true}"#);
     }
     eventually("nothing is left to mend", Duration::from_secs(30), || {
         (0..3).all(|node| cluster[node].json("/v1/status")["dirty_ranges"] == 0)
     });
-    let status = cluster[2].json("/v1/status");
-    let trees = &status["anti_entropy"];
-    assert_eq!(trees["trees"], trees["trees_counted"], "{status}");
+    eventually("it has counted all its trees", Duration::from_secs(30), || {
+        let trees = &cluster[2].json("/v1/status")["anti_entropy"];
+        trees["trees"] == trees["trees_counted"]
+    });
 }
 
 #[test]
 fn a_paused_comparison_waits_until_it_is_asked_for() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::with_quick_syncs();
     cluster[2].kill();
     cluster[2].start();
     cluster[2].await_ready();
@@ -78,9 +82,10 @@ fn a_paused_comparison_waits_until_it_is_asked_for() {
     for node in &cluster.nodes {
         node.admin("anti_entropy", r#"{"paused":true}"#);
     }
-    cluster[2].faults(r#"{"cut":["n1","n2"]}"#);
+    // The senders drop the write: n3 might read it only after the cut has healed.
+    (0..2).for_each(|node| cluster[node].faults(r#"{"cut":["n3"]}"#));
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
-    cluster[2].faults("{}");
+    (0..2).for_each(|node| cluster[node].faults("{}"));
     std::thread::sleep(Duration::from_secs(7));
     assert!(!are_equal(&held(&cluster, "k")), "nobody compares");
     cluster[2].admin("anti_entropy", r#"{"run_now":true}"#);

@@ -61,12 +61,12 @@ fn an_export_of_nothing_says_what_can_be_exported() {
 /// A put reads the key's context first: that read has a quorum of its own.
 #[test]
 fn a_put_and_a_delete_say_how_many_answers_their_read_waits_for() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::with_quick_syncs();
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
-    let alone = ["--w", "1", "--timeout-ms", "700"];
+    let alone = ["--w", "1"];
     for words in [&["put", "default", "k", "v"][..], &["delete", "default", "k"][..]] {
         let run = |more: &[&str]| torc(&cluster, &[words, more, &alone].concat());
-        let refused = run(&[]);
+        let refused = run(&["--timeout-ms", "700"]);
         assert_eq!(refused.status.code(), Some(1), "{refused:?}");
         assert!(err(&refused).contains("--r asks fewer"), "{refused:?}");
         done(&run(&["--r", "1"]));

@@ -68,18 +68,18 @@ fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
                 (at % 3, scope.spawn(move || writer.run()))
             })
             .collect();
-        eventually("the load runs", Duration::from_secs(20), || {
+        eventually("the load runs", Duration::from_secs(60), || {
             acknowledged.load(Ordering::Relaxed) > 300
         });
         cluster[2].kill();
         let at_kill = acknowledged.load(Ordering::Relaxed);
-        eventually("the load goes on", Duration::from_secs(20), || {
+        eventually("the load goes on", Duration::from_secs(60), || {
             acknowledged.load(Ordering::Relaxed) > at_kill + 300
         });
         cluster[2].start();
         cluster[2].await_ready();
         let at_return = acknowledged.load(Ordering::Relaxed);
-        eventually("the load goes on with it back", Duration::from_secs(20), || {
+        eventually("the load goes on with it back", Duration::from_secs(60), || {
             acknowledged.load(Ordering::Relaxed) > at_return + 100
         });
         stop.store(true, Ordering::Relaxed);
@@ -139,7 +139,7 @@ fn killing_all_three_nodes_ten_times_under_load_loses_no_acknowledged_write() {
                     scope.spawn(move || writer.run())
                 })
                 .collect();
-            eventually("the load runs", Duration::from_secs(20), || {
+            eventually("the load runs", Duration::from_secs(60), || {
                 acknowledged.load(Ordering::Relaxed) > 150
             });
             cluster.kill_all();

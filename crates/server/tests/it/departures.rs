@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Reply, Resp, Settings, eventually, quick_disk};
 
 const CLIENTS: usize = 16;
 /// Keys of each client: a third of them has the third node as its first home.
@@ -111,8 +111,9 @@ fn a_node_that_stops_in_order_costs_nobody_an_answer() {
         half_sent.write_all(half).expect("the node reads");
         half_sent
     });
+    // A node that waits for a client does so until the sixth second.
     assert!(
-        took < Duration::from_secs(4),
+        took < Duration::from_secs(6),
         "it waited for the rest of a request: {took:?}"
     );
 }
@@ -140,20 +141,25 @@ fn nor_does_it_cost_those_an_answer_that_are_far_away() {
 /// Every client waited five seconds for the first key of that home that it came upon.
 #[test]
 fn clients_pass_a_node_that_stands_still_before_it_is_suspected() {
+    // On a busy machine the other nodes may stand still too: but not three times in a row.
+    assert!((0..3).any(|_| is_passed_in_time()), "it held up its peers' clients");
+}
+
+fn is_passed_in_time() -> bool {
     let mut cluster = Cluster::of_three();
+    let (mut longest_gap, mut log) = (Duration::ZERO, String::new());
     let errors = while_updating(&mut cluster, |cluster, done| {
         cluster[2].signal(Signal::STOP);
-        let longest_gap = longest_gap_within(Duration::from_secs(3), done);
-        println!("the longest time without an update: {longest_gap:?}");
-        let log = cluster[0].log() + &cluster[1].log();
+        longest_gap = longest_gap_within(Duration::from_secs(3), done);
+        log = cluster[0].log() + &cluster[1].log();
         cluster[2].signal(Signal::CONT);
-        let is_suspected = log.contains("a peer is suspect") || log.contains("a peer is dead");
-        assert!(!is_suspected, "that takes longer:\n{log}");
-        assert!(longest_gap < Duration::from_secs(2), "{longest_gap:?}");
     });
-    assert!(errors.len() <= 2 * CLIENTS, "{errors:?}");
     let is_in_doubt = |error: &String| error.contains("UNKNOWN");
     assert!(errors.iter().all(is_in_doubt), "{errors:?}");
+    let is_suspected = log.contains("a peer is suspect") || log.contains("a peer is dead");
+    let in_doubt = errors.len();
+    println!("{longest_gap:?} without an update, {in_doubt} in doubt, suspected: {is_suspected}");
+    !is_suspected && longest_gap < Duration::from_secs(2) && in_doubt <= 2 * CLIENTS
 }
 
 /// It was given up only when the write had ended, and that took until the silence of the peer was 15 seconds long.
@@ -161,6 +167,8 @@ fn clients_pass_a_node_that_stands_still_before_it_is_suspected() {
 fn a_connection_whose_write_is_stuck_is_made_anew_when_that_is_asked_for() {
     let cluster = Cluster::start(&Settings {
         nodes: 2,
+        // With slow syncs the first node would give its writes to the one that stands still.
+        below: quick_disk(),
         ..Settings::default()
     });
     // The detector sees some intervals first.

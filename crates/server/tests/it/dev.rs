@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually};
+use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually, quick_disk};
 
 fn folder() -> tempfile::TempDir {
     tempfile::Builder::new()
@@ -95,7 +95,8 @@ impl Drop for Load {
 #[test]
 fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
     let turn = Turn::take();
-    let parent = folder();
+    // The last syncs count for the time in which the nodes must be gone.
+    let parent = tempfile::tempdir_in(quick_disk()).expect("a directory");
     let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &[]);
     let _load = Load::on(&dev);
     // `end` waits two seconds at most for the nodes to be gone.
@@ -127,9 +128,8 @@ fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked
     kill_process(dev.pids()[1], Signal::KILL).expect("a node of ours");
     let errors = || std::fs::read_to_string(dir.with_extension("stderr")).unwrap_or_default();
     eventually("the death is reported", Duration::from_secs(10), || {
-        errors().contains("n2")
+        errors().contains("n2") && errors().contains("torc serve --config")
     });
-    assert!(errors().contains("torc serve --config"), "{}", errors());
     let get = dev.http(0).send("GET", "/v1/kv/default/k", &[], b"");
     get.expect("an answer").expect(200);
 

@@ -51,7 +51,7 @@ fn a_write_is_acknowledged_no_sooner_than_its_sync_returns() {
 /// One disk of three that never syncs holds up nobody; with two of them no quorum of two is acknowledged.
 #[test]
 fn a_quorum_waits_for_w_disks_and_not_for_all() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::with_quick_syncs();
     let put = |target: &str| cluster[0].ask("PUT", target, &[], b"v").status;
     cluster[1].faults(NEVER);
     assert_eq!(

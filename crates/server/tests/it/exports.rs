@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, Reply, Settings, TORC, done, err, percent, torc, torc_with};
+use crate::harness::{Cluster, Node, Reply, Settings, TORC, done, err, eventually, percent, torc, torc_with};
 
 const ODD_KEY: &[u8] = b"odd/key \xff\0";
 
@@ -149,6 +149,14 @@ fn files(folder: &Path) -> Vec<String> {
     names
 }
 
+/// An export does so once it has opened its file.
+fn catches_sigterm(pid: u32) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("a child of ours");
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let mask = u64::from_str_radix(mask.expect("SigCgt").trim(), 16).expect("a mask");
+    mask & (1 << (Signal::TERM.as_raw() - 1)) != 0
+}
+
 /// The older backup was emptied before the node was even asked.
 #[test]
 fn an_export_that_fails_leaves_the_older_file_and_nothing_else() {
@@ -179,7 +187,9 @@ fn an_export_that_fails_leaves_the_older_file_and_nothing_else() {
         .stderr(Stdio::null())
         .spawn()
         .expect("torc starts");
-    std::thread::sleep(Duration::from_millis(900));
+    eventually("the export has begun", Duration::from_secs(20), || {
+        catches_sigterm(slow.id())
+    });
     assert!(
         slow.try_wait().expect("a child of ours").is_none(),
         "it was to be ended in the midst of it"
@@ -216,7 +226,8 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
     // More fields than a listing reads for one page.
     for from in (0..6_000).step_by(1_000) {
         let fields: Vec<String> = (from..from + 1_000).map(|field| format!("f{field} v")).collect();
-        resp.call(&format!("HSET hash {}", fields.join(" ")));
+        let line = format!("HSET hash {}", fields.join(" "));
+        resp.insist(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
     }
     let folder = folder();
     let dir = folder.path().join("backup");

@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Cluster, Node, Reply, Settings, eventually, resident_kib};
+use crate::harness::{Cluster, Node, Reply, Settings, eventually, quick_disk, resident_kib};
 
 const MIB: usize = 1 << 20;
 /// What a budget of 16 MiB may come to in resident memory, with the copies that growing buffers make and the allocator keeps.
@@ -15,6 +15,7 @@ fn one_node(tables: &str) -> Cluster {
         nodes: 1,
         top: "memory_max = \"32MiB\"",
         tables,
+        below: quick_disk(),
         ..Settings::default()
     })
 }
@@ -146,7 +147,7 @@ fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
         let names: Vec<String> = (0..250).map(|at| format!("f{part}-{at}")).collect();
         let mut words: Vec<&[u8]> = vec![b"HSET", b"hash"];
         words.extend(names.iter().flat_map(|name| [name.as_bytes(), &value]));
-        assert_eq!(resp.try_call(&words).expect("a reply"), Reply::Integer(250));
+        resp.insist(&words);
     }
     let is_whole = |reply: &Reply| matches!(reply, Reply::Array(items) if items.len() == 8_000);
     assert!(is_whole(&resp.call("HGETALL hash")), "one alone has room");
@@ -268,7 +269,9 @@ fn clients_that_never_read_their_answers_are_let_go() {
         // Besides them this one and `resp`.
         open < deaf.len() as f64 + 2.0 && node.get("/v1/kv/default/big").status == 200
     });
-    assert!(deaf.iter().any(is_closed));
+    eventually("the end reaches its client", Duration::from_secs(30), || {
+        deaf.iter().any(is_closed)
+    });
     assert!(most < GROWTH_KIB_MAX + (40 << 10), "unread answers hold {most} KiB");
     assert_eq!(resp.call("SET k v"), Reply::ok());
 }

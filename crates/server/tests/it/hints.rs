@@ -44,6 +44,13 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
     assert_eq!((homes.len(), others.len()), (3, 2));
     cluster[homes[1]].kill();
     cluster[homes[2]].kill();
+    // A write that learns of them one by one may pair homes and stand-ins otherwise, and leave more hints than are counted below.
+    eventually("their connections have ended", Duration::from_secs(20), || {
+        let status = cluster[homes[0]].json("/v1/status");
+        let peers = status["queues"]["peers"].as_array().expect("peers");
+        let is_up = |name: &str| peers.iter().any(|peer| peer["node"] == name && peer["up"] == true);
+        !homes[1..].iter().any(|&home| is_up(&cluster[home].name))
+    });
     let asked = others[0];
     eventually("both are known to be away", Duration::from_secs(20), || {
         let answer = cluster[asked].ask("PUT", &format!("{KEY}?w=2"), &[], b"tea");

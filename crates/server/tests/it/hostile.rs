@@ -197,7 +197,7 @@ fn a_wrong_command_is_answered_and_the_connection_goes_on_but_a_protocol_error_e
 
 #[test]
 fn a_client_that_reads_nothing_holds_up_nobody() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::with_quick_syncs();
     let mut resp = cluster[0].resp();
     let value = vec![b'x'; 12_000];
     resp.try_call(&[b"SET", b"big", &value]).expect("a reply");

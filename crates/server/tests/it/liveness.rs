@@ -27,7 +27,7 @@ fn await_belief(at: &Node, of: &str, wanted: &[&str], at_most_s: u64) {
 /// One cluster for all of it: most of the time goes by until the detector has seen some intervals.
 #[test]
 fn the_others_notice_who_is_deafened_stands_still_or_is_killed_and_who_comes_back() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::with_quick_syncs();
     for at in &cluster.nodes {
         for of in &cluster.nodes {
             await_belief(at, &of.name, &["alive"], 10);

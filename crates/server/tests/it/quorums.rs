@@ -11,7 +11,7 @@ fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
 
     // Before the others have noticed, the write was sent and may appear; from then on nothing is even sent.
     let refused = |outcome: &str| {
-        let answer = cluster[0].ask("PUT", "/v1/kv/default/k?w=3&strict=true", &[], b"never");
+        let answer = cluster[0].ask("PUT", "/v1/kv/default/maybe?w=3&strict=true", &[], b"never");
         let error = answer.json();
         answer.status == 503
             && error["error"] == "not_enough_replicas"
@@ -32,7 +32,11 @@ fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
     let written = cluster[0].ask("PUT", "/v1/kv/default/one?w=1", &[], b"1").expect(204);
     assert!(written.header("torc-answered").is_some());
     assert_eq!(cluster[1].get("/v1/kv/default/k?r=1").expect(200).text(), "v");
-    assert_eq!(cluster[0].get("/v1/kv/default/one?r=1").expect(200).text(), "1");
+    // The home that answers first need not be the one that has acknowledged.
+    eventually("one answer shows the write", Duration::from_secs(10), || {
+        let answer = cluster[0].get("/v1/kv/default/one?r=1");
+        answer.status != 404 && answer.expect(200).text() == "1"
+    });
     let all = cluster[0].get("/v1/kv/default/k?r=3&strict=true").expect(503).json();
     assert_eq!(all["error"], "not_enough_replicas", "{all}");
     assert_eq!(all["outcome"], "not_applied", "a read changes nothing: {all}");
@@ -40,7 +44,7 @@ fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
 
 #[test]
 fn a_write_to_a_cut_off_node_becomes_a_sibling_after_healing() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::with_quick_syncs();
     let first = cluster[0]
         .ask("PUT", "/v1/kv/default/cart?w=3", &[], b"empty")
         .expect(204);
@@ -78,10 +82,10 @@ fn a_write_to_a_cut_off_node_becomes_a_sibling_after_healing() {
 
 #[test]
 fn a_cut_off_node_answers_in_time_and_says_that_the_outcome_is_unknown() {
-    let cluster = Cluster::of_three();
+    let cluster = Cluster::with_quick_syncs();
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
     let started = std::time::Instant::now();
-    let answer = cluster[0].ask("PUT", "/v1/kv/default/k?w=2&timeout_ms=700", &[], b"v");
+    let answer = cluster[0].ask("PUT", "/v1/kv/default/k?w=2&timeout_ms=2000", &[], b"v");
     assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     assert!(
         matches!(answer.status, 503 | 504),

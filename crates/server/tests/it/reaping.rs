@@ -73,10 +73,14 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
     assert_eq!(holders(&cluster, "default", "k10"), 3);
     assert_eq!(cluster[2].get("/v1/kv/default/k10").expect(200).text(), "v");
     assert_eq!(resp.call("HGET kept g"), Reply::bulk("2"));
-    let forgotten: u64 = (0..3)
-        .map(|node| reaping(&cluster, node)["reaped"].as_u64().expect("a number"))
-        .sum();
-    assert!(forgotten >= 3 * 14, "{forgotten} records");
+    // Those were samples: other keys may come after them.
+    eventually("all of it counts as forgotten", Duration::from_secs(60), || {
+        look_now(&cluster, 0..3);
+        let forgotten: u64 = (0..3)
+            .map(|node| reaping(&cluster, node)["reaped"].as_u64().expect("a number"))
+            .sum();
+        forgotten >= 3 * 14
+    });
 
     // A node that was away may bring back anything: until it has the deletion as well, it stays.
     cluster[2].kill();
@@ -103,8 +107,11 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
 #[test]
 fn an_old_backup_of_a_node_does_not_bring_back_what_all_homes_have_forgotten() {
     let mut cluster = Cluster::of_three();
-    cluster[0].ask("PUT", "/v1/kv/default/deleted", &[], b"old").expect(204);
-    cluster[0].ask("PUT", "/v1/kv/default/kept", &[], b"v").expect(204);
+    // The backup of the third node must have it.
+    cluster[0]
+        .ask("PUT", "/v1/kv/default/deleted?w=3", &[], b"old")
+        .expect(204);
+    cluster[0].ask("PUT", "/v1/kv/default/kept?w=3", &[], b"v").expect(204);
     // Made while the node runs on: it knows of all its boots, and yet is an older disk.
     cluster[2].kill();
     let backup = cluster.dir.path().join("backup");

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use crate::harness::{Cluster, Node};
+use crate::harness::{Cluster, Node, err};
 
 fn run(command: &mut Command) -> Output {
     let output = command.stdin(Stdio::null()).output();
@@ -70,7 +70,11 @@ fn redis_benchmark_runs_with_and_without_pipelining() {
             "100",
             "--csv",
         ]);
-        let told = text(&run(command.args(more)));
+        command.args(more);
+        // It ends at the first error, and an update is in doubt if its home is starved: but not three times in a row.
+        let is_sure = |output: &Output| !err(output).contains("UNKNOWN");
+        let output = (0..3).map(|_| run(&mut command)).find(is_sure);
+        let told = text(&output.expect("a run without UNKNOWN"));
         for test in ["\"SET\"", "\"GET\"", "\"HSET\"", "\"MSET (10 keys)\""] {
             assert!(told.contains(test), "{more:?}: {test} is missing:\n{told}");
         }

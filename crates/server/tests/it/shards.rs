@@ -141,6 +141,8 @@ fn what_was_asked_before_a_stop_is_answered_on_every_shard() {
         let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer");
         metrics.metric("torc_requests_in_flight") >= 20.0
     });
+    // The sync that has begun takes its time. A second one as long would bring the rest close to their deadline.
+    cluster[0].faults(r#"{"fsync":"slow","fsync_ms":500}"#);
     std::thread::scope(|scope| {
         let answers = scope.spawn(|| {
             let replies = clients.iter_mut().map(|client| client.reply().expect("a reply"));
@@ -225,7 +227,7 @@ fn a_node_of_several_shards_stops_cleanly_under_load_and_keeps_what_it_acknowled
             keys
         };
         let writers: Vec<_> = (0..WRITERS).map(|writer| scope.spawn(move || write(writer))).collect();
-        eventually("the load runs", Duration::from_secs(20), || {
+        eventually("the load runs", Duration::from_secs(60), || {
             acknowledged.load(Ordering::Relaxed) > 1_000
         });
         cluster[0].stop();

@@ -1,19 +1,8 @@
 //! The worked example of vector clocks (Dynamo paper, section 4.4), over HTTP, coordinated by the nodes it names.
 
-use std::path::Path;
-
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, Settings};
-
-/// A node whose syncs are slow lets another home sign, and the story then has other names. So it avoids the busy disk if it can.
-fn with_quick_syncs() -> Cluster {
-    let (mut settings, memory) = (Settings::default(), Path::new("/dev/shm"));
-    if rustix::fs::statvfs(memory).is_ok_and(|stat| stat.f_bavail * stat.f_frsize > 1 << 30) {
-        settings.below = memory;
-    }
-    Cluster::start(&settings)
-}
+use crate::harness::{Cluster, Node};
 
 /// `node:counter` of everything a context covers, sorted; node names, since an actor is one life of a node.
 fn clock(node: &Node, context: &str) -> Vec<String> {
@@ -94,7 +83,7 @@ fn story(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut Cluster)
 
 #[test]
 fn the_story_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_all_nodes() {
-    let mut cluster = with_quick_syncs();
+    let mut cluster = Cluster::with_quick_syncs();
     story(&mut cluster, "before", |_| {});
     let told = read(&cluster[0], "before");
     cluster.stop_all();
@@ -106,7 +95,7 @@ fn the_story_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_all_nodes(
 /// A life of a node goes on after a clean stop: its next dot follows the last one, under the same actor.
 #[test]
 fn the_story_goes_on_across_a_clean_restart_of_all_nodes_after_every_step() {
-    let mut cluster = with_quick_syncs();
+    let mut cluster = Cluster::with_quick_syncs();
     story(&mut cluster, "across", |cluster| {
         cluster.stop_all();
         cluster.start_all();

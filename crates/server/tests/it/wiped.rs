@@ -78,16 +78,14 @@ fn a_node_that_cannot_be_rebuilt_yet_says_for_whom_it_waits() {
             Http::connect(&cluster[2].http_address()).and_then(|mut http| http.send("GET", "/v1/status", &[], b""));
         status.is_ok_and(|status| status.json()["transfers"][0]["waits_for"] == away)
     });
-    let mut told = String::new();
     eventually(
         "so does `torc cluster status` at another",
         Duration::from_secs(15),
         || {
-            told = done(&torc(&cluster, &["cluster", "status"]));
-            told.contains("n3 is not ready")
+            let told = done(&torc(&cluster, &["cluster", "status"]));
+            told.contains("n3 is not ready") && told.contains("it waits for 'n2', which is away")
         },
     );
-    assert!(told.contains("it waits for 'n2', which is away"), "{told}");
     cluster[1].start();
     cluster.await_ready();
     let told = done(&torc(&cluster, &["cluster", "status"]));

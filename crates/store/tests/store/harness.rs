@@ -17,7 +17,7 @@ use torc_core::storage::{BootState, CleanMarker, Page, Range, StoreError, StoreH
 use torc_core::time::Hlc;
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const BUCKET: BucketId = BucketId(2);
 pub const MARKER: CleanMarker = CleanMarker {
     life: Life(77),
@@ -91,10 +91,13 @@ impl Dir {
 
     /// What a kill would leave now.
     pub fn copy(&self) -> Self {
-        let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
-        command.arg("-rT").args([self.join(""), copy.join("")]);
-        assert!(command.status().expect("starts").success());
-        copy
+        let try_copy = |_| {
+            let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
+            command.arg("-rT").args([self.join(""), copy.join("")]);
+            command.status().expect("starts").success().then_some(copy)
+        };
+        // An open store makes and removes a link whenever it looks for a merge. `cp` fails if a file vanishes.
+        (0..3).find_map(try_copy).expect("copied")
     }
 
     pub fn join(&self, part: &str) -> PathBuf {

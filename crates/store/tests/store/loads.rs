@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use torc_core::bucket::StorageClass;
 use torc_core::storage::{AtHand, StoreReply};
 
-use crate::harness::{Dir, Tested, get, key, put, record};
+use crate::harness::{Dir, PATIENCE, Tested, get, key, put, record};
 
 const DELAY: Duration = Duration::from_millis(40);
 
-/// A store just opened on keys 0 to 99, whose reads have turned out to be slow.
+/// A store just opened on keys 0 to 499, whose reads have turned out to be slow.
 fn slow() -> Tested {
     let mut tested = Dir::new().open();
-    tested.fill(StorageClass::Disk, 0..100, |_| b"old".to_vec());
+    tested.fill(StorageClass::Disk, 0..500, |_| b"old".to_vec());
     let mut tested = tested.stop().open();
     tested.store.faults().read_delay = DELAY;
     tested.holds(0..5, |_| b"old".to_vec());
@@ -22,23 +22,30 @@ fn slow() -> Tested {
 #[test]
 fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
     let mut tested = slow();
-    let begun = Instant::now();
-    let tokens: Vec<_> = (50..58).map(|number| tested.submit(get(&key(number)))).collect();
-    let at_hand = tested.store.at_hand(&key(60), StorageClass::Disk);
-    assert_eq!(at_hand, None, "it would take long");
-    let known = tested.submit(get(&key(0)));
-    assert!(tested.answered.contains_key(&known), "it is in memory");
-    assert!(begun.elapsed() < DELAY, "{:?}", begun.elapsed());
-    for token in tokens {
-        assert_eq!(tested.wait(token), StoreReply::Record(record(b"old")));
-    }
-    assert!(begun.elapsed() < 6 * DELAY, "several at once: {:?}", begun.elapsed());
+    // A busy machine may make any try late. Reads on the spot, or one after the other, make all of them late.
+    let is_in_time = |first: u64| {
+        let begun = Instant::now();
+        let tokens: Vec<_> = (first..first + 8).map(|at| tested.submit(get(&key(at)))).collect();
+        let at_hand = tested.store.at_hand(&key(60), StorageClass::Disk);
+        assert_eq!(at_hand, None, "it would take long");
+        let known = tested.submit(get(&key(0)));
+        assert!(tested.answered.contains_key(&known), "it is in memory");
+        let held_up = begun.elapsed();
+        for token in tokens {
+            assert_eq!(tested.wait(token), StoreReply::Record(record(b"old")));
+        }
+        held_up < DELAY && begun.elapsed() < 6 * DELAY
+    };
+    assert!((100..500).step_by(8).any(is_in_time));
     // They are kept, and reads that turn out to be quick again are done on the spot.
-    let known = tested.submit(get(&key(57)));
+    let known = tested.submit(get(&key(107)));
     assert!(tested.answered.contains_key(&known));
     tested.store.faults().read_delay = Duration::ZERO;
-    for number in 1_000..2_000 {
-        tested.ask(get(&key(number)));
+    let (until, mut absent) = (Instant::now() + PATIENCE, 1_000);
+    while tested.store.at_hand(&key(90), StorageClass::Disk).is_none() {
+        assert!(Instant::now() < until, "reads stay with the loaders");
+        tested.ask(get(&key(absent)));
+        absent += 1;
     }
     let at_hand = tested.store.at_hand(&key(90), StorageClass::Disk).flatten();
     assert_eq!(at_hand.cloned(), record(b"old"));

@@ -15,8 +15,10 @@ fn a_flipped_byte_in_the_last_commit_is_damage_once_the_store_has_rested() {
     change.entries.push("last".into());
     for last in [put(key(1), record(b"last")), StoreOp::ChangeLog(change.into())] {
         let mut tested = Dir::new().open();
+        // The start's own commit gets a mark too.
+        tested.until(|store| store.stats().batches >= 1);
         tested.run([last]);
-        tested.until(|store| store.stats().batches >= 2);
+        tested.until(|store| store.stats().batches >= 3);
         let dir = tested.end();
         let segment = &dir.segments()[0];
         let bytes = std::fs::read(segment).expect("readable");

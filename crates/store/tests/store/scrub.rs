@@ -186,7 +186,8 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     tested.run([StoreOp::Discard(spoiled)]);
     let merges = tested.store.stats().merges;
     write(&mut tested, &|store| store.stats().merges > merges);
-    assert!(!table.exists(), "it stays on the disk");
+    // The last thread that holds the file removes it.
+    tested.until(|_| !table.exists());
 }
 
 /// The start took the time of a clear from the partition's head. With a damaged head, all that FLUSHDB had deleted came back.

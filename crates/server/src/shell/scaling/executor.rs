@@ -218,11 +218,14 @@ mod tests {
     #[tokio::test]
     async fn a_command_that_hangs_is_killed_with_its_children() {
         let dir = tempfile::tempdir().expect("a directory");
-        let late = dir.path().join("late");
-        let executor = Executor::Command(format!("(sleep 1; touch {}) & wait", late.display()));
+        let (go, late) = (dir.path().join("go"), dir.path().join("late"));
+        // The child goes on when it should be dead, however late the timer is.
+        let wait = format!("for i in $(seq 600); do [ -e {} ] || sleep 0.1; done", go.display());
+        let executor = Executor::Command(format!("({wait}; touch {}) & wait", late.display()));
         let error = order(&executor, ["a", "b"], Duration::from_millis(100))
             .await
             .expect_err("too slow");
+        std::fs::write(go, "").expect("writable");
         tokio::time::sleep(Duration::from_millis(1_300)).await;
         assert!(error.contains("longer than") && !late.exists(), "{error}");
     }

@@ -9,7 +9,7 @@ use torc_core::cluster::voters_wanted;
 
 use super::eventually;
 use super::node::Node;
-use super::small_disk::usual;
+use super::small_disk::{quick_disk, usual};
 use super::turn::Turn;
 
 /// What a cluster differs in from three nodes with faults allowed.
@@ -53,6 +53,15 @@ impl Cluster {
     /// Three nodes, ready.
     pub fn of_three() -> Self {
         Self::start(&Settings::default())
+    }
+
+    /// The same for stories that time their writes, or depend on who signs them. A node whose syncs are slow gives its writes to
+    /// another home, even to one that has just been cut off.
+    pub fn with_quick_syncs() -> Self {
+        Self::start(&Settings {
+            below: quick_disk(),
+            ..Settings::default()
+        })
     }
 
     /// Starts a cluster and waits until all of it is ready.

@@ -22,7 +22,7 @@ pub use http::{Answer, Http, percent};
 pub use load::Load;
 pub use node::{Node, TORC};
 pub use resp::{Reply, Resp};
-pub use small_disk::SmallDisk;
+pub use small_disk::{SmallDisk, quick_disk};
 pub use turn::Turn;
 
 /// The resident memory of a process.

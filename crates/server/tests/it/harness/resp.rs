@@ -4,6 +4,8 @@ use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use super::eventually;
+
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(70);
 
 /// A reply.
@@ -52,6 +54,17 @@ impl Resp {
     pub fn call(&mut self, line: &str) -> Reply {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         self.try_call(&words).unwrap_or_else(|error| panic!("{line}: {error}"))
+    }
+
+    /// For an update that may run twice: repeats it while it ends in doubt, as it does when the home of its key is starved.
+    pub fn insist(&mut self, words: &[&[u8]]) {
+        eventually("the update is done", Duration::from_secs(30), || {
+            let Reply::Error(told) = self.try_call(words).expect("a reply") else {
+                return true;
+            };
+            assert!(told.starts_with("UNKNOWN"), "{told}");
+            false
+        });
     }
 
     /// Bytes as they are.
