@@ -46,7 +46,7 @@ pub struct Boots {
 
 /// What a peer's answer means for this node's copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum DiskFinding {
     /// Nothing.
     Sound,
     /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
@@ -202,9 +202,9 @@ impl Boots {
     }
 
     /// What a peer remembers of this node.
-    pub fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> Verdict {
+    pub fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
         if reply.nonce != self.nonce() {
-            return Verdict::Sound;
+            return DiskFinding::Sound;
         }
         if !reply.regressed {
             site.peers.set_accepting(from, true);
@@ -222,7 +222,7 @@ impl Boots {
                 site.new_life("a peer has seen a later life of this node");
             }
             site.notice(Notice::Regressed);
-            return Verdict::Regressed;
+            return DiskFinding::Regressed;
         }
         if let Some(marker) = self.marker
             && marker.incarnation == reply.highest_before
@@ -236,7 +236,7 @@ impl Boots {
                 site.minter.resume(&marker);
             }
         }
-        Verdict::Sound
+        DiskFinding::Sound
     }
 
     /// True if this answers this boot's words.

@@ -16,7 +16,7 @@ use crate::limits::SHORT_PAGE;
 use crate::mutants::{Mutant, active};
 use crate::reaping::Copies;
 use crate::site::Site;
-use crate::storage::{Page, Range, Room, StoreError, StoreOp, StoreReply};
+use crate::storage::{DiskRoom, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// Records of a page.
@@ -84,7 +84,7 @@ impl Leftovers {
             return;
         }
         self.removing.take_if(|key| !is_busy_with(key));
-        let is_stuck = site.out_of_service || site.health.room == Room::Gone;
+        let is_stuck = site.out_of_service || site.health.room == DiskRoom::Gone;
         if is_stuck || self.removing.is_some() {
             self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
             return;
@@ -132,7 +132,7 @@ impl Leftovers {
         None
     }
 
-    fn on_page(&mut self, place: Place, page: Page, copies: &mut impl Copies, site: &mut Site) {
+    fn on_page(&mut self, place: Place, page: ScanPage, copies: &mut impl Copies, site: &mut Site) {
         let Some((_, &extent)) = self.left.first_key_value().filter(|left| *left.0 == place) else {
             return;
         };
@@ -204,9 +204,9 @@ mod tests {
             let (_, token) = leftovers.reading.expect("a page is read");
             let record = (key.clone(), Arc::new(Record::Lww(LwwRecord::default())));
             let records = if is_there { vec![record] } else { Vec::new() };
-            let page = StoreReply::Page(Page {
+            let page = StoreReply::Page(ScanPage {
                 records,
-                ..Page::default()
+                ..ScanPage::default()
             });
             leftovers.on_stored(token, page, &mut NoCopies, &mut site);
             site.now.time = site.now.time.plus_ms(AGAIN_MS);

@@ -20,7 +20,7 @@ use crate::boot::Boots;
 use crate::cluster::group::Group;
 use crate::command::Command;
 use crate::consistent::{self, Groups};
-use crate::coordinator::forward::{Forward, drawback_of};
+use crate::coordinator::forward::{Forwarding, drawback_of};
 use crate::coordinator::{Event, Meta, Operation, Origin, Progress, RunsAt, validate};
 use crate::effect::{Effect, Input, Outbox};
 use crate::entropy::Entropy;
@@ -260,9 +260,8 @@ impl Node {
             RunsAt::Here | RunsAt::StandIn => None,
         };
         let operation = match forward_to {
-            Some(homes) => {
-                Forward::start(meta, command, &homes, &mut self.site).map(|begun| Operation::Forward(Box::new(begun)))
-            }
+            Some(homes) => Forwarding::start(meta, command, &homes, &mut self.site)
+                .map(|begun| Operation::Forward(Box::new(begun))),
             None => Operation::start(meta, command, place, &mut self.site),
         };
         match operation {

@@ -161,7 +161,7 @@ pub struct KeysPage {
 
 /// What one home says of a key.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Holding {
+pub struct InspectedCopy {
     /// The home.
     pub node: NodeId,
     /// Its answer.
@@ -185,7 +185,7 @@ pub enum HoldingState {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Inspected {
     /// In preference order.
-    pub homes: Vec<Holding>,
+    pub homes: Vec<InspectedCopy>,
     /// All of them merged.
     pub merged: Option<Box<Record>>,
 }

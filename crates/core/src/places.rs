@@ -13,7 +13,7 @@ use crate::message::{ReadWant, RingEpoch};
 use crate::moves::{Role, role_of};
 use crate::mutants::{Mutant, active};
 use crate::quorum::{DcId, Home};
-use crate::ring::{Homes, Member, Partitions, Ring};
+use crate::ring::{Homes, Partitions, Ring, RingNode};
 use crate::storage::Range;
 
 /// See the module.
@@ -91,7 +91,7 @@ impl Places {
 
     /// All members, by id.
     #[must_use]
-    pub fn members(&self) -> &[Member] {
+    pub fn members(&self) -> &[RingNode] {
         self.ring.members()
     }
 

@@ -234,7 +234,7 @@ impl Site {
     /// True if this node may sign what the command writes: its store takes it and its clock is near its peers'. On a full
     /// disk deletes pass.
     #[must_use]
-    pub fn can_mint(&self, command: &Command) -> bool {
+    pub fn can_sign_promptly(&self, command: &Command) -> bool {
         !self.health.slow && self.is_able_to_sign(command)
     }
 

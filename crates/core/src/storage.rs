@@ -254,7 +254,7 @@ pub enum StoreReply {
     /// To `Get`.
     Record(Option<Arc<Record>>),
     /// To `Scan`.
-    Page(Page),
+    Page(ScanPage),
     /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
     /// To `Scrub`.
@@ -265,7 +265,7 @@ pub enum StoreReply {
 
 /// A part of a scan.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub struct Page {
+pub struct ScanPage {
     /// In key order.
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// Names in the page whose record is damaged: they count as unknown, not as absent.
@@ -276,7 +276,7 @@ pub struct Page {
 
 /// What the store has room for. The core does the refusing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Room {
+pub enum DiskRoom {
     /// Everything.
     #[default]
     Enough,
@@ -286,7 +286,7 @@ pub enum Room {
     Gone,
 }
 
-impl Room {
+impl DiskRoom {
     /// True if a write that asks for this is taken.
     #[must_use]
     pub fn takes(self, space: Space) -> bool {
@@ -302,7 +302,7 @@ impl Room {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StoreHealth {
     /// What it has room for.
-    pub room: Room,
+    pub room: DiskRoom,
     /// Syncs take longer than their limit: this node does not sign while others can.
     pub slow: bool,
     /// It has met a damaged file, of which the next scrub will tell.

@@ -17,7 +17,7 @@ use torc_core::node::Node;
 use torc_core::outcome::Outcome;
 use torc_core::places::Places;
 use torc_core::ring::Ring;
-use torc_core::storage::{BootState, Holding, Page, Range, Scrubbed, StoreOp, StoreReply};
+use torc_core::storage::{BootState, Holding, Range, ScanPage, Scrubbed, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
 /// How many nodes clients speak to. Most often there are no others.
@@ -209,7 +209,7 @@ impl Calm {
 }
 
 /// Trees are counted and compared now and then; seldom enough that a disk need not be in order for it.
-fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usize) -> Page {
+fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usize) -> ScanPage {
     let is_within = |key: &RecordKey| {
         let name = key.as_bytes();
         key.bucket() == range.bucket && name >= &range.start[..] && range.end.as_ref().is_none_or(|end| name < &end[..])
@@ -220,9 +220,9 @@ fn scan(disk: &FastMap<RecordKey, Arc<Record>>, range: &Range, records_max: usiz
     records.sort_unstable_by(|one, other| one.0.cmp(&other.0));
     let next = records.get(records_max).map(|entry| entry.0.to_bytes());
     records.truncate(records_max);
-    Page {
+    ScanPage {
         records,
         next,
-        ..Page::default()
+        ..ScanPage::default()
     }
 }

@@ -5,7 +5,7 @@
 //! another's lives: that a life has ended is told by peers that remember it),
 //! and the last disk that knows the newest ring is not wiped.
 
-use torc_core::storage::{Room, StoreError};
+use torc_core::storage::{DiskRoom, StoreError};
 
 use crate::chance::Chance;
 use crate::history::History;
@@ -111,7 +111,7 @@ impl Faults {
             Some(Ongoing::Slow(host)) => world.network.slow_down(host, 0),
             Some(Ongoing::Reads(host)) => world.hosts[host].disk.failing_reads = 0,
             Some(Ongoing::Full(host)) => {
-                world.hosts[host].disk.room = Room::Enough;
+                world.hosts[host].disk.room = DiskRoom::Enough;
                 world.hosts[host].disk.is_full = false;
                 world.tell_health(host);
             }
@@ -192,12 +192,12 @@ impl Faults {
             FaultKind::FailingReads => self.fail_reads(host, world),
             FaultKind::DiskFull => {
                 world.hosts[host].disk.room = if self.rooms_chance.percent(GONE_PERCENT) {
-                    Room::Gone
+                    DiskRoom::Gone
                 } else {
-                    Room::Scarce
+                    DiskRoom::Scarce
                 };
                 let disk = &mut world.hosts[host].disk;
-                disk.is_full = disk.room == Room::Gone && self.rooms_chance.percent(50);
+                disk.is_full = disk.room == DiskRoom::Gone && self.rooms_chance.percent(50);
                 world.tell_health(host);
                 self.last(Ongoing::Full(host), 8_000_000, world);
             }

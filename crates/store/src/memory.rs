@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_core::causality::Record;
 use torc_core::key::RecordKey;
-use torc_core::storage::{Page, Range};
+use torc_core::storage::{Range, ScanPage};
 
 use crate::cache::{copy_record, weight_of};
 use crate::scan::{is_before_end, within_bucket};
@@ -43,8 +43,8 @@ impl MemoryRecords {
         self.bytes
     }
 
-    pub fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> Page {
-        let mut page = Page::default();
+    pub fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> ScanPage {
+        let mut page = ScanPage::default();
         let mut bytes = 0;
         let range = within_bucket(range);
         let records = self.records.range(range.start.clone()..);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::causality::codec;
 use torc_core::key::{RecordKey, after_prefix};
-use torc_core::storage::{Page, Range, StoreError};
+use torc_core::storage::{Range, ScanPage, StoreError};
 
 use crate::names::Name;
 use crate::tables::Tables;
@@ -56,8 +56,8 @@ impl Scan {
     }
 
     /// Reads a page. A damaged record does not end it.
-    pub fn page(self, bytes_max: usize) -> Result<Page, StoreError> {
-        let (mut page, mut bytes) = (Page::default(), 0);
+    pub fn page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
+        let (mut page, mut bytes) = (ScanPage::default(), 0);
         page.next = self.rest;
         for item in self.items {
             let (name, stored) = item?;

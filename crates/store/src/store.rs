@@ -11,7 +11,7 @@ use torc_core::causality::{Record, codec};
 use torc_core::id::Token;
 use torc_core::key::RecordKey;
 use torc_core::storage::{
-    AtHand, BootState, CleanMarker, Page, Range, StoreError, StoreHealth, StoreOp, StoreReply, Write,
+    AtHand, BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
 };
 
 use crate::boot::boot;
@@ -333,7 +333,7 @@ impl Store {
         if !may_wait && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
             let page = Scan::new(range.clone(), few, &self.unflushed, &self.shared.tables).page(bytes_max);
-            let is_cut = |page: &Page| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
+            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }

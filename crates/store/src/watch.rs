@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 
 use crate::options::{Budget, StoreOptions};
 use crate::shared::{Shared, lock};
@@ -52,25 +52,25 @@ impl Watch {
         }
     }
 
-    fn room(&self, before: Room) -> Room {
+    fn room(&self, before: DiskRoom) -> DiskRoom {
         let since = *lock(&self.shared.batch_since);
         if self.shared.tables.are_full() || since.is_some_and(|since| since.elapsed() > WAIT_MAX) {
-            if before != Room::Gone {
+            if before != DiskRoom::Gone {
                 tracing::error!("nothing can be written for now: earlier errors in this log say why");
             }
-            return Room::Gone;
+            return DiskRoom::Gone;
         }
         let pretended = lock(&self.shared.faults).free_bytes;
         let look = pretended.map(|free| (free, 0)).or_else(|| self.free_and_needed());
         let mut stats = lock(&self.shared.stats);
-        let mut now = Room::Enough;
+        let mut now = DiskRoom::Enough;
         if let Some((free, needed)) = look {
             (stats.free_bytes, stats.free_bytes_min) = (free, needed + self.options.free_space_bytes_min);
             now = room(free, needed, self.options.free_space_bytes_min, before);
         }
         let memory_is_full = stats.memory_bytes > Budget::split(self.options.memory_bytes_max).record_cache;
         match now {
-            Room::Enough if memory_is_full => Room::Scarce,
+            DiskRoom::Enough if memory_is_full => DiskRoom::Scarce,
             now => now,
         }
     }
@@ -81,7 +81,7 @@ impl Watch {
             let free = self.free()?;
             let unflushed = self.shared.log.bytes_of(|segment| !segment.is_flushed());
             let needed = SPARE_BYTES + unflushed + self.shared.tables.merge_bytes_max();
-            if room(free, needed, self.options.free_space_bytes_min, Room::Scarce) == Room::Enough {
+            if room(free, needed, self.options.free_space_bytes_min, DiskRoom::Scarce) == DiskRoom::Enough {
                 return Some((free, needed));
             }
             // A merge that is under way has taken a part of it already.
@@ -107,15 +107,15 @@ impl Watch {
 /// free space       │ nothing is written                       │ deletes and repair │ all writes│
 ///                  └──────────────────────────────────────────┴────────────────────┴───────────┘
 /// ```
-fn room(free: u64, needed: u64, kept: u64, before: Room) -> Room {
+fn room(free: u64, needed: u64, kept: u64, before: DiskRoom) -> DiskRoom {
     // A little more than the watermark ends it, so that the store does not flap.
-    let margin = if before == Room::Enough { 0 } else { kept / 16 };
+    let margin = if before == DiskRoom::Enough { 0 } else { kept / 16 };
     if free < needed {
-        Room::Gone
+        DiskRoom::Gone
     } else if free < needed + kept + margin {
-        Room::Scarce
+        DiskRoom::Scarce
     } else {
-        Room::Enough
+        DiskRoom::Enough
     }
 }
 
@@ -128,12 +128,12 @@ mod tests {
     #[test]
     fn values_are_refused_before_deletes_and_these_before_the_engine_lacks_space() {
         let room = |free, before| room(free, 1_000, 160, before);
-        assert_eq!(room(1_160, Room::Enough), Room::Enough);
-        assert_eq!(room(1_159, Room::Enough), Room::Scarce);
-        assert_eq!(room(1_169, Room::Scarce), Room::Scarce, "it does not flap");
-        assert_eq!(room(1_170, Room::Scarce), Room::Enough);
-        assert_eq!(room(1_000, Room::Scarce), Room::Scarce);
-        assert_eq!(room(999, Room::Scarce), Room::Gone);
+        assert_eq!(room(1_160, DiskRoom::Enough), DiskRoom::Enough);
+        assert_eq!(room(1_159, DiskRoom::Enough), DiskRoom::Scarce);
+        assert_eq!(room(1_169, DiskRoom::Scarce), DiskRoom::Scarce, "it does not flap");
+        assert_eq!(room(1_170, DiskRoom::Scarce), DiskRoom::Enough);
+        assert_eq!(room(1_000, DiskRoom::Scarce), DiskRoom::Scarce);
+        assert_eq!(room(999, DiskRoom::Scarce), DiskRoom::Gone);
     }
 
     /// Merges had failed for days. Then commits waited, without end, and nobody was told why.
@@ -146,15 +146,15 @@ mod tests {
             options: StoreOptions::default(),
         };
         for _ in 0..UNMERGED_RUNS_MAX {
-            assert_eq!(watch.room(Room::Enough), Room::Enough);
+            assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Enough);
             let item = Ok(("name".into(), Some("1".into())));
             shared.tables.flush(std::iter::once(item)).expect("flushed");
         }
-        assert_eq!(watch.room(Room::Enough), Room::Gone);
+        assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Gone);
         while shared.tables.merge().expect("merged") {}
-        assert_eq!(watch.room(Room::Gone), Room::Enough);
+        assert_eq!(watch.room(DiskRoom::Gone), DiskRoom::Enough);
         // No table could be written, either.
         *lock(&shared.batch_since) = Instant::now().checked_sub(2 * WAIT_MAX);
-        assert_eq!(watch.room(Room::Enough), Room::Gone);
+        assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Gone);
     }
 }

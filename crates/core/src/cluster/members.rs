@@ -11,7 +11,7 @@ use crate::quorum::DcId;
 
 /// What becomes of a node that comes with an empty directory.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Admission {
+pub enum Arrival {
     /// A member has its name and its address: it asks a second time, or has lost its disk and will rebuild its copies.
     Known(NodeId),
     /// This command makes it a member.
@@ -109,31 +109,27 @@ impl Cluster {
         sizes
     }
 
-    /// See [`Admission`].
+    /// See [`Arrival`].
     #[must_use]
-    pub fn admit(&self, member: &Member) -> Admission {
+    pub fn admit(&self, member: &Member) -> Arrival {
         if let Err(refusal) = self.check(member) {
-            return Admission::Refused(refusal);
+            return Arrival::Refused(refusal);
         }
         match self.named(&member.name) {
-            Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => {
-                Admission::Known(id)
-            }
-            Some(_) => Admission::Refused(Refusal::NameTaken),
-            None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => {
-                Admission::Refused(Refusal::Unsound)
-            }
-            None => Admission::New(Command::Join(NodeId(self.last_node + 1), member.clone())),
+            Some(id) if self.members[&id].address == member.address || active(Mutant::NameTaken) => Arrival::Known(id),
+            Some(_) => Arrival::Refused(Refusal::NameTaken),
+            None if self.members.len().max(self.dcs.len()) >= CLUSTER_MEMBERS_MAX => Arrival::Refused(Refusal::Unsound),
+            None => Arrival::New(Command::Join(NodeId(self.last_node + 1), member.clone())),
         }
     }
 
     pub(super) fn join(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {
         match self.admit(&member) {
-            Admission::Known(known) if known == id => Ok(Answer::Member(id)),
-            Admission::Known(_) => Err(Refusal::Stale),
-            Admission::Refused(refusal) => Err(refusal),
-            Admission::New(_) if id.0 != self.last_node + 1 => Err(Refusal::Stale),
-            Admission::New(_) => {
+            Arrival::Known(known) if known == id => Ok(Answer::Member(id)),
+            Arrival::Known(_) => Err(Refusal::Stale),
+            Arrival::Refused(refusal) => Err(refusal),
+            Arrival::New(_) if id.0 != self.last_node + 1 => Err(Refusal::Stale),
+            Arrival::New(_) => {
                 self.add_member(member);
                 self.raise_features();
                 Ok(Answer::Member(id))

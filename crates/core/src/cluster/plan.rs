@@ -153,7 +153,7 @@ impl Cluster {
 
     fn place_anew(&self, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
         let holders = self.members().filter(|(_, member)| member.may_hold());
-        let members: Vec<ring::Member> = holders.map(ring::Member::from).collect();
+        let members: Vec<ring::RingNode> = holders.map(ring::RingNode::from).collect();
         if members.is_empty() {
             return Vec::new();
         }

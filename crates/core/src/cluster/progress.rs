@@ -7,7 +7,7 @@ use crate::id::{NodeId, PartitionId};
 
 /// What a node has and is to have, in copies of partitions. Each placement counts by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Share {
+pub struct CopyCounts {
     /// Copies that reads ask it for.
     pub holds: u32,
     /// Copies that it has yet to take.
@@ -53,8 +53,9 @@ impl Cluster {
 
     /// The share of each member.
     #[must_use]
-    pub fn shares(&self) -> BTreeMap<NodeId, Share> {
-        let mut shares: BTreeMap<NodeId, Share> = self.members().map(|(id, _)| (id, Share::default())).collect();
+    pub fn shares(&self) -> BTreeMap<NodeId, CopyCounts> {
+        let mut shares: BTreeMap<NodeId, CopyCounts> =
+            self.members().map(|(id, _)| (id, CopyCounts::default())).collect();
         for part in self.parts() {
             let wanted = part.wanted();
             for node in part.readers() {

@@ -17,7 +17,7 @@ use crate::key::RecordKey;
 use crate::limits::STEP_RECORDS_MAX;
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
-use crate::storage::{Page, Room, StoreReply};
+use crate::storage::{DiskRoom, ScanPage, StoreReply};
 use crate::time::Time;
 
 /// A page that has not come after so long is asked of another member, in milliseconds.
@@ -104,7 +104,7 @@ impl Copies {
         }
         let voters = journal.raft.voters().iter().map(|seat| seat.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
-        let can_go_on = !sources.is_empty() && site.health.room != Room::Gone;
+        let can_go_on = !sources.is_empty() && site.health.room != DiskRoom::Gone;
         let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {
             return self.retry(journal, site);
         };
@@ -187,7 +187,7 @@ impl Copies {
     ) -> Option<StoreReply> {
         if let Some((to, (pull, _))) = self.giving.extract_if(.., |_, giving| giving.1 == Some(token)).next() {
             // What is damaged in the only copy is lost. The rest must still get more copies.
-            let is_given = |page: &Page| page.damaged.is_empty() || !journal.has_others();
+            let is_given = |page: &ScanPage| page.damaged.is_empty() || !journal.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
             page.iter()
                 .flat_map(|page| &page.damaged)
@@ -225,7 +225,7 @@ fn is_short(bound: &[u8]) -> bool {
 }
 
 /// Makes the member's own records equal to a page, as far as both were read.
-fn replace(own: Page, page: &Pulled, journal: &mut Journal, site: &mut Site) -> State {
+fn replace(own: ScanPage, page: &Pulled, journal: &mut Journal, site: &mut Site) -> State {
     let lack = journal.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();

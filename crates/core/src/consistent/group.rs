@@ -8,7 +8,7 @@ use crate::consistent::calls::{Calls, Leader};
 use crate::consistent::census::{Census, holders};
 use crate::consistent::clearing::Clearing;
 use crate::consistent::journal::Journal;
-use crate::consistent::member::Member;
+use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
 use crate::consistent::talk::{Status, Word};
 use crate::consistent::{Settings, part_of, publish, say};
@@ -32,11 +32,11 @@ const HOPELESS_MS: u64 = 3_000;
 
 /// See the module.
 #[derive(Debug)]
-pub struct Group {
+pub struct BucketGroup {
     bucket: BucketId,
     pub calls: Calls,
     pub census: Census,
-    pub member: Option<Member>,
+    pub member: Option<GroupMember>,
     clearing: Option<Clearing>,
     /// For the cluster group.
     pub proposal: Option<cluster::Command>,
@@ -50,10 +50,12 @@ pub struct Group {
     pub due: Time,
 }
 
-impl Group {
+impl BucketGroup {
     /// With the log that the disk has, if any.
     pub fn new(bucket: BucketId, log: Option<&GroupLog>, site: &mut Site) -> Self {
-        let member = log.and_then(|log| Journal::open(bucket, log, site)).map(Member::new);
+        let member = log
+            .and_then(|log| Journal::open(bucket, log, site))
+            .map(GroupMember::new);
         let mut group = Self {
             bucket,
             calls: Calls::new(if active(Mutant::CallerReused) {
@@ -94,18 +96,19 @@ impl Group {
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
         let charter = site.places.ring().cluster().charter(self.bucket).cloned();
         if let Some(charter) = charter {
-            let is_named = |member: &Member| charter.voters.contains(&member.journal.seat());
+            let is_named = |member: &GroupMember| charter.voters.contains(&member.journal.seat());
             match self.member.take_if(|member| member.journal.era < charter.era) {
                 Some(member) if is_named(&member) => {
                     let mut journal = member.journal;
                     journal.found(charter.era, charter.voters, site);
-                    self.member = Some(Member::new(journal));
+                    self.member = Some(GroupMember::new(journal));
                 }
                 Some(_) => self.clearing = Some(Clearing::begin(self.bucket, site)),
                 None => self.take_seat(charter.era, site),
             }
         }
-        let is_empty = |member: &Member| member.journal.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
+        let is_empty =
+            |member: &GroupMember| member.journal.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
         if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
             self.clear_out(site);
         }
@@ -113,7 +116,7 @@ impl Group {
 
     fn take_seat(&mut self, era: u64, site: &mut Site) {
         if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
-            self.member = Some(Member::new(Journal::create(self.bucket, era, site)));
+            self.member = Some(GroupMember::new(Journal::create(self.bucket, era, site)));
         }
     }
 
@@ -217,7 +220,7 @@ impl Group {
     }
 
     fn send_answers(&mut self, site: &mut Site) {
-        let Some(Member {
+        let Some(GroupMember {
             service: Some(service),
             journal,
             ..
@@ -319,7 +322,7 @@ impl Group {
         match (word, &mut self.member) {
             (
                 Word::Asks(asks),
-                Some(Member {
+                Some(GroupMember {
                     service: Some(service), ..
                 }),
             ) => {
@@ -328,7 +331,7 @@ impl Group {
             }
             (
                 Word::Cancel(call),
-                Some(Member {
+                Some(GroupMember {
                     service: Some(service), ..
                 }),
             ) => service.queue.close(call),

@@ -19,7 +19,7 @@ use crate::mutants::{Mutant, active};
 use crate::packed::{self, Packed, structs};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
 use crate::site::Site;
-use crate::storage::{GroupLog, LogChange, Room, StoreOp};
+use crate::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
 use crate::time::Time;
 
 const VERSION: u8 = 1;
@@ -291,7 +291,7 @@ impl Journal {
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.lack.is_none(),
-            is_full: site.health.room == Room::Gone || is_crowded,
+            is_full: site.health.room == DiskRoom::Gone || is_crowded,
         }
     }
 

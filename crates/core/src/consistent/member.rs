@@ -17,7 +17,7 @@ use crate::moves::{Role, role_of};
 use crate::mutants::{Mutant, active};
 use crate::raft::{self, Effect, Goal, Seat};
 use crate::site::Site;
-use crate::storage::{Room, StoreReply};
+use crate::storage::{DiskRoom, StoreReply};
 use crate::time::Time;
 
 /// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
@@ -27,7 +27,7 @@ const TRIAL_MS: u64 = 400;
 
 /// See the module.
 #[derive(Debug)]
-pub struct Member {
+pub struct GroupMember {
     pub journal: Journal,
     pub copies: Copies,
     pub service: Option<Service>,
@@ -41,7 +41,7 @@ pub struct Member {
     election: (u64, Time),
 }
 
-impl Member {
+impl GroupMember {
     pub fn new(mut journal: Journal) -> Self {
         Self {
             copies: Copies::new(&mut journal),
@@ -59,7 +59,7 @@ impl Member {
         if !self.journal.is_seated() {
             return;
         }
-        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == Room::Enough;
+        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
         self.journal.bytes_max = settings.log_bytes_max;
         if !settings.is_discarding {
             self.copies.go_on(&mut self.journal, site);

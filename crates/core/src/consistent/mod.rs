@@ -31,8 +31,8 @@ use crate::bucket::Mode;
 use crate::cluster::{self, Part};
 use crate::command::Call;
 pub use crate::consistent::census::{NoRescue, Rescue};
-use crate::consistent::group::Group;
-use crate::consistent::member::Member;
+use crate::consistent::group::BucketGroup;
+use crate::consistent::member::GroupMember;
 pub use crate::consistent::talk::Talk;
 use crate::consistent::talk::Word;
 pub use crate::consistent::view::{CopyView, GroupView};
@@ -74,7 +74,7 @@ pub struct Groups {
     pub settings: Settings,
     /// For the cluster group.
     pub proposals: Vec<cluster::Command>,
-    groups: BTreeMap<BucketId, Group>,
+    groups: BTreeMap<BucketId, BucketGroup>,
     due: Time,
 }
 
@@ -111,7 +111,7 @@ impl Groups {
             .filter(|log| log.group != cluster::group::CLUSTER_GROUP && !log.head.is_empty());
         let open = |log: &GroupLog| {
             let bucket = BucketId(log.group.0 as u32);
-            (bucket, Group::new(bucket, Some(log), site))
+            (bucket, BucketGroup::new(bucket, Some(log), site))
         };
         let mut groups = Self {
             settings: Settings {
@@ -129,11 +129,16 @@ impl Groups {
     }
 
     /// Lets something happen to a group, and does what follows from it.
-    fn with<T>(&mut self, bucket: BucketId, site: &mut Site, event: impl FnOnce(&mut Group, &mut Site) -> T) -> T {
+    fn with<T>(
+        &mut self,
+        bucket: BucketId,
+        site: &mut Site,
+        event: impl FnOnce(&mut BucketGroup, &mut Site) -> T,
+    ) -> T {
         let group = self
             .groups
             .entry(bucket)
-            .or_insert_with(|| Group::new(bucket, None, site));
+            .or_insert_with(|| BucketGroup::new(bucket, None, site));
         let result = event(group, site);
         group.go_on(&self.settings, site);
         self.proposals.extend(group.proposal.take());
@@ -141,7 +146,7 @@ impl Groups {
         result
     }
 
-    fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut Group, &mut Site)) {
+    fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
         for bucket in self.groups.keys().copied().collect::<Vec<_>>() {
             self.with(bucket, site, &event);
         }
@@ -201,7 +206,7 @@ impl Groups {
     pub fn end_turn(&mut self, site: &mut Site) {
         let due = self.groups.iter().filter(|(_, group)| group.due <= site.now.time);
         for bucket in due.map(|(bucket, _)| *bucket).collect::<Vec<_>>() {
-            self.with(bucket, site, Group::end_turn);
+            self.with(bucket, site, BucketGroup::end_turn);
         }
         self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
     }
@@ -211,9 +216,9 @@ impl Groups {
         for bucket in site.places.ring().cluster().founded().collect::<Vec<_>>() {
             self.groups
                 .entry(bucket)
-                .or_insert_with(|| Group::new(bucket, None, site));
+                .or_insert_with(|| BucketGroup::new(bucket, None, site));
         }
-        self.with_each(site, Group::follow_ring);
+        self.with_each(site, BucketGroup::follow_ring);
         self.groups
             .retain(|bucket, group| !group.is_clear() || site.catalog.bucket(*bucket).is_some());
     }
@@ -248,13 +253,13 @@ impl Groups {
     /// It stays: a peer with an old memory could otherwise take the seats of a majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
-            let is_doubtful = |member: &mut Member| {
+            let is_doubtful = |member: &mut GroupMember| {
                 (member.journal.seated_in <= seen || active(Mutant::OldMemoryTakesSeat))
                     && !active(Mutant::OldDiskKeepsSeat)
             };
-            if let Some(Member { mut journal, .. }) = group.member.take_if(is_doubtful) {
+            if let Some(GroupMember { mut journal, .. }) = group.member.take_if(is_doubtful) {
                 journal.change_seat(site);
-                group.member = Some(Member::new(journal));
+                group.member = Some(GroupMember::new(journal));
             }
         });
     }
@@ -262,7 +267,7 @@ impl Groups {
     /// The buckets of which this node may have records from one name of the store to another, each with its part of that range
     /// and with whether another node has them too.
     fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(BucketId, (Bytes, Bytes), bool)> {
-        let touched = |(bucket, group): (&BucketId, &Group)| {
+        let touched = |(bucket, group): (&BucketId, &BucketGroup)| {
             let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
             let (start, end) = records::bounds(*bucket);
             let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
@@ -291,7 +296,7 @@ impl Groups {
 
     /// An operator wants to see the groups.
     pub fn ask_around(&mut self, site: &mut Site) {
-        self.with_each(site, Group::ask_around);
+        self.with_each(site, BucketGroup::ask_around);
     }
 
     /// How a group could go on, by what its nodes have just said.

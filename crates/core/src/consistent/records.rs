@@ -19,7 +19,7 @@ use crate::key::RecordKey;
 use crate::limits::PULL_BYTES_MAX;
 use crate::packed::Packed;
 use crate::site::Site;
-use crate::storage::{Page, Range, StoreError, StoreOp, StoreReply, Write};
+use crate::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 
 const PARTITION_KEY: &[u8] = b"r";
 const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;
@@ -61,13 +61,13 @@ pub fn value_of(record: &Record) -> Bytes {
 }
 
 /// The names and values of a page.
-pub fn of_page(page: &Page) -> Vec<(Name, Bytes)> {
+pub fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
     let records = page.records.iter();
     records.map(|(key, record)| (name_of(key), value_of(record))).collect()
 }
 
 /// A page by names. Its damaged records are empty.
-pub fn named(page: &Page) -> torc_redis::Page {
+pub fn named(page: &ScanPage) -> torc_redis::Page {
     let mut records = of_page(page);
     records.extend(page.damaged.iter().map(|key| (name_of(key), Bytes::new())));
     records.sort();
@@ -94,7 +94,7 @@ pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, si
 }
 
 /// The page in the store's answer to a scan. A damaged file calls for a scrub.
-pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
+pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     if reply == StoreReply::Failed(StoreError::Damaged) {
         site.damage.note_somewhere();
     }
@@ -103,7 +103,7 @@ pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
 }
 
 /// The same. Damaged records are noted, and so mended.
-pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Page> {
+pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     let page = page_in(reply, site)?;
     page.damaged.iter().for_each(|key| site.note_damage(key));
     Some(page)

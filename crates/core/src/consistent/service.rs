@@ -19,7 +19,7 @@ use crate::key::RecordKey;
 use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
-use crate::storage::{Room, StoreError, StoreReply};
+use crate::storage::{DiskRoom, StoreError, StoreReply};
 use crate::time::Time;
 
 /// So many rounds may be under way. Meanwhile the next one gathers.
@@ -178,7 +178,7 @@ impl Service {
             revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
             value_bytes_max: bucket.value_bytes_max,
             default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
-            is_full: site.health.room != Room::Enough,
+            is_full: site.health.room != DiskRoom::Enough,
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
         };
         match &task {

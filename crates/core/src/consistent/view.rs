@@ -1,7 +1,7 @@
 //! What a node shows of its consistent buckets.
 
 use crate::bucket::Mode;
-use crate::consistent::member::Member;
+use crate::consistent::member::GroupMember;
 use crate::consistent::{Groups, part_of};
 use crate::id::{BucketId, NodeId};
 use crate::site::Site;
@@ -104,7 +104,7 @@ impl Groups {
     }
 }
 
-fn copy_of(Member { journal, .. }: &Member) -> CopyView {
+fn copy_of(GroupMember { journal, .. }: &GroupMember) -> CopyView {
     CopyView {
         era: journal.era,
         term: journal.raft.term(),

@@ -25,7 +25,7 @@ const CLEARS_MAX: usize = 8;
 
 /// A batch in flight.
 #[derive(Debug)]
-pub struct Batch {
+pub struct Batching {
     meta: Meta,
     waiting: Vec<Option<Command>>,
     /// For each item, the next one on the same key.
@@ -44,7 +44,7 @@ pub struct Batch {
     is_clear: bool,
 }
 
-impl Batch {
+impl Batching {
     /// Starts the first items.
     pub fn start(meta: Meta, command: command::Batch, site: &mut Site) -> Option<Self> {
         if command

@@ -15,7 +15,7 @@ use crate::command::{Command, Put, PutAction, UpdateKey};
 use crate::coordinator::other_ring::OtherRing;
 use crate::coordinator::put::{self, may_be_signed_by_stand_in};
 use crate::coordinator::repeat::is_idempotent;
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress, RunsAt};
 use crate::id::{Epoch, NodeId};
 use crate::message::{self, Message, Refusal};
@@ -24,7 +24,7 @@ use crate::outcome::{Cause, Certainty, Failure, Outcome};
 use crate::quorum::Home;
 use crate::silence::Wait;
 use crate::site::Site;
-use crate::storage::Room;
+use crate::storage::DiskRoom;
 
 /// What may keep a command waiting at a node that could run it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -54,7 +54,7 @@ pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
 
 /// A forwarded command in flight.
 #[derive(Debug)]
-pub struct Forward {
+pub struct Forwarding {
     meta: Meta,
     command: Command,
     candidates: VecDeque<NodeId>,
@@ -78,7 +78,7 @@ pub struct Forward {
     refusals: SmallVec<[Refusal; 3]>,
 }
 
-impl Forward {
+impl Forwarding {
     /// Sends the command to the first reachable home among `homes`, which leaves out this node.
     pub fn start(meta: Meta, mut command: Command, homes: &[Home], site: &mut Site) -> Option<Self> {
         fix_expiry(&mut command, site);
@@ -98,13 +98,13 @@ impl Forward {
         let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.homes.epoch);
         let needed = plan.map_or(1, |plan| needed(&command, &plan, site));
         let n = homes.len() as u8;
-        let refusal = if site.health.room != Room::Enough {
+        let refusal = if site.health.room != DiskRoom::Enough {
             Refusal::DiskFull
         } else {
             Refusal::CannotMint
         };
         let is_home = homes.iter().any(|home| home.node == site.id);
-        let own_refusal = (is_home && !site.can_mint(&command)).then_some(refusal);
+        let own_refusal = (is_home && !site.can_sign_promptly(&command)).then_some(refusal);
         let may_run_here = is_home && site.is_merely_slow(&command);
         let mut op = Self {
             meta,
@@ -328,7 +328,7 @@ impl Forward {
 ///
 /// # Errors
 /// As `validate::plan`, and `BadRequest` for any other command.
-pub fn plan_of(command: &Command, site: &Site) -> Result<Plan, Failure> {
+pub fn plan_of(command: &Command, site: &Site) -> Result<CheckedTarget, Failure> {
     if let Command::Put(put) = command {
         return put::plan_of(put, site);
     }
@@ -359,7 +359,7 @@ fn is_for_others(failure: &Failure) -> bool {
 }
 
 /// How many answers the write waits for.
-fn needed(command: &Command, plan: &Plan, site: &Site) -> u8 {
+fn needed(command: &Command, plan: &CheckedTarget, site: &Site) -> u8 {
     let need = command
         .write()
         .and_then(|(_, options)| plan.write_need(options, site).ok());

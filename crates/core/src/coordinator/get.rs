@@ -12,14 +12,14 @@ use crate::site::Site;
 
 /// A get in flight.
 #[derive(Debug)]
-pub struct Get {
+pub struct Getting {
     meta: Meta,
     key: RecordKey,
     round: ReadRound,
     replied: bool,
 }
 
-impl Get {
+impl Getting {
     /// Asks the homes.
     pub fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {

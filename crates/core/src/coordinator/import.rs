@@ -11,7 +11,7 @@ use crate::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, Reques
 use crate::command;
 use crate::coordinator::read_round::{ReadRound, RoundState};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
 use crate::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX};
 use crate::message::{ReadWant, Space};
@@ -25,9 +25,9 @@ const ATTEMPT: u16 = u16::MAX;
 
 /// An import in flight.
 #[derive(Debug)]
-pub struct Import {
+pub struct Importing {
     meta: Meta,
-    plan: Plan,
+    plan: CheckedTarget,
     size: QuorumSize,
     record: Arc<Record>,
     stage: Stage,
@@ -40,7 +40,7 @@ enum Stage {
     Spreading(Spread),
 }
 
-impl Import {
+impl Importing {
     /// Checks the record, and reads first what is there.
     pub fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
         let command::Import {
@@ -196,7 +196,7 @@ fn signed_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
 }
 
 /// Sends the record to every reachable home, this node included.
-fn spread(meta: Meta, plan: &Plan, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
+fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
     let space = Space::of_write(record.is_tombstone());
     let records = vec![(plan.key.clone(), Arc::clone(record))];
     let signer = Signer::Home { strict: true };

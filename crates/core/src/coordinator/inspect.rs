@@ -4,23 +4,23 @@ use std::sync::Arc;
 
 use crate::causality::Record;
 use crate::command;
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
 use crate::id::NodeId;
 use crate::limits::FRAME_BYTES_MAX;
 use crate::message::{Attempt, ReadAnswer, ReadWant};
-use crate::outcome::{Holding, HoldingState, Inspected, Outcome};
+use crate::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
 use crate::site::Site;
 
 /// An inspection in flight.
 #[derive(Debug)]
-pub struct Inspect {
+pub struct Inspecting {
     meta: Meta,
-    plan: Plan,
+    plan: CheckedTarget,
     answers: Vec<(NodeId, Option<ReadAnswer>)>,
 }
 
-impl Inspect {
+impl Inspecting {
     /// Asks every reachable home.
     pub fn start(meta: Meta, command: command::Inspect, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {
@@ -98,7 +98,7 @@ impl Inspect {
                     }
                 },
             };
-            Holding { node: home.node, state }
+            InspectedCopy { node: home.node, state }
         });
         let homes = homes.collect();
         site.finish(

@@ -47,7 +47,7 @@ pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at:
 
 /// A page in flight.
 #[derive(Debug)]
-pub struct Keys {
+pub struct Walking {
     meta: Meta,
     bucket: Arc<Bucket>,
     command: command::Keys,
@@ -74,7 +74,7 @@ enum Width {
     OnePartition,
 }
 
-impl Keys {
+impl Walking {
     /// Asks for the first range.
     pub fn start(meta: Meta, command: command::Keys, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {

@@ -11,7 +11,7 @@ use crate::coordinator::found::found;
 use crate::coordinator::keys::field_is_visible;
 use crate::coordinator::merged::Merged;
 use crate::coordinator::read_round::{ReadRound, RoundState};
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
 use crate::key::{RecordKey, after_prefix};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
@@ -24,9 +24,9 @@ use crate::time::Hlc;
 
 /// A listing in flight.
 #[derive(Debug)]
-pub struct List {
+pub struct Listing {
     meta: Meta,
-    plan: Plan,
+    plan: CheckedTarget,
     r: QuorumSize,
     command: command::List,
     /// The key's head, which says whether fields of a Redis hash are visible.
@@ -45,7 +45,7 @@ enum Stage {
     Page(ReadRound),
 }
 
-impl List {
+impl Listing {
     /// Asks for the head where fields depend on it, else for the first page.
     pub fn start(meta: Meta, command: command::List, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {
@@ -194,7 +194,7 @@ impl List {
     }
 }
 
-fn page(plan: &Plan, start: &Bytes, end: &Option<Bytes>, limit: u32, is_first: bool) -> ReadWant {
+fn page(plan: &CheckedTarget, start: &Bytes, end: &Option<Bytes>, limit: u32, is_first: bool) -> ReadWant {
     let records_max = limit.saturating_add(1).min(STEP_RECORDS_MAX);
     ReadWant::Range {
         range: Range {

@@ -94,14 +94,14 @@ fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
 
 /// The partitions that a read is about.
 #[derive(Debug)]
-pub struct Places {
+pub struct ReadPlaces {
     partitions: Partitions,
     first: PartitionId,
     last: PartitionId,
     bucket: BucketId,
 }
 
-impl Places {
+impl ReadPlaces {
     /// Those of a read.
     #[must_use]
     pub fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {

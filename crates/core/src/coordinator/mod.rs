@@ -80,27 +80,27 @@ pub enum Progress {
 #[derive(Debug)]
 pub enum Operation {
     /// See the file of each.
-    Get(Box<get::Get>),
+    Get(Box<get::Getting>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
     /// Puts of what only this node holds.
     PutAlone(put_alone::PutAlone),
     /// Redis read-modify-writes.
-    Update(Box<update::Update>),
+    Update(Box<update::Updating>),
     /// Redis reads.
     View(Box<view::View>),
     /// Sort keys of a key.
-    List(Box<list::List>),
+    List(Box<list::Listing>),
     /// Keys of a bucket.
-    Keys(Box<keys::Keys>),
+    Keys(Box<keys::Walking>),
     /// Several commands.
-    Batch(Box<batch::Batch>),
+    Batch(Box<batch::Batching>),
     /// A command that a home runs.
-    Forward(Box<forward::Forward>),
+    Forward(Box<forward::Forwarding>),
     /// What each home holds.
-    Inspect(Box<inspect::Inspect>),
+    Inspect(Box<inspect::Inspecting>),
     /// A whole record from elsewhere.
-    Import(Box<import::Import>),
+    Import(Box<import::Importing>),
     /// A damaged record of this node.
     Mend(Box<mend::Mend>),
 }
@@ -127,28 +127,32 @@ impl Operation {
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
     pub fn start(meta: Meta, command: Command, place: RunsAt, site: &mut Site) -> Option<Self> {
         match command {
-            Command::Get(command) => get::Get::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
+            Command::Get(command) => get::Getting::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
             Command::Put(command) => {
                 put::Putting::start(meta, command, place, site).map(|begun| Self::Put(Box::new(begun)))
             }
             Command::Update(command) => {
-                update::Update::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
+                update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
             }
             Command::View(command) => view::View::start(meta, command, site).map(|begun| Self::View(Box::new(begun))),
-            Command::List(command) => list::List::start(meta, command, site).map(|begun| Self::List(Box::new(begun))),
-            Command::Keys(command) => keys::Keys::start(meta, command, site).map(|begun| Self::Keys(Box::new(begun))),
+            Command::List(command) => {
+                list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
+            }
+            Command::Keys(command) => {
+                keys::Walking::start(meta, command, site).map(|begun| Self::Keys(Box::new(begun)))
+            }
             Command::Batch(command) => {
-                batch::Batch::start(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
+                batch::Batching::start(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
             }
             Command::Clear(command) => {
-                batch::Batch::start_clear(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
+                batch::Batching::start_clear(meta, command, site).map(|begun| Self::Batch(Box::new(begun)))
             }
             Command::Inspect(command) => {
-                inspect::Inspect::start(meta, command, site).map(|begun| Self::Inspect(Box::new(begun)))
+                inspect::Inspecting::start(meta, command, site).map(|begun| Self::Inspect(Box::new(begun)))
             }
             Command::Call(_) => unreachable!("the node gives calls to their groups"),
             Command::Import(command) => {
-                import::Import::start(meta, command, site).map(|begun| Self::Import(Box::new(begun)))
+                import::Importing::start(meta, command, site).map(|begun| Self::Import(Box::new(begun)))
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::command::{self, Command, PutAction, PutContext};
 use crate::coordinator::read_round::{ReadRound, RoundState};
 use crate::coordinator::repeat::body_hash;
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress, RunsAt};
 use crate::id::NodeId;
 use crate::key::RecordKey;
@@ -33,7 +33,7 @@ use crate::time::{Hlc, Wall};
 #[derive(Debug)]
 pub struct Putting {
     meta: Meta,
-    plan: Plan,
+    plan: CheckedTarget,
     need: Need,
     command: command::Put,
     /// This node is no home of the key: it signs in the place of this one.
@@ -468,7 +468,7 @@ pub fn homes_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Home]
 ///
 /// # Errors
 /// As `validate::plan`.
-pub fn plan_of(command: &command::Put, site: &Site) -> Result<Plan, Failure> {
+pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Failure> {
     if command.action != PutAction::ClearPartition {
         return validate::plan(&command.target, site);
     }
@@ -487,7 +487,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<Plan, Failure> {
         ))));
     }
     let place = (partition, bucket.id);
-    Ok(Plan {
+    Ok(CheckedTarget {
         key: partitions.head(place),
         bucket,
         homes: site.places.homes(place),

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 
 use crate::causality::Record;
 use crate::coordinator::long_answers::LongAnswers;
-use crate::coordinator::merged::{Merged, Places, Records, empty_record, holds, revived};
+use crate::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
 use crate::coordinator::other_ring::OtherRing;
 use crate::coordinator::{Event, Meta};
 use crate::id::{Epoch, NodeId};
@@ -55,7 +55,7 @@ pub struct ReadRound {
     want: ReadWant,
     partitions: Partitions,
     /// What is asked about.
-    places: Option<Places>,
+    places: Option<ReadPlaces>,
     /// Who is asked.
     homes: Homes,
     /// By name: it may ask for more or fewer when the homes change.
@@ -122,7 +122,7 @@ impl ReadRound {
             meta,
             attempt: Attempt { op, number, epoch },
             partitions,
-            places: Places::of(&want, partitions),
+            places: ReadPlaces::of(&want, partitions),
             homes: homes.clone(),
             r,
             tally: Tally::new(homes, r.need_or_all(homes, site.places.own_dc())),

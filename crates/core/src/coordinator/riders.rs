@@ -25,14 +25,14 @@ const PATIENCE_MS: u64 = 1_000;
 
 /// What becomes of an update whose reply is known, when the commit that carries it ends.
 #[derive(Debug)]
-pub struct Share {
+pub struct RiderFate {
     /// What to answer, or why it is refused.
     pub reply: Result<UpdateReply, Cause>,
     /// An earlier attempt may have reached some home.
     pub is_tried: bool,
 }
 
-impl Default for Share {
+impl Default for RiderFate {
     fn default() -> Self {
         Self {
             reply: Ok(UpdateReply::Done),
@@ -41,7 +41,7 @@ impl Default for Share {
     }
 }
 
-impl Share {
+impl RiderFate {
     /// The outcome, given that of the commit.
     pub fn outcome(&mut self, fate: &Result<Answered, Failure>) -> Outcome {
         let unless_tried = |certainty| if self.is_tried { Certainty::Unknown } else { certainty };
@@ -70,7 +70,7 @@ impl Share {
 pub struct Rider {
     waiting: WaitingUpdate,
     /// What is answered to it.
-    pub share: Share,
+    pub share: RiderFate,
 }
 
 impl Rider {
@@ -135,7 +135,7 @@ impl Riders {
         let riders_max = COPIED_BYTES_MAX / string_bytes.max(1);
         for waiting in std::mem::take(&mut self.chosen).into_iter().take(riders_max) {
             if site.locks.board(group, waiting.op) {
-                let share = Share::default();
+                let share = RiderFate::default();
                 self.aboard.push(Rider { waiting, share });
                 site.stats.updates_carried += 1;
             }

@@ -16,9 +16,9 @@ use crate::coordinator::earlier::Earlier;
 use crate::coordinator::locks::WaitingUpdate;
 use crate::coordinator::put::{ring_changed, unreadable};
 use crate::coordinator::read_round::{RoundState, Sources};
-use crate::coordinator::riders::{Riders, Share};
+use crate::coordinator::riders::{RiderFate, Riders};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::view::Gathering;
 use crate::coordinator::{Event, Meta, Progress};
 use crate::key::RecordKey;
@@ -33,15 +33,15 @@ use crate::time::Hlc;
 
 /// An update in flight.
 #[derive(Debug)]
-pub struct Update {
+pub struct Updating {
     meta: Meta,
     command: UpdateKey,
-    plan: Plan,
+    plan: CheckedTarget,
     read_size: QuorumSize,
     write_need: Need,
     group: Bytes,
     want: Want,
-    share: Share,
+    share: RiderFate,
     riders: Riders,
     earlier: Earlier,
     /// The first and the last stamp that the attempt at hand has signed with.
@@ -62,7 +62,7 @@ enum Stage {
     Spreading(Spread),
 }
 
-impl Update {
+impl Updating {
     /// Checks, then queues for the key's lock.
     pub fn start(meta: Meta, command: UpdateKey, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, site) {
@@ -152,7 +152,7 @@ impl Update {
             write_need,
             group,
             want,
-            share: Share::default(),
+            share: RiderFate::default(),
             riders: Riders::default(),
             earlier: Earlier::default(),
             signed: None,

@@ -18,7 +18,7 @@ use crate::site::Site;
 
 /// A checked target: its bucket, its name, its homes.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct CheckedTarget {
     /// The bucket.
     pub bucket: Arc<Bucket>,
     /// The record's name.
@@ -27,7 +27,7 @@ pub struct Plan {
     pub homes: Homes,
 }
 
-impl Plan {
+impl CheckedTarget {
     /// The request's or the bucket's r.
     ///
     /// # Errors
@@ -71,7 +71,7 @@ pub fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
 ///
 /// # Errors
 /// As [`bucket`], and `KeyTooLarge`.
-pub fn plan(target: &Target, site: &Site) -> Result<Plan, Failure> {
+pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
     let bucket = bucket(target.bucket, site)?;
     key_fits(&target.key, PARTITION_KEY_BYTES_MAX)?;
     if target.key.is_empty() {
@@ -82,7 +82,7 @@ pub fn plan(target: &Target, site: &Site) -> Result<Plan, Failure> {
     key_fits(&target.sort, SORT_KEY_BYTES_MAX)?;
     let key = site.record_key(&bucket, &target.key, &target.sort);
     let homes = site.places.homes_of(&key);
-    Ok(Plan { bucket, key, homes })
+    Ok(CheckedTarget { bucket, key, homes })
 }
 
 /// What a quorum asks of these homes.
@@ -109,7 +109,7 @@ pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
-pub fn writable(plan: &Plan, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
+pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
     let tally = Tally::of_write(&plan.homes, size, site.places.own_dc());
     reachable(plan, tally, strict, site)
 }
@@ -118,7 +118,7 @@ pub fn writable(plan: &Plan, size: QuorumSize, strict: bool, site: &Site) -> Res
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
-pub fn reachable(plan: &Plan, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
+pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
     let is_away = |home: &Home| !site.is_reachable(home.node);
     let away: SmallVec<[Home; 3]> = plan.homes.writers().filter(is_away).collect();
     let mut reachable = plan.homes.iter().filter(|home| !is_away(home)).count() as u8;

@@ -8,7 +8,7 @@ use crate::causality::Record;
 use crate::command::ViewKey;
 use crate::coordinator::merged::Merged;
 use crate::coordinator::read_round::{ReadRound, RoundState, Sources};
-use crate::coordinator::validate::{self, Plan};
+use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
 use crate::key::RecordKey;
 use crate::keyspace::{Gathered, Want, decides, records_wanted, view};
@@ -97,7 +97,7 @@ impl View {
 #[derive(Debug)]
 pub struct Gathering {
     meta: Meta,
-    plan: Plan,
+    plan: CheckedTarget,
     r: QuorumSize,
     sources: Sources,
     /// What is known so far.
@@ -112,7 +112,14 @@ pub struct Gathering {
 
 impl Gathering {
     /// Asks the homes for the first round.
-    pub fn start(meta: Meta, plan: Plan, r: QuorumSize, want: &Want, sources: Sources, site: &mut Site) -> Self {
+    pub fn start(
+        meta: Meta,
+        plan: CheckedTarget,
+        r: QuorumSize,
+        want: &Want,
+        sources: Sources,
+        site: &mut Site,
+    ) -> Self {
         let ask = records_wanted(&plan.key, want);
         let range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
         let round = ReadRound::start_at(sources, meta, &plan.homes, r, ask, site);

@@ -4,14 +4,14 @@
 use std::collections::BTreeMap;
 
 use crate::causality::codec::record_hash;
-use crate::entropy::talk::{EntropyTalk, Group, Level};
+use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
 use crate::entropy::trees::TreeId;
 use crate::id::{NodeId, OpId, PartitionId, Token};
 use crate::key::RecordKey;
 use crate::message::Message;
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
-use crate::storage::{Page, Range, StoreOp};
+use crate::storage::{Range, ScanPage, StoreOp};
 
 /// Records of one page of a listing, at either side: hashing and comparing more at once is felt by clients.
 pub(super) const LISTED_RECORDS_MAX: u32 = 128;
@@ -39,7 +39,7 @@ impl Answers {
     pub(super) fn on_digests(
         from: NodeId,
         op: OpId,
-        group: Group,
+        group: TreeSet,
         level: Level,
         digests: &[(u16, u128)],
         site: &mut Site,
@@ -88,7 +88,7 @@ impl Answers {
     }
 
     /// The page has come; `None`: it could not be read.
-    pub(super) fn on_page(&mut self, token: Token, page: Option<Page>, site: &mut Site) {
+    pub(super) fn on_page(&mut self, token: Token, page: Option<ScanPage>, site: &mut Site) {
         let Some(asked) = self.reading.remove(&token) else {
             return;
         };
@@ -139,7 +139,7 @@ impl Answers {
     }
 }
 
-fn own_digest(group: Group, level: Level, number: u16, site: &mut Site) -> Option<u128> {
+fn own_digest(group: TreeSet, level: Level, number: u16, site: &mut Site) -> Option<u128> {
     let tree_of = |partition| TreeId { partition, group };
     match level {
         Level::Roots => Some(site.trees.find(tree_of(PartitionId(number)))?.root()),

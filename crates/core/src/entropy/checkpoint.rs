@@ -6,7 +6,7 @@
 
 use crate::bucket::StorageClass;
 use crate::cluster::PlacementId;
-use crate::entropy::talk::Group;
+use crate::entropy::talk::TreeSet;
 use crate::entropy::tree::{LEAVES, Tree};
 use crate::entropy::trees::TreeId;
 use crate::id::PartitionId;
@@ -58,7 +58,7 @@ pub fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
             }
             tree.toggle(number, u128::from_le_bytes(*sum));
         }
-        let group = Group {
+        let group = TreeSet {
             placement: PlacementId(u32::from_le_bytes([g0, g1, g2, g3])),
             class: StorageClass::Disk,
         };
@@ -76,7 +76,7 @@ mod tests {
         let class = StorageClass::Disk;
         TreeId {
             partition: PartitionId(partition),
-            group: Group {
+            group: TreeSet {
                 placement: PlacementId(3),
                 class,
             },

@@ -16,14 +16,14 @@ use crate::causality::Record;
 use crate::causality::codec::record_hash;
 use crate::effect::Notice;
 use crate::entropy::answer::{LISTED_BYTES_MAX, LISTED_RECORDS_MAX};
-use crate::entropy::talk::{EntropyTalk, Group, Level};
+use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
 use crate::entropy::tree::{FANOUT, LEAVES, range_of_leaves};
 use crate::entropy::trees::TreeId;
 use crate::id::{Epoch, NodeId, OpId, PartitionId, Token};
 use crate::key::RecordKey;
 use crate::message::{Attempt, Message, Space, WriteRecords};
 use crate::site::{Local, Site};
-use crate::storage::{Page, Range, StoreOp};
+use crate::storage::{Range, ScanPage, StoreOp};
 use crate::time::Time;
 
 /// How long after roots were found to differ they are compared again, in milliseconds: writes in flight arrive meanwhile.
@@ -63,7 +63,7 @@ type Run = Vec<u16>;
 
 /// The run being listed.
 #[derive(Debug)]
-struct Listing {
+struct KeysAsked {
     partition: PartitionId,
     run: Run,
     ranges: VecDeque<Range>,
@@ -74,7 +74,7 @@ struct Listing {
 #[derive(Debug)]
 pub(super) struct Exchange {
     pub(super) peer: NodeId,
-    pub(super) group: Group,
+    pub(super) group: TreeSet,
     /// Of this comparison's questions and writes, the one before the first and the last.
     first_op: OpId,
     op: OpId,
@@ -86,7 +86,7 @@ pub(super) struct Exchange {
     partitions_left: VecDeque<PartitionId>,
     blocks_left: VecDeque<(PartitionId, Vec<u16>)>,
     runs_left: VecDeque<(PartitionId, Run)>,
-    listing: Option<Listing>,
+    listing: Option<KeysAsked>,
     /// When the last page of a listing was asked for.
     listed_at: Time,
     /// Partitions whose roots were found equal.
@@ -96,7 +96,7 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    pub(super) fn new(peer: NodeId, group: Group, partitions: Vec<PartitionId>, op: OpId, now: Time) -> Self {
+    pub(super) fn new(peer: NodeId, group: TreeSet, partitions: Vec<PartitionId>, op: OpId, now: Time) -> Self {
         Self {
             peer,
             group,
@@ -290,7 +290,7 @@ impl Exchange {
         let buckets = site.trees.buckets(self.group);
         let partitions = site.places.partitions();
         let range_of = |bucket| range_of_leaves((partition, bucket), (first, last), partitions);
-        self.listing = Some(Listing {
+        self.listing = Some(KeysAsked {
             partition,
             ranges: buckets.into_iter().map(range_of).collect(),
             run,
@@ -312,7 +312,7 @@ impl Exchange {
     }
 
     /// This node's own records of the range have been read; `None`: they could not be.
-    pub(super) fn on_page(&mut self, page: Option<Page>, site: &mut Site) {
+    pub(super) fn on_page(&mut self, page: Option<ScanPage>, site: &mut Site) {
         let Awaited::OwnPage(_, mut range) = std::mem::replace(&mut self.awaited, Awaited::Nothing) else {
             return;
         };

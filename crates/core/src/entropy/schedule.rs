@@ -10,12 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use crate::background::{Runs, Work};
 use crate::entropy::answer::{Answers, LISTED_BYTES_MAX, LISTED_RECORDS_MAX};
 use crate::entropy::exchange::{Answered, Exchange};
-use crate::entropy::talk::{EntropyTalk, Group, Level};
+use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
 use crate::entropy::trees::TreeId;
 use crate::id::{BucketId, NodeId, OpId, PartitionId, Token};
 use crate::random::Random;
 use crate::site::Site;
-use crate::storage::{Page, StoreError, StoreOp, StoreReply};
+use crate::storage::{ScanPage, StoreError, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// A round begins at most this often, in milliseconds.
@@ -56,7 +56,7 @@ pub struct Entropy {
     runs: Runs,
     /// Rounds since a peer came up: says whose turn it is to compare what.
     rounds: u16,
-    left: VecDeque<(NodeId, Group, Vec<PartitionId>)>,
+    left: VecDeque<(NodeId, TreeSet, Vec<PartitionId>)>,
     exchange: Option<Exchange>,
     answers: Answers,
     dirty: BTreeSet<(TreeId, NodeId)>,
@@ -367,7 +367,7 @@ impl Entropy {
         None
     }
 
-    fn on_counted(&mut self, page: Option<Page>, site: &mut Site) {
+    fn on_counted(&mut self, page: Option<ScanPage>, site: &mut Site) {
         let Some(page) = page else {
             site.trees.on_page(None);
             self.count_due = site.now.time.plus_ms(RETRY_MS);
@@ -415,7 +415,7 @@ fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
 }
 
 /// A page, unless it could not be read; if that was for damage, a scrub must find out what is damaged.
-fn page_of(reply: StoreReply, site: &mut Site) -> Option<Page> {
+fn page_of(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     match reply {
         StoreReply::Page(page) => Some(page),
         StoreReply::Failed(StoreError::Damaged) => {

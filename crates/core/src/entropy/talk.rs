@@ -14,7 +14,7 @@ use crate::storage::Range;
 
 /// Buckets that share trees: of one placement, in the same kind of store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Group {
+pub struct TreeSet {
     /// Where their copies are.
     pub placement: PlacementId,
     /// Disk or memory.
@@ -40,7 +40,7 @@ pub enum EntropyTalk {
         /// Given back.
         op: OpId,
         /// Whose trees.
-        group: Group,
+        group: TreeSet,
         /// What the digests are of.
         level: Level,
         /// By number.
@@ -80,7 +80,7 @@ pub enum EntropyTalk {
     /// A leaf differs although no record does: count yours again, as I do mine.
     Recount {
         /// Whose tree.
-        group: Group,
+        group: TreeSet,
         /// Of which partition.
         partition: PartitionId,
         /// Which leaf.

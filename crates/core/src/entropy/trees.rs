@@ -17,13 +17,13 @@ use crate::causality::Record;
 use crate::causality::codec::record_hash;
 use crate::cluster;
 use crate::entropy::checkpoint;
-use crate::entropy::talk::Group;
+use crate::entropy::talk::TreeSet;
 use crate::entropy::tree::{Tree, leaf_of, range_of_leaves};
 use crate::id::{BucketId, CommitId, NodeId, PartitionId, Place};
 use crate::key::RecordKey;
 use crate::mutants::{Mutant, active};
 use crate::ring::{Partitions, Ring};
-use crate::storage::{Page, Range};
+use crate::storage::{Range, ScanPage};
 
 /// Names one tree of this node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -31,7 +31,7 @@ pub struct TreeId {
     /// The partition.
     pub partition: PartitionId,
     /// The buckets.
-    pub group: Group,
+    pub group: TreeSet,
 }
 
 impl TreeId {
@@ -77,7 +77,7 @@ pub struct Trees {
     counted: BTreeMap<TreeId, Tree>,
     uncounted: BTreeSet<TreeId>,
     stale: BTreeSet<(TreeId, u16)>,
-    groups: BTreeMap<BucketId, Group>,
+    groups: BTreeMap<BucketId, TreeSet>,
     pending: BTreeMap<CommitId, SmallVec<[Delta; 1]>>,
     count: Option<Count>,
     partitions: Partitions,
@@ -105,7 +105,7 @@ impl Trees {
         let left = before
             .into_iter()
             .filter(|(bucket, group)| self.group(*bucket) != Some(*group));
-        let spoiled: BTreeSet<Group> = left.map(|entry| entry.1).collect();
+        let spoiled: BTreeSet<TreeSet> = left.map(|entry| entry.1).collect();
         let groups = self.groups();
         let stays = |id: &TreeId| groups.contains(&id.group) && !spoiled.contains(&id.group) && id.is_at(node, ring);
         self.counted.retain(|id, _| stays(id));
@@ -139,25 +139,25 @@ impl Trees {
 
     /// The group of a bucket whose records are compared.
     #[must_use]
-    pub fn group(&self, bucket: BucketId) -> Option<Group> {
+    pub fn group(&self, bucket: BucketId) -> Option<TreeSet> {
         self.groups.get(&bucket).copied()
     }
 
     /// All groups.
     #[must_use]
-    pub fn groups(&self) -> BTreeSet<Group> {
+    pub fn groups(&self) -> BTreeSet<TreeSet> {
         self.groups.values().copied().collect()
     }
 
     /// The buckets of a group, in order.
     #[must_use]
-    pub fn buckets(&self, group: Group) -> Vec<BucketId> {
+    pub fn buckets(&self, group: TreeSet) -> Vec<BucketId> {
         let of_group = self.groups.iter().filter(|entry| *entry.1 == group);
         of_group.map(|entry| *entry.0).collect()
     }
 
     /// The partitions whose trees of a group are counted.
-    pub fn counted_of(&self, group: Group) -> impl Iterator<Item = PartitionId> {
+    pub fn counted_of(&self, group: TreeSet) -> impl Iterator<Item = PartitionId> {
         let of_group = self.counted.keys().filter(move |id| id.group == group);
         of_group.map(|id| id.partition)
     }
@@ -265,7 +265,7 @@ impl Trees {
     }
 
     /// The next page to read for a count; `None` if there is nothing to count or a page is being read.
-    pub fn next_page(&mut self) -> Option<(Range, Group)> {
+    pub fn next_page(&mut self) -> Option<(Range, TreeSet)> {
         if self.count.is_none() {
             let stale = self.stale.pop_first().map(|(id, leaf)| (id, Some(leaf)));
             let (id, leaf) = stale.or_else(|| self.uncounted.first().map(|id| (*id, None)))?;
@@ -281,7 +281,7 @@ impl Trees {
     }
 
     /// The page has come; `None`: it could not be read.
-    pub fn on_page(&mut self, page: Option<&Page>) {
+    pub fn on_page(&mut self, page: Option<&ScanPage>) {
         let Some(mut count) = self.count.take() else { return };
         let Some(touched) = count.touched.take() else { return };
         let Some(page) = page else {
@@ -397,8 +397,8 @@ impl Count {
 }
 
 /// The group of a bucket, if there is anything to compare.
-fn group_of(bucket: &Bucket, ring: &Ring) -> Option<Group> {
+fn group_of(bucket: &Bucket, ring: &Ring) -> Option<TreeSet> {
     let is_shared = |partition| ring.homes((partition, bucket.id)).writers().count() > 1;
     let (placement, class) = (ring.placement_of(bucket.id)?, bucket.storage);
-    (bucket.mode == Mode::Available && ring.partitions().all().any(is_shared)).then_some(Group { placement, class })
+    (bucket.mode == Mode::Available && ring.partitions().all().any(is_shared)).then_some(TreeSet { placement, class })
 }

@@ -28,7 +28,7 @@ impl Incarnation {
 
 /// How new a saying is. The greater one is the newer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Version {
+pub struct Freshness {
     /// Of which incarnation.
     pub incarnation: Incarnation,
     /// Two members failed to reach it.
@@ -106,8 +106,8 @@ impl MemberState {
 
     /// How new this is.
     #[must_use]
-    pub fn version(&self) -> Version {
-        Version {
+    pub fn version(&self) -> Freshness {
+        Freshness {
             incarnation: self.incarnation,
             is_dead: self.death.is_some(),
             heartbeat: self.heartbeat,
@@ -119,8 +119,8 @@ impl MemberState {
 mod tests {
     use super::*;
 
-    fn version(boot: u64, refutation: u32, is_dead: bool, heartbeat: u64) -> Version {
-        Version {
+    fn version(boot: u64, refutation: u32, is_dead: bool, heartbeat: u64) -> Freshness {
+        Freshness {
             incarnation: Incarnation { boot, refutation },
             is_dead,
             heartbeat,

@@ -21,8 +21,8 @@ use smallvec::SmallVec;
 use crate::gossip::health::LocalHealth;
 use crate::gossip::member::{Load, MemberState, Witnesses};
 use crate::gossip::phi::Phi;
-use crate::gossip::probes::{Asker, Probes};
-use crate::gossip::table::{Change, DIGEST_MEMBERS_MAX, Table};
+use crate::gossip::probes::{ProbeReason, Probes};
+use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
 use crate::gossip::talk::Talk;
 use crate::gossip::watch::{FAILED_PROBES_MIN, Reason, Watch};
 use crate::id::NodeId;
@@ -261,7 +261,7 @@ impl Gossip {
                     return;
                 };
                 self.watch(index, |watch| watch.on_answered(now));
-                if let Asker::Other(asker, nonce) = probe.asker {
+                if let ProbeReason::Other(asker, nonce) = probe.asker {
                     self.report(asker, from, nonce, true);
                 }
             }
@@ -362,10 +362,10 @@ impl Gossip {
         let Some(change) = self.table.merge(said) else { return };
         let Some(index) = self.peer(said.node) else { return };
         match change {
-            Change::Rose => self.watch(index, |watch| watch.on_rose(now)),
-            Change::Started => self.watch(index, |watch| watch.on_started(now)),
-            Change::Returned => self.watch(index, |watch| watch.on_returned(now)),
-            Change::CalledDead { witnesses, behind } => {
+            EntryChange::Rose => self.watch(index, |watch| watch.on_rose(now)),
+            EntryChange::Started => self.watch(index, |watch| watch.on_started(now)),
+            EntryChange::Returned => self.watch(index, |watch| watch.on_returned(now)),
+            EntryChange::CalledDead { witnesses, behind } => {
                 let is_latest = behind <= self.behind_max;
                 self.watch(index, |watch| watch.on_called_dead(witnesses, is_latest, now));
             }

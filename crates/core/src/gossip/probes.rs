@@ -9,7 +9,7 @@ const PROBES_MAX: usize = 256;
 
 /// Why a probe was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Asker {
+pub enum ProbeReason {
     /// This node wants to know.
     Own,
     /// Another does, and named its question so.
@@ -22,7 +22,7 @@ pub struct Probe {
     /// Who should answer.
     pub node: NodeId,
     /// Who wants to know.
-    pub asker: Asker,
+    pub asker: ProbeReason,
     /// Its number.
     pub nonce: u64,
     /// When it has failed.
@@ -45,7 +45,7 @@ impl Probes {
 
     /// True if this node waits for an answer of `node` for `asker`.
     #[must_use]
-    pub fn is_asking(&self, node: NodeId, asker: Asker) -> bool {
+    pub fn is_asking(&self, node: NodeId, asker: ProbeReason) -> bool {
         self.open.iter().any(|probe| probe.node == node && probe.asker == asker)
     }
 

@@ -1,7 +1,7 @@
 //! Whom gossip speaks to: digests to members drawn at random, probes to those that are late, questions about suspects.
 
-use crate::gossip::member::Version;
-use crate::gossip::probes::{Asker, Probe};
+use crate::gossip::member::Freshness;
+use crate::gossip::probes::{Probe, ProbeReason};
 use crate::gossip::talk::Talk;
 use crate::gossip::{Gossip, PERIOD_MS, PROBE_MS_MAX, fanout};
 use crate::id::NodeId;
@@ -49,7 +49,7 @@ impl Gossip {
     }
 
     /// Answers a digest with what is newer here.
-    pub(super) fn answer(&mut self, from: NodeId, members: &[(NodeId, Version)]) {
+    pub(super) fn answer(&mut self, from: NodeId, members: &[(NodeId, Freshness)]) {
         let own = self.table.state(self.table.own()).node;
         if let Some((_, version)) = members.iter().find(|entry| entry.0 == own) {
             self.table.refute(*version);
@@ -75,7 +75,7 @@ impl Gossip {
             if watch.wants_probe(now) {
                 if probed < PROBES_A_PERIOD {
                     probed += 1;
-                    self.probe(index, Asker::Own, now);
+                    self.probe(index, ProbeReason::Own, now);
                 }
                 if is_suspect && has_failed && asked < SUSPECTS_ASKED_ABOUT {
                     asked += 1;
@@ -86,7 +86,7 @@ impl Gossip {
                 && watch.direct_at().ms_until(now) >= DIRECT_SILENCE_MS_MAX
             {
                 direct += 1;
-                self.probe(index, Asker::Own, now);
+                self.probe(index, ProbeReason::Own, now);
             }
         }
     }
@@ -97,7 +97,7 @@ impl Gossip {
         if self.watches[index].direct_at().ms_until(now) <= PERIOD_MS && self.connected[index] {
             self.report(asker, node, nonce, true);
         } else {
-            self.probe(index, Asker::Other(asker, nonce), now);
+            self.probe(index, ProbeReason::Other(asker, nonce), now);
         }
     }
 
@@ -115,20 +115,20 @@ impl Gossip {
         let mut unanswered = 0;
         while let Some(Probe { node, asker, .. }) = self.probes.pop_failed(now) {
             match asker {
-                Asker::Own => {
+                ProbeReason::Own => {
                     unanswered += 1;
                     if let Some(index) = self.peer(node) {
                         self.watch(index, |watch| watch.on_probe_failed(now));
                     }
                 }
-                Asker::Other(asker, nonce) => self.report(asker, node, nonce, false),
+                ProbeReason::Other(asker, nonce) => self.report(asker, node, nonce, false),
             }
         }
         unanswered
     }
 
     /// Without a connection nothing is sent, and the probe fails in its time.
-    fn probe(&mut self, index: usize, asker: Asker, now: Time) {
+    fn probe(&mut self, index: usize, asker: ProbeReason, now: Time) {
         let node = self.table.state(index).node;
         if !self.probes.has_room() || self.probes.is_asking(node, asker) {
             return;

@@ -1,7 +1,7 @@
 //! What this node has heard of every member, itself included: merged entry by entry, the newer saying wins, so that any
 //! order and any repetition of messages ends in the same table. The members are those of the ring; nobody joins by gossip.
 
-use crate::gossip::member::{Incarnation, Load, MemberState, Version, Witnesses};
+use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Witnesses};
 use crate::id::NodeId;
 use crate::mutants::{Mutant, active};
 use crate::random::Random;
@@ -13,7 +13,7 @@ const NEWS_MAX: usize = 16;
 
 /// What happened to an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Change {
+pub enum EntryChange {
     /// Its heartbeat rose.
     Rose,
     /// Its boot number did: it has started.
@@ -137,7 +137,7 @@ impl Table {
 
     /// Takes what another node says of a member; `None` if it is nothing new. Of itself a node knows best: if the others
     /// have heard that it is dead, or of an incarnation that it has not, it begins another.
-    pub fn merge(&mut self, said: &MemberState) -> Option<Change> {
+    pub fn merge(&mut self, said: &MemberState) -> Option<EntryChange> {
         let index = self.index_of(said.node)?;
         if index == self.own {
             self.refute(said.version());
@@ -155,9 +155,9 @@ impl Table {
             }
             let is_start = said.incarnation.boot > known.incarnation.boot;
             return Some(match said.death {
-                Some(witnesses) => Change::CalledDead { witnesses, behind: 0 },
-                None if is_start => Change::Started,
-                None => Change::Returned,
+                Some(witnesses) => EntryChange::CalledDead { witnesses, behind: 0 },
+                None if is_start => EntryChange::Started,
+                None => EntryChange::Returned,
             });
         }
         Some(match said.death {
@@ -165,12 +165,12 @@ impl Table {
                 if known.death.is_none() {
                     self.is_news(index);
                 }
-                Change::CalledDead {
+                EntryChange::CalledDead {
                     witnesses,
                     behind: known.heartbeat.saturating_sub(said.heartbeat),
                 }
             }
-            None => Change::Rose,
+            None => EntryChange::Rose,
         })
     }
 
@@ -181,7 +181,7 @@ impl Table {
     }
 
     /// Begins another incarnation if somebody has heard of an end of this one.
-    pub fn refute(&mut self, said: Version) {
+    pub fn refute(&mut self, said: Freshness) {
         if active(Mutant::NeverRefutes) {
             return;
         }
@@ -197,7 +197,7 @@ impl Table {
 
     /// The members to tell another node of, with how new what is known of them is: this node, the news, and members drawn
     /// at random.
-    pub fn digest(&mut self, random: &mut Random) -> Vec<(NodeId, Version)> {
+    pub fn digest(&mut self, random: &mut Random) -> Vec<(NodeId, Freshness)> {
         let mut chosen = Vec::with_capacity(self.len().min(DIGEST_MEMBERS_MAX));
         chosen.push(self.own);
         if self.has_news {
@@ -223,7 +223,7 @@ impl Table {
 
     /// What answers a digest: what is newer here, with this node's own entry, and whom to ask for.
     #[must_use]
-    pub fn compare(&self, digest: &[(NodeId, Version)]) -> (Vec<MemberState>, Vec<NodeId>) {
+    pub fn compare(&self, digest: &[(NodeId, Freshness)]) -> (Vec<MemberState>, Vec<NodeId>) {
         let (mut newer, mut wanted) = (Vec::new(), Vec::new());
         let mut has_own = false;
         for (node, theirs) in digest.iter().take(DIGEST_MEMBERS_MAX) {

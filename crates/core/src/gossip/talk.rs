@@ -1,6 +1,6 @@
 //! What nodes say to one another about who is there.
 
-use crate::gossip::member::{MemberState, Version};
+use crate::gossip::member::{Freshness, MemberState};
 use crate::id::NodeId;
 
 /// The messages of gossip. All may be lost, repeated or late.
@@ -11,7 +11,7 @@ pub enum Talk {
         /// The sender.
         own: MemberState,
         /// Others, at most [`crate::gossip::table::DIGEST_MEMBERS_MAX`].
-        members: Vec<(NodeId, Version)>,
+        members: Vec<(NodeId, Freshness)>,
     },
     /// This is newer than what you know.
     Delta {

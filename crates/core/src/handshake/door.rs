@@ -1,7 +1,7 @@
 //! A member's side of the handshake. Of two members, the one with the smaller id makes the link. The other one calls too
 //! while there is none: so it tells where it is now, and hears if it was removed.
 
-use crate::cluster::{Admission, Cluster, Command, Member, Page, Refusal};
+use crate::cluster::{Arrival, Cluster, Command, Member, Page, Refusal};
 use crate::handshake::{Hello, Origin, Rejection, Standing, check};
 use crate::id::NodeId;
 use crate::seal::Seals;
@@ -21,7 +21,7 @@ pub struct Door<'a> {
 
 /// What to do with a caller.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum DoorDecision {
     /// The connection becomes the link to this member.
     Link(NodeId),
     /// Say who answers here, and no more.
@@ -52,7 +52,7 @@ impl Door<'_> {
     ///
     /// # Errors
     /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
-    pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<Verdict, Rejection> {
+    pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<DoorDecision, Rejection> {
         check(self.own, caller, self.seals, origin)?;
         match caller.standing {
             Some(standing) => self.judge_member(caller, standing),
@@ -60,42 +60,42 @@ impl Door<'_> {
         }
     }
 
-    fn judge_member(&self, caller: &Hello, standing: Standing) -> Result<Verdict, Rejection> {
+    fn judge_member(&self, caller: &Hello, standing: Standing) -> Result<DoorDecision, Rejection> {
         if standing.cluster != self.cluster.id() {
             return Err(Rejection::OtherCluster);
         }
         if self.cluster.was_removed(standing.node) {
-            return Ok(Verdict::Tell);
+            return Ok(DoorDecision::Tell);
         }
         if self.cluster.features() & !caller.member.features != 0 {
             return Err(Rejection::TooOld);
         }
         if caller.process == self.own.process {
-            return Ok(Verdict::Note);
+            return Ok(DoorDecision::Note);
         }
         if self.cluster.member(standing.node).is_none() && standing.ring > self.cluster.epoch() {
             let has_secret = self.seals.takes(caller.seals);
-            return has_secret.then_some(Verdict::Ahead).ok_or(Rejection::OtherSecret);
+            return has_secret.then_some(DoorDecision::Ahead).ok_or(Rejection::OtherSecret);
         }
         let peer = self.peer(caller).ok_or(Rejection::OtherMember)?;
         Ok(match caller.to {
-            Some(to) if to == self.id && peer < self.id => Verdict::Link(peer),
-            None if standing.ring < self.cluster.epoch() => Verdict::Tell,
-            Some(_) | None => Verdict::Note,
+            Some(to) if to == self.id && peer < self.id => DoorDecision::Link(peer),
+            None if standing.ring < self.cluster.epoch() => DoorDecision::Tell,
+            Some(_) | None => DoorDecision::Note,
         })
     }
 
-    fn judge_newcomer(&self, member: &Member) -> Result<Verdict, Rejection> {
+    fn judge_newcomer(&self, member: &Member) -> Result<DoorDecision, Rejection> {
         match self.cluster.admit(member) {
-            Admission::Known(id) if id != self.id => Ok(Verdict::Admit(id)),
-            Admission::New(command) => Ok(Verdict::Propose(Box::new(command))),
-            Admission::Known(_) | Admission::Refused(Refusal::NameTaken) => {
+            Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit(id)),
+            Arrival::New(command) => Ok(DoorDecision::Propose(Box::new(command))),
+            Arrival::Known(_) | Arrival::Refused(Refusal::NameTaken) => {
                 let holder = self.cluster.members().find(|(_, other)| other.name == member.name);
                 let address = holder.map_or("", |(_, holder)| &holder.address);
                 Err(Rejection::NameTaken(member.name.to_string(), address.to_owned()))
             }
-            Admission::Refused(Refusal::TooOld) => Err(Rejection::TooOld),
-            Admission::Refused(_) => Err(Rejection::Unsound),
+            Arrival::Refused(Refusal::TooOld) => Err(Rejection::TooOld),
+            Arrival::Refused(_) => Err(Rejection::Unsound),
         }
     }
 

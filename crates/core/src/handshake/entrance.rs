@@ -6,7 +6,7 @@
 //!
 //! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
 
-use crate::cluster::{Admission, Member, Page};
+use crate::cluster::{Arrival, Member, Page};
 use crate::handshake::{Hello, Origin, Reply, check, is_sound};
 use crate::id::NodeId;
 use crate::seal::Seals;
@@ -68,8 +68,8 @@ impl Entrance {
     pub fn admission<'a>(&self, reply: &'a Reply) -> Option<(NodeId, &'a Page)> {
         let Reply::Page(_, page) = reply else { return None };
         match page.cluster.admit(&self.own.member) {
-            Admission::Known(id) => Some((id, page)),
-            Admission::New(_) | Admission::Refused(_) => None,
+            Arrival::Known(id) => Some((id, page)),
+            Arrival::New(_) | Arrival::Refused(_) => None,
         }
     }
 

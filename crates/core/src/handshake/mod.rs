@@ -11,7 +11,7 @@ mod tests;
 
 use std::net::IpAddr;
 
-pub use self::door::{Door, Lesson, Verdict};
+pub use self::door::{Door, DoorDecision, Lesson};
 pub use self::entrance::{Entrance, Next};
 use crate::cluster::{Member, Page};
 use crate::id::NodeId;

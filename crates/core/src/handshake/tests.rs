@@ -59,7 +59,7 @@ fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
     })
 }
 
-fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<Verdict, Rejection> {
+fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<DoorDecision, Rejection> {
     change(&mut caller);
     at_n2(|door| door.judge(&caller, Origin::Network))
 }
@@ -174,8 +174,8 @@ fn a_page_admits_only_a_node_that_it_names_and_beats_a_refusal() {
 #[test]
 fn a_newcomer_is_proposed_unless_something_about_it_is_wrong() {
     let changed = |change: fn(&mut Hello)| judge(newcomer(5), change);
-    assert!(matches!(changed(|_| {}), Ok(Verdict::Propose(_))));
-    assert_eq!(changed(|it| *it = newcomer(3)), Ok(Verdict::Admit(NodeId(3))));
+    assert!(matches!(changed(|_| {}), Ok(DoorDecision::Propose(_))));
+    assert_eq!(changed(|it| *it = newcomer(3)), Ok(DoorDecision::Admit(NodeId(3))));
     assert!(matches!(changed(|it| *it = newcomer(2)), Err(Rejection::NameTaken(..))));
     assert!(matches!(
         changed(|it| it.member.name = "n3".into()),
@@ -215,13 +215,13 @@ fn a_loopback_address_at_either_end_does_only_on_one_machine() {
 fn only_a_member_with_a_smaller_id_gets_a_link() {
     let ring = at_n2(|door| door.cluster.epoch());
     for (caller, verdict) in [
-        (member(1, ring, Some(2)), Ok(Verdict::Link(NodeId(1)))),
-        (member(1, ring, Some(3)), Ok(Verdict::Note)),
-        (member(3, ring, Some(2)), Ok(Verdict::Note)),
-        (member(3, ring, None), Ok(Verdict::Note)),
-        (member(3, ring - 1, None), Ok(Verdict::Tell)),
-        (member(4, ring, Some(2)), Ok(Verdict::Tell)),
-        (member(5, ring + 1, Some(2)), Ok(Verdict::Ahead)),
+        (member(1, ring, Some(2)), Ok(DoorDecision::Link(NodeId(1)))),
+        (member(1, ring, Some(3)), Ok(DoorDecision::Note)),
+        (member(3, ring, Some(2)), Ok(DoorDecision::Note)),
+        (member(3, ring, None), Ok(DoorDecision::Note)),
+        (member(3, ring - 1, None), Ok(DoorDecision::Tell)),
+        (member(4, ring, Some(2)), Ok(DoorDecision::Tell)),
+        (member(5, ring + 1, Some(2)), Ok(DoorDecision::Ahead)),
         (member(5, ring, Some(2)), Err(Rejection::OtherMember)),
     ] {
         assert_eq!(judge(caller.clone(), |_| {}), verdict, "{caller:?}");

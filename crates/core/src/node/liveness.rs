@@ -11,7 +11,7 @@ use crate::gossip::talk::Talk;
 use crate::id::NodeId;
 use crate::liveness::Liveness;
 use crate::message::Message;
-use crate::storage::{Room, StoreHealth};
+use crate::storage::{DiskRoom, StoreHealth};
 
 /// Names the question that tells a leaving node who has heard of it; gossip begins its own numbers by chance.
 const LEAVING_NONCE: u64 = u64::MAX;
@@ -135,7 +135,7 @@ impl Node {
     fn load(&self) -> Load {
         Load {
             operations: self.operations.len() as u32,
-            full: self.site.health.room != Room::Enough,
+            full: self.site.health.room != DiskRoom::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {
                 is_ready: usage.is_ready && !self.is_leaving,

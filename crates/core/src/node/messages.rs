@@ -1,10 +1,10 @@
 //! What peers say, and to which part of the node it goes.
 
 use super::Node;
-use crate::boot::Verdict;
+use crate::boot::DiskFinding;
 use crate::cluster::group::CLUSTER_GROUP;
 use crate::command::Command;
-use crate::coordinator::validate::Plan;
+use crate::coordinator::validate::CheckedTarget;
 use crate::coordinator::{Event, Origin, RunsAt, forward, put};
 use crate::effect::Notice;
 use crate::id::{Epoch, NodeId, OpId};
@@ -12,7 +12,7 @@ use crate::limits::TIMEOUT_MS_MAX;
 use crate::message::{self, Envelope, Message, ReadAnswer, Refusal, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::replica::Asker;
-use crate::storage::Room;
+use crate::storage::DiskRoom;
 
 impl Node {
     pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope) {
@@ -103,7 +103,7 @@ impl Node {
                     let (quarantine, leftovers) = (&mut self.quarantine, &mut self.leftovers);
                     quarantine.on_generations(from, reaped, leftovers, &self.site);
                 }
-                if self.boots.on_reply(from, &reply, &mut self.site) == Verdict::Regressed {
+                if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {
                     self.rebuild_everything();
                     self.group.forget(&mut self.site);
                     self.site.incarnation = self.boots.incarnation();
@@ -255,13 +255,13 @@ impl Node {
         self.begin(Origin::Forwarder(from, forward.op), forward.command, deadline, place);
     }
 
-    fn is_in_time(&self, planned: Epoch, plan: &Plan) -> bool {
+    fn is_in_time(&self, planned: Epoch, plan: &CheckedTarget) -> bool {
         let places = &self.site.places;
         places.is_in_time(planned, places.place_of(&plan.key))
     }
 
     /// Why this node does not run a command that was forwarded to it as a home, or as a stand-in.
-    fn reason_not_to_run(&self, command: &Command, plan: &Plan, place: RunsAt) -> Option<Refusal> {
+    fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, place: RunsAt) -> Option<Refusal> {
         let site = &self.site;
         let (is_in_place, can_run) = match place {
             RunsAt::StandIn => (
@@ -276,7 +276,7 @@ impl Node {
         match (is_in_place, can_run) {
             (false, _) => Some(Refusal::NotHome),
             (true, true) => None,
-            (true, false) if site.health.room != Room::Enough => Some(Refusal::DiskFull),
+            (true, false) if site.health.room != DiskRoom::Enough => Some(Refusal::DiskFull),
             (true, false) => Some(Refusal::CannotMint),
         }
     }

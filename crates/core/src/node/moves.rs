@@ -12,7 +12,7 @@ use crate::moves::{BEAT_MS, Role, inherits, next_step, role_of};
 use crate::mutants::{Mutant, active};
 use crate::rebuild::Aim;
 use crate::ring::Ring;
-use crate::storage::{Holding, Room};
+use crate::storage::{DiskRoom, Holding};
 use crate::time::Time;
 
 /// How soon to look whether the updates have ended that a step waits for, in milliseconds.
@@ -223,7 +223,7 @@ impl Node {
 
     fn has_done_its_share(&self, place: Place) -> bool {
         let is_done = match self.role(place) {
-            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.room == Room::Enough,
+            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.room == DiskRoom::Enough,
             Role::Joining => self.site.holdings.is_complete(place),
             Role::Home if self.inherits(place) => {
                 self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)

@@ -26,7 +26,7 @@ impl Node {
         let deadline = self.deadline_of(&command);
         let is_begun = if let Command::Put(put) = &command
             && !self.waits_for_ring(&command)
-            && self.site.can_mint(&command)
+            && self.site.can_sign_promptly(&command)
         {
             self.put_alone(id, put, deadline, storage).is_some()
         } else {

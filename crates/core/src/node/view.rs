@@ -17,7 +17,7 @@ use crate::hints::Hints;
 use crate::id::{BucketId, Life, NodeId};
 use crate::liveness::Liveness;
 use crate::reaping::ReapingProgress;
-use crate::rebuild::Lack;
+use crate::rebuild::Shortfall;
 use crate::ring::Ring;
 use crate::scrub::ScrubProgress;
 use crate::site::LongContext;
@@ -387,7 +387,7 @@ impl Node {
 
     /// The homes without which a bucket's rebuild can't end, and what they lack.
     #[must_use]
-    pub fn rebuild_waits_for(&self, bucket: BucketId) -> Vec<(NodeId, Lack)> {
+    pub fn rebuild_waits_for(&self, bucket: BucketId) -> Vec<(NodeId, Shortfall)> {
         self.rebuild.waits_for(bucket, &self.site)
     }
 

@@ -15,7 +15,7 @@ use crate::mutants::{Mutant, active};
 use crate::reaping::copies::Copies;
 use crate::reaping::talk::ReapTalk;
 use crate::site::Site;
-use crate::storage::{Generation, Page, Range, StoreOp, StoreReply};
+use crate::storage::{Generation, Range, ScanPage, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// Entries of one question, at most.
@@ -27,7 +27,7 @@ const PIN_MS: u64 = 30_000;
 
 /// What becomes of records of which all homes hold the same.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Goal {
+pub enum Ending {
     /// They are dead, and are forgotten.
     Reap,
     /// They live, and their contexts are rid of the entries of lives that are over.
@@ -328,7 +328,7 @@ fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapT
     }
 }
 
-fn shows(page: &Page, looking: Looking, key: &RecordKey, hash: u128) -> bool {
+fn shows(page: &ScanPage, looking: Looking, key: &RecordKey, hash: u128) -> bool {
     if looking.is_for_fields {
         return page.records.is_empty() && page.next.is_none();
     }
@@ -357,10 +357,10 @@ pub(super) fn say(to: NodeId, talk: ReapTalk, site: &mut Site) {
 }
 
 /// True if a planted bug lets a node forget what has expired by its own clock alone, or fold what it alone holds.
-pub(super) fn decides_alone(goal: Goal) -> bool {
+pub(super) fn decides_alone(goal: Ending) -> bool {
     match goal {
-        Goal::Reap => active(Mutant::ExpiryDecidedLocally),
-        Goal::Fold => active(Mutant::FoldAlone),
+        Ending::Reap => active(Mutant::ExpiryDecidedLocally),
+        Ending::Fold => active(Mutant::FoldAlone),
     }
 }
 

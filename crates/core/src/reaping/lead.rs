@@ -17,9 +17,9 @@ use crate::key::RecordKey;
 use crate::limits::{SESSION_ROTATION_MS, TIMEOUT_MS_MAX};
 use crate::mutants::{Mutant, active};
 use crate::random::Random;
-use crate::reaping::home::Goal;
+use crate::reaping::home::Ending;
 use crate::reaping::talk::ReapTalk;
-use crate::reaping::walk::Found;
+use crate::reaping::walk::Candidate;
 use crate::site::Site;
 use crate::time::Time;
 
@@ -58,7 +58,7 @@ struct Batch {
     homes: SmallVec<[NodeId; 3]>,
     /// Who may keep hints for them.
     keepers: SmallVec<[NodeId; 3]>,
-    goal: Goal,
+    goal: Ending,
     entries: Vec<(RecordKey, u128)>,
     /// To be folded: the actors without a sibling, of each entry.
     idle: Vec<Vec<ActorId>>,
@@ -119,7 +119,7 @@ impl Lead {
 
     /// Leaves out what is on its way already. These and the entries of each batch are in the order of their names: a place may
     /// have hundreds of thousands.
-    pub(super) fn leave_out_known(&self, place: Place, found: &mut Vec<Found>) {
+    pub(super) fn leave_out_known(&self, place: Place, found: &mut Vec<Candidate>) {
         let (Some(first), Some(last)) = (found.first(), found.last()) else {
             return;
         };
@@ -134,7 +134,7 @@ impl Lead {
     }
 
     /// Records of one place, to be led to their end.
-    pub(super) fn add(&mut self, place: Place, goal: Goal, found: Vec<Found>, site: &Site) {
+    pub(super) fn add(&mut self, place: Place, goal: Ending, found: Vec<Candidate>, site: &Site) {
         let (entries, idle) = found
             .into_iter()
             .map(|found| ((found.key, found.hash), found.idle))
@@ -162,7 +162,7 @@ impl Lead {
 
     /// Dead records on their way.
     pub(super) fn records(&self) -> usize {
-        let dead = self.batches.iter().filter(|batch| batch.goal == Goal::Reap);
+        let dead = self.batches.iter().filter(|batch| batch.goal == Ending::Reap);
         dead.map(|batch| batch.entries.len()).sum()
     }
 
@@ -368,7 +368,7 @@ impl Lead {
                 batch
                     .idle
                     .retain(|_| number.next().is_none_or(|at: u16| !differing.contains(&at)));
-                if batch.goal == Goal::Fold {
+                if batch.goal == Ending::Fold {
                     keep_foldable(batch, &self.lives);
                     if batch.entries.is_empty() {
                         self.batches.remove(at);
@@ -385,7 +385,8 @@ impl Lead {
             }
             Stage::Pinning { generation } => {
                 // The head of a hash goes once its fields are gone.
-                self.has_left_some |= batch.goal == Goal::Reap && batch.entries.iter().any(|entry| entry.0.is_field());
+                self.has_left_some |=
+                    batch.goal == Ending::Reap && batch.entries.iter().any(|entry| entry.0.is_field());
                 if !tell(batch, generation, TELLS, site, &mut questions) {
                     self.batches.remove(at);
                 }
@@ -495,13 +496,13 @@ fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &m
         let (partition, bucket) = batch.place;
         let spared = batch.differing.iter().copied().collect();
         let agreed = match batch.goal {
-            Goal::Reap => ReapTalk::Reap {
+            Ending::Reap => ReapTalk::Reap {
                 partition,
                 bucket,
                 generation,
                 spared,
             },
-            Goal::Fold => ReapTalk::Fold {
+            Ending::Fold => ReapTalk::Fold {
                 partition,
                 bucket,
                 generation,
@@ -531,12 +532,12 @@ mod tests {
     /// Of which all homes hold the same, and of which only hints may keep something else.
     fn aged(number: u8, site: &Site, lead: &mut Lead) {
         let key = RecordKey::new(PLACE.1, 7, &[number], &[]);
-        let found = Found {
+        let found = Candidate {
             key,
             hash: 0,
             idle: Vec::new(),
         };
-        lead.add(PLACE, Goal::Reap, vec![found], site);
+        lead.add(PLACE, Ending::Reap, vec![found], site);
         let batch = lead.batches.back_mut().expect("added");
         batch.op = OpId(u64::from(number));
         batch.stage = Stage::Aging;

@@ -25,10 +25,10 @@ use crate::time::Time;
 pub use copies::Copies;
 pub use lead::{AGE_MS, Block};
 
-use home::{Goal, HomeSide, say};
+use home::{Ending, HomeSide, say};
 use lead::{Lead, Questions};
 use talk::ReapTalk;
-use walk::{Found, Walk};
+use walk::{Candidate, Walk};
 
 /// Reaping draws its numbers from a generator of its own, so that what it does moves no other choice.
 const SEED: u64 = 0x7265_6170_696e_6731;
@@ -334,14 +334,14 @@ fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
 }
 
 /// A planted bug: nobody else is asked. Every actor without a sibling is taken for dead.
-fn carry_out_alone(goal: Goal, found: Vec<Found>, copies: &mut impl Copies, site: &mut Site) {
+fn carry_out_alone(goal: Ending, found: Vec<Candidate>, copies: &mut impl Copies, site: &mut Site) {
     let nobody = Life(0);
     let actors = found.iter().flat_map(|found| &found.idle);
     let lives: Lives = actors.map(|actor| (actor.node, nobody)).collect();
     let entries = found.into_iter().map(|found| (found.key, found.hash)).collect();
     match goal {
-        Goal::Reap => copies.reap(entries, site),
-        Goal::Fold => copies.fold(entries, &Arc::new(lives), site),
+        Ending::Reap => copies.reap(entries, site),
+        Ending::Fold => copies.fold(entries, &Arc::new(lives), site),
     }
 }
 

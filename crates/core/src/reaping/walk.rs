@@ -12,9 +12,9 @@ use crate::mutants::{Mutant, active};
 use crate::quorum::Home;
 use crate::reaping::copies::Copies;
 use crate::reaping::dead::is_dead;
-use crate::reaping::home::{ENTRIES_MAX, Goal};
+use crate::reaping::home::{ENTRIES_MAX, Ending};
 use crate::site::Site;
-use crate::storage::{Page, Range, StoreOp};
+use crate::storage::{Range, ScanPage, StoreOp};
 use crate::time::Time;
 
 /// Walks begin this long after one another, in milliseconds.
@@ -26,7 +26,7 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 
 /// A record that may be led to its end.
 #[derive(Clone, Debug)]
-pub(super) struct Found {
+pub(super) struct Candidate {
     pub(super) key: RecordKey,
     pub(super) hash: u128,
     /// If it lives: the actors of its context without a sibling.
@@ -34,7 +34,7 @@ pub(super) struct Found {
 }
 
 /// Records of one place for one goal.
-pub(super) type Finds = (Place, Goal, Vec<Found>);
+pub(super) type Finds = (Place, Ending, Vec<Candidate>);
 
 /// See the module.
 #[derive(Debug)]
@@ -44,8 +44,8 @@ pub(super) struct Walk {
     reading: Option<Token>,
     /// The head seen last: fields follow it.
     head: Option<(RecordKey, Arc<Record>)>,
-    dead: Vec<Found>,
-    long: Vec<Found>,
+    dead: Vec<Candidate>,
+    long: Vec<Candidate>,
     begin_at: Time,
     due: Time,
     /// Whole walks.
@@ -143,7 +143,7 @@ impl Walk {
     }
 
     /// The page has come: what was found in it.
-    pub(super) fn on_page(&mut self, page: Option<Page>, copies: &impl Copies, site: &Site) -> Vec<Finds> {
+    pub(super) fn on_page(&mut self, page: Option<ScanPage>, copies: &impl Copies, site: &Site) -> Vec<Finds> {
         self.reading = None;
         let Some(range) = self.range.take() else {
             return Vec::new();
@@ -169,19 +169,19 @@ impl Walk {
             let head: Option<&LwwRecord> = head.and_then(|head| head.1.as_lww());
             let cleared = copies.cleared_at(key);
             let (goal, idle) = if is_dead(key, record, head, cleared, wall) {
-                (Goal::Reap, Vec::new())
+                (Ending::Reap, Vec::new())
             } else {
                 let idle = idle_actors(record, site);
                 if idle.is_empty() {
                     continue;
                 }
-                (Goal::Fold, idle)
+                (Ending::Fold, idle)
             };
             let found = match goal {
-                Goal::Reap => &mut self.dead,
-                Goal::Fold => &mut self.long,
+                Ending::Reap => &mut self.dead,
+                Ending::Fold => &mut self.long,
             };
-            found.push(Found {
+            found.push(Candidate {
                 key: key.clone(),
                 hash: record_hash(key, record),
                 idle,
@@ -198,7 +198,7 @@ impl Walk {
             None => {}
         }
         // A batch is of one page, so that it is of one place.
-        for (goal, found) in [(Goal::Reap, &mut self.dead), (Goal::Fold, &mut self.long)] {
+        for (goal, found) in [(Ending::Reap, &mut self.dead), (Ending::Fold, &mut self.long)] {
             if let Some(place) = place
                 && !found.is_empty()
             {

@@ -19,9 +19,9 @@ use crate::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUI
 use crate::message::{Message, Pull, PullReply};
 use crate::mutants::{Mutant, active};
 use crate::rebuild::sources::Sources;
-pub use crate::rebuild::sources::{Aim, Lack};
+pub use crate::rebuild::sources::{Aim, Shortfall};
 use crate::site::Site;
-use crate::storage::{Generation, Holding, Page, Range, Room, StoreOp, StoreReply};
+use crate::storage::{DiskRoom, Generation, Holding, Range, ScanPage, StoreOp, StoreReply};
 use crate::time::Time;
 
 /// How long an unanswered pull is waited for, in milliseconds.
@@ -203,7 +203,7 @@ impl Rebuild {
             Aim::CatchUp => true,
             Aim::Restore => is_in_pace,
             Aim::FirstCopy if active(Mutant::FullStillCopies) => is_in_pace,
-            Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.room == Room::Enough,
+            Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.room == DiskRoom::Enough,
         };
         let allowed = self.left.iter().take_while(|((aim, _), _)| may_go(*aim));
         let mut idle = allowed.filter(|((_, place), _)| !self.pulling.contains_key(place));
@@ -224,7 +224,7 @@ impl Rebuild {
         let own = if let StoreReply::Page(page) = reply {
             page
         } else {
-            Page::default()
+            ScanPage::default()
         };
         pulling.looking = None;
         pulling.range.end = own.next.or(pulling.range.end.take());
@@ -354,7 +354,7 @@ impl Rebuild {
 
     /// The homes without which a bucket's rebuild can't end, each once, and what they lack.
     #[must_use]
-    pub fn waits_for(&self, bucket: BucketId, site: &Site) -> Vec<(NodeId, Lack)> {
+    pub fn waits_for(&self, bucket: BucketId, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lacks: BTreeMap<_, _> = self
             .left_of(bucket)
             .flat_map(|sources| sources.waits_for(site))

@@ -25,14 +25,14 @@ pub enum Aim {
 
 /// Why a home can't give what is needed of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Lack {
+pub enum Shortfall {
     /// It can't be asked.
     Away,
     /// Its own copy is not complete: what it gives proves nothing.
     Incomplete,
 }
 
-impl Lack {
+impl Shortfall {
     /// Its name in answers.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -165,12 +165,12 @@ impl Sources {
     }
 
     /// The homes without which it can't end, and what they lack.
-    pub fn waits_for(&self, site: &Site) -> Vec<(NodeId, Lack)> {
+    pub fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lack = |giver: &Giver| {
             if !site.peers.is_up(giver.node) {
-                return Some((giver.node, Lack::Away));
+                return Some((giver.node, Shortfall::Away));
             }
-            giver.is_partial.then_some((giver.node, Lack::Incomplete))
+            giver.is_partial.then_some((giver.node, Shortfall::Incomplete))
         };
         let lacking: Vec<_> = self.givers.iter().filter_map(lack).collect();
         if self.givers.len() < self.needed + lacking.len() {

@@ -20,7 +20,7 @@ use crate::replica::reads::ReadJob;
 use crate::replica::service::{Awaited, Replica};
 use crate::ring::Partitions;
 use crate::site::Site;
-use crate::storage::{Page, Range, StoreError, StoreOp, StoreReply};
+use crate::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::time::Hlc;
 
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl Cleared {
 impl Replica {
     /// If the head of a page's partition is damaged, puts in what this node knows of it. A node that copies the partition would
     /// otherwise show what was cleared.
-    pub fn add_damaged_head(&self, page: &mut Page) {
+    pub fn add_damaged_head(&self, page: &mut ScanPage) {
         let head = page.damaged.iter().find(|key| key.is_partition_head());
         if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
             let record = Record::partition_head(self.cleared.at(head));

@@ -14,7 +14,7 @@ use crate::replica::Asker;
 use crate::replica::held::{CommitId, Current, Held, JobId};
 use crate::replica::service::{Awaited, Job, Replica};
 use crate::site::Site;
-use crate::storage::{AtHand, Page, StoreError, StoreOp};
+use crate::storage::{AtHand, ScanPage, StoreError, StoreOp};
 use crate::time::Hlc;
 
 /// A read that waits for the store or for commits.
@@ -201,7 +201,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn on_page(&mut self, id: JobId, page: Option<Page>, site: &mut Site) {
+    pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
         // Commits of one bucket are answered in order: the last one speaks for all that the page may show.
         let records = page.iter().flat_map(|page| &page.records);
         let held = records.filter_map(|record| self.held.find(&record.0));

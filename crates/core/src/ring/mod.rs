@@ -14,5 +14,5 @@ mod wanted;
 pub use hash::placement_hash;
 pub use partitions::Partitions;
 pub use placement::{Before, Placement};
-pub use view::{Homes, Member, PreferenceList, Ring};
+pub use view::{Homes, PreferenceList, Ring, RingNode};
 pub use wanted::Wanted;

@@ -10,7 +10,7 @@ use crate::ring::balance::{Exchange, level, save};
 use crate::ring::share::shares_of;
 use crate::ring::spread::{Balance, HomeCounts, Topology};
 use crate::ring::stand_ins::{StandIns, stand_ins_of};
-use crate::ring::{Member, Wanted};
+use crate::ring::{RingNode, Wanted};
 
 /// What there is of a partition before it is placed anew.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -40,7 +40,7 @@ impl Placement {
     /// # Panics
     /// As [`Placement::after`].
     #[must_use]
-    pub fn new(members: &[Member], partitions: u32, wanted: &Wanted) -> Self {
+    pub fn new(members: &[RingNode], partitions: u32, wanted: &Wanted) -> Self {
         Self::after(&vec![Before::default(); partitions as usize], members, wanted)
     }
 
@@ -50,7 +50,7 @@ impl Placement {
     /// # Panics
     /// If there are no members, or two with one id: the cluster refuses both.
     #[must_use]
-    pub fn after(before: &[Before], members: &[Member], wanted: &Wanted) -> Self {
+    pub fn after(before: &[Before], members: &[RingNode], wanted: &Wanted) -> Self {
         let mut draft = Draft::new(before, members, wanted);
         draft.keep();
         draft.fill();
@@ -95,7 +95,7 @@ impl Placement {
     /// The fair share of each member, in replicas: proportional to capacity as far as the spread over data centres and
     /// racks allows. Loads are this, rounded up or down.
     #[must_use]
-    pub fn shares(members: &[Member], partitions: u32, wanted: &Wanted) -> Vec<f64> {
+    pub fn shares(members: &[RingNode], partitions: u32, wanted: &Wanted) -> Vec<f64> {
         let topology = Topology::new(members);
         let spread = Balance::new(&topology, wanted);
         shares_of(&topology, &spread, partitions)
@@ -120,7 +120,7 @@ struct Draft {
 }
 
 impl Draft {
-    fn new(before: &[Before], members: &[Member], wanted: &Wanted) -> Self {
+    fn new(before: &[Before], members: &[RingNode], wanted: &Wanted) -> Self {
         let topology = Topology::new(members);
         let spread = Balance::new(&topology, wanted);
         let shares = shares_of(&topology, &spread, before.len() as u32);

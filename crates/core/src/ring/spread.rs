@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::id::NodeId;
-use crate::ring::{Member, Wanted};
+use crate::ring::{RingNode, Wanted};
 
 /// A member, with its place as indices.
 pub struct Located {
@@ -34,8 +34,8 @@ pub struct Topology {
 }
 
 impl Topology {
-    pub fn new(members: &[Member]) -> Self {
-        let mut sorted: Vec<&Member> = members.iter().collect();
+    pub fn new(members: &[RingNode]) -> Self {
+        let mut sorted: Vec<&RingNode> = members.iter().collect();
         sorted.sort_by_key(|member| member.id);
         assert!(!sorted.is_empty(), "a ring has members");
         assert!(
@@ -50,7 +50,7 @@ impl Topology {
                 .or_default()
                 .push(index);
         }
-        let place = |member: &&Member| Located {
+        let place = |member: &&RingNode| Located {
             id: member.id,
             dc: 0,
             rack: 0,

@@ -16,7 +16,7 @@ use crate::ring::Partitions;
 
 /// What places copies on a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Member {
+pub struct RingNode {
     /// Its id.
     pub id: NodeId,
     /// Its name.
@@ -29,7 +29,7 @@ pub struct Member {
     pub capacity: u32,
 }
 
-impl From<(NodeId, &cluster::Member)> for Member {
+impl From<(NodeId, &cluster::Member)> for RingNode {
     fn from((id, member): (NodeId, &cluster::Member)) -> Self {
         Self {
             id,
@@ -101,7 +101,7 @@ pub struct Ring {
     catalog: Arc<Catalog>,
     partitions: Partitions,
     /// By id, without those that were removed.
-    members: Vec<Member>,
+    members: Vec<RingNode>,
     dcs: BTreeMap<NodeId, DcId>,
     layouts: BTreeMap<BucketId, Arc<Layout>>,
 }
@@ -133,7 +133,7 @@ impl Ring {
         Self {
             catalog: Arc::new(cluster.catalog()),
             partitions: Partitions::new(u32::from(cluster.partitions())),
-            members: present.map(Member::from).collect(),
+            members: present.map(RingNode::from).collect(),
             dcs,
             layouts,
             cluster,
@@ -169,13 +169,13 @@ impl Ring {
 
     /// All members, by id, without those that were removed.
     #[must_use]
-    pub fn members(&self) -> &[Member] {
+    pub fn members(&self) -> &[RingNode] {
         &self.members
     }
 
     /// The one of them with this id.
     #[must_use]
-    pub fn member(&self, id: NodeId) -> Option<&Member> {
+    pub fn member(&self, id: NodeId) -> Option<&RingNode> {
         let index = self.members.binary_search_by_key(&id, |member| member.id);
         index.ok().map(|index| &self.members[index])
     }

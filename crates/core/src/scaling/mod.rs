@@ -15,7 +15,7 @@ mod stories;
 use crate::id::NodeId;
 use crate::scaling::history::Levels;
 pub use crate::scaling::history::{History, Load};
-pub use crate::scaling::scaler::{Action, Mode, Order, Scaler, State, ordinal};
+pub use crate::scaling::scaler::{Action, Order, Scaler, ScalingMode, State, ordinal};
 
 /// A step makes the cluster at most so many times as large: what the load was said to be may be wrong.
 const GROWTH_MAX: usize = 3;

@@ -23,7 +23,7 @@ const NEW_LEADER_MS: u64 = 3_000;
 
 /// What becomes of a decision.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mode {
+pub enum ScalingMode {
     /// It is only told.
     Propose,
     /// It is carried out.
@@ -72,7 +72,7 @@ pub enum Action {
 /// See the module.
 #[derive(Debug)]
 pub struct Scaler {
-    mode: Mode,
+    mode: ScalingMode,
     limits: Limits,
     history: History,
     state: State,
@@ -88,7 +88,7 @@ pub struct Scaler {
 impl Scaler {
     /// One that knows nothing yet.
     #[must_use]
-    pub fn new(mode: Mode, mut limits: Limits, now: Time) -> Self {
+    pub fn new(mode: ScalingMode, mut limits: Limits, now: Time) -> Self {
         if active(Mutant::NoRest) {
             let times = &mut limits.times;
             (times.rest_ms, times.shrink_after_ms) = (times.grow_after_ms, times.grow_after_ms);
@@ -137,7 +137,7 @@ impl Scaler {
         };
         // A number does not say in which data centre nodes are to come or go.
         let dcs: BTreeSet<_> = living(cluster).map(|(_, member)| &member.dc).collect();
-        let applies = self.mode == Mode::Apply && dcs.len() == 1;
+        let applies = self.mode == ScalingMode::Apply && dcs.len() == 1;
         self.state = hindrance.unwrap_or(match decision {
             Decision::Stay => State::Watching,
             Decision::Look(node) => State::Hot(node),

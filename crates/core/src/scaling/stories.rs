@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use crate::bucket::Bucket;
 use crate::cluster::histories::next_steps;
-use crate::cluster::{Admission, Chore, Cluster, Command, Member, Steward, Survey};
+use crate::cluster::{Arrival, Chore, Cluster, Command, Member, Steward, Survey};
 use crate::gossip::member::Usage;
 use crate::id::NodeId;
-use crate::scaling::{Action, Limits, Mode, Order, Scaler, State, Times};
+use crate::scaling::{Action, Limits, Order, Scaler, ScalingMode, State, Times};
 use crate::time::Time;
 
 struct World {
@@ -24,7 +24,7 @@ struct World {
     orders: Vec<Order>,
 }
 
-fn scaler(mode: Mode, now: Time) -> Scaler {
+fn scaler(mode: ScalingMode, now: Time) -> Scaler {
     let times = Times {
         grow_after_ms: 18_000,
         rest_ms: 30_000,
@@ -41,7 +41,7 @@ fn scaler(mode: Mode, now: Time) -> Scaler {
 }
 
 impl World {
-    fn new(mode: Mode, names: &[&str]) -> Self {
+    fn new(mode: ScalingMode, names: &[&str]) -> Self {
         let members = names.iter().map(|name| Member::named(name)).collect();
         Self {
             cluster: Cluster::found(7, 16, members, Bucket::initial()),
@@ -63,7 +63,7 @@ impl World {
     }
 
     fn join(&mut self, member: &Member) {
-        let Admission::New(join) = self.cluster.admit(member) else {
+        let Arrival::New(join) = self.cluster.admit(member) else {
             panic!("it is not new")
         };
         self.apply(join);
@@ -131,10 +131,10 @@ const THREE: [&str; 3] = ["t-0", "t-1", "t-2"];
 
 #[test]
 fn nothing_moves_until_all_ordered_nodes_have_come_and_a_new_leader_orders_the_same() {
-    let mut world = World::new(Mode::Apply, &THREE);
+    let mut world = World::new(ScalingMode::Apply, &THREE);
     world.pass(40, 240);
     world.join(&Member::named("t-3"));
-    (world.leader, world.scalers[1]) = (1, scaler(Mode::Apply, world.now));
+    (world.leader, world.scalers[1]) = (1, scaler(ScalingMode::Apply, world.now));
     world.pass(100, 240);
     assert_eq!((world.ordered(), world.state()), (vec![5, 5], State::Changing(5)));
     assert_eq!(world.cluster.shares()[&NodeId(4)].holds, 0);
@@ -147,13 +147,13 @@ fn nothing_moves_until_all_ordered_nodes_have_come_and_a_new_leader_orders_the_s
 #[test]
 fn the_highest_ordinals_are_drained_and_then_named_by_the_next_leader() {
     for has_restarted in [false, true] {
-        let mut world = World::new(Mode::Apply, &["t-10", "t-9", "t-0", "t-1", "t-2"]);
+        let mut world = World::new(ScalingMode::Apply, &["t-10", "t-9", "t-0", "t-1", "t-2"]);
         world.pass(61, 10);
         assert_eq!((world.ordered(), world.state()), (vec![5], State::Changing(3)));
         world.leader = usize::MAX;
         world.pass(10, 10);
         if has_restarted {
-            world.scalers[1] = scaler(Mode::Apply, world.now);
+            world.scalers[1] = scaler(ScalingMode::Apply, world.now);
         }
         world.leader = 1;
         world.pass(200, 10);
@@ -165,7 +165,7 @@ fn the_highest_ordinals_are_drained_and_then_named_by_the_next_leader() {
 
 #[test]
 fn an_order_is_repeated_until_it_is_taken_and_taken_back_if_nobody_comes() {
-    let mut world = World::new(Mode::Apply, &THREE);
+    let mut world = World::new(ScalingMode::Apply, &THREE);
     world.executor_fails = true;
     world.pass(50, 240);
     world.executor_fails = false;
@@ -175,7 +175,7 @@ fn an_order_is_repeated_until_it_is_taken_and_taken_back_if_nobody_comes() {
 
 #[test]
 fn nothing_is_done_while_a_node_is_away_or_after_an_abort() {
-    let mut world = World::new(Mode::Apply, &THREE);
+    let mut world = World::new(ScalingMode::Apply, &THREE);
     world.survey.away.insert(NodeId(2));
     world.pass(100, 240);
     assert_eq!((world.ordered(), world.state()), (vec![], State::Missing(NodeId(2))));
@@ -190,7 +190,7 @@ fn nothing_is_done_while_a_node_is_away_or_after_an_abort() {
 
 #[test]
 fn in_mode_propose_and_over_two_data_centres_the_number_is_only_told() {
-    for (mode, dc) in [(Mode::Propose, "dc1"), (Mode::Apply, "dc2")] {
+    for (mode, dc) in [(ScalingMode::Propose, "dc1"), (ScalingMode::Apply, "dc2")] {
         let mut world = World::new(mode, &THREE);
         world.join(&Member {
             dc: dc.into(),
@@ -203,7 +203,7 @@ fn in_mode_propose_and_over_two_data_centres_the_number_is_only_told() {
 
 #[test]
 fn a_leader_that_was_paused_gives_no_order_at_once() {
-    let mut world = World::new(Mode::Apply, &THREE);
+    let mut world = World::new(ScalingMode::Apply, &THREE);
     world.pass(20, 150);
     world.now = world.now.plus_ms(30_000);
     world.pass(2, 150);
@@ -214,7 +214,7 @@ fn a_leader_that_was_paused_gives_no_order_at_once() {
 
 #[test]
 fn no_node_leaves_if_the_others_lack_room() {
-    let mut world = World::new(Mode::Apply, &["a", "b", "c", "d"]);
+    let mut world = World::new(ScalingMode::Apply, &["a", "b", "c", "d"]);
     world.room_bytes = 0;
     world.pass(100, 10);
     assert!(world.cluster.is_settled());
@@ -224,7 +224,7 @@ fn no_node_leaves_if_the_others_lack_room() {
 /// It waited for the ring to settle, which only more nodes could bring about.
 #[test]
 fn a_change_that_waits_for_room_does_not_keep_the_cluster_from_growing() {
-    let mut world = World::new(Mode::Apply, &THREE);
+    let mut world = World::new(ScalingMode::Apply, &THREE);
     world.room_bytes = 0;
     world.join(&Member::named("t-3"));
     world.pass(100, 10);

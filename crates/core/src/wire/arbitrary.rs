@@ -10,8 +10,8 @@ use crate::causality::arbitrary::{
 };
 use crate::causality::{Record, codec};
 use crate::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
-use crate::entropy::talk::{EntropyTalk, Group, Level};
-use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Version, Witnesses};
+use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
+use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId};
 use crate::key::RecordKey;
@@ -264,7 +264,7 @@ fn member_state() -> impl Strategy<Value = MemberState> {
 fn talk() -> impl Strategy<Value = Talk> {
     let version = (any::<u32>(), incarnation(), any::<bool>(), any::<u64>()).prop_map(
         |(node, incarnation, is_dead, heartbeat)| {
-            let version = Version {
+            let version = Freshness {
                 incarnation,
                 is_dead,
                 heartbeat,
@@ -457,10 +457,10 @@ fn generations() -> impl Strategy<Value = Generations> {
     })
 }
 
-fn group() -> impl Strategy<Value = Group> {
+fn group() -> impl Strategy<Value = TreeSet> {
     let class = prop_oneof![Just(StorageClass::Disk), Just(StorageClass::Memory)];
     let placement = any::<u32>().prop_map(crate::cluster::PlacementId);
-    (placement, class).prop_map(|(placement, class)| Group { placement, class })
+    (placement, class).prop_map(|(placement, class)| TreeSet { placement, class })
 }
 
 fn entropy() -> impl Strategy<Value = EntropyTalk> {

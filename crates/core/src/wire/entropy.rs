@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::bucket::StorageClass;
 use crate::cluster::PlacementId;
 use crate::cursor::{Cursor, Malformed};
-use crate::entropy::talk::{EntropyTalk, Group, Level};
+use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
 use crate::id::{OpId, PartitionId};
 use crate::wire::message::{pack_range, unpack_range};
 use crate::wire::{WireError, lists, v1};
@@ -152,7 +152,7 @@ pub(super) fn unpack(packed: v1::Entropy) -> Result<EntropyTalk, WireError> {
     })
 }
 
-fn push_group(group: Group, packed: &mut v1::Entropy) {
+fn push_group(group: TreeSet, packed: &mut v1::Entropy) {
     packed.placement = group.placement.0;
     packed.class_code = match group.class {
         StorageClass::Disk => ON_DISK,
@@ -160,14 +160,14 @@ fn push_group(group: Group, packed: &mut v1::Entropy) {
     };
 }
 
-fn group(packed: &v1::Entropy) -> Result<Group, WireError> {
+fn group(packed: &v1::Entropy) -> Result<TreeSet, WireError> {
     let class = match packed.class_code {
         ON_DISK => StorageClass::Disk,
         IN_MEMORY => StorageClass::Memory,
         _ => return Err(WireError::Malformed),
     };
     let placement = PlacementId(packed.placement);
-    Ok(Group { placement, class })
+    Ok(TreeSet { placement, class })
 }
 
 pub(super) fn push_numbers(numbers: &[u16]) -> Bytes {

@@ -10,7 +10,7 @@
 use bytes::Bytes;
 
 use crate::cursor::{Cursor, Malformed, push_varint};
-use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Version, Witnesses};
+use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::id::NodeId;
 use crate::wire::{WireError, counted, v1};
@@ -96,7 +96,7 @@ pub(super) fn unpack(packed: &v1::Gossip) -> Result<Talk, WireError> {
     })
 }
 
-fn push_versions(members: &[(NodeId, Version)]) -> Bytes {
+fn push_versions(members: &[(NodeId, Freshness)]) -> Bytes {
     let mut out = Vec::with_capacity(members.len() * 12);
     for (node, version) in members {
         push_version(*node, *version, &mut out);
@@ -104,7 +104,7 @@ fn push_versions(members: &[(NodeId, Version)]) -> Bytes {
     Bytes::from(out)
 }
 
-fn push_version(node: NodeId, version: Version, out: &mut Vec<u8>) {
+fn push_version(node: NodeId, version: Freshness, out: &mut Vec<u8>) {
     out.extend_from_slice(&node.0.to_le_bytes());
     push_varint(out, version.incarnation.boot);
     let refutation = u64::from(version.incarnation.refutation);
@@ -112,7 +112,7 @@ fn push_version(node: NodeId, version: Version, out: &mut Vec<u8>) {
     push_varint(out, version.heartbeat);
 }
 
-fn versions(list: &Bytes) -> Result<Vec<(NodeId, Version)>, WireError> {
+fn versions(list: &Bytes) -> Result<Vec<(NodeId, Freshness)>, WireError> {
     let mut cursor = Cursor::new(list);
     let mut versions = Vec::new();
     while cursor.left() > 0 {
@@ -121,11 +121,11 @@ fn versions(list: &Bytes) -> Result<Vec<(NodeId, Version)>, WireError> {
     Ok(versions)
 }
 
-fn version(cursor: &mut Cursor<'_>) -> Result<(NodeId, Version), WireError> {
+fn version(cursor: &mut Cursor<'_>) -> Result<(NodeId, Freshness), WireError> {
     let node = NodeId(cursor.u32()?);
     let boot = counted(cursor.varint()?)?;
     let refutation = cursor.varint()?;
-    let version = Version {
+    let version = Freshness {
         incarnation: Incarnation {
             boot,
             refutation: u32::try_from(refutation >> 1).map_err(|_| Malformed)?,

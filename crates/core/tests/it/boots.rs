@@ -5,7 +5,7 @@ use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::outcome::Outcome;
 use torc_core::quorum::QuorumSize;
-use torc_core::rebuild::Lack;
+use torc_core::rebuild::Shortfall;
 use torc_core::storage::BootState;
 
 use crate::cluster::{Cluster, DEFAULT, put};
@@ -80,7 +80,7 @@ fn a_rebuild_that_cannot_end_names_the_homes_that_it_waits_for() {
     cluster.restart(c, BootState::default());
     cluster.bring_back(c);
     cluster.run_for_ms(5_000);
-    assert_eq!(cluster.nodes[&c].rebuild_waits_for(DEFAULT), [(b, Lack::Away)]);
+    assert_eq!(cluster.nodes[&c].rebuild_waits_for(DEFAULT), [(b, Shortfall::Away)]);
     let told = cluster.nodes[&c].readiness().expect_err("a copy is missing");
     assert!(told.ends_with("it waits for 'n2', which is away"), "{told}");
     cluster.bring_back(b);

@@ -449,7 +449,7 @@ impl Cluster {
                 bytes_max,
                 ..
             } => {
-                let (mut page, mut bytes) = (torc_core::storage::Page::default(), 0);
+                let (mut page, mut bytes) = (torc_core::storage::ScanPage::default(), 0);
                 for (key, record) in &disk.records {
                     let name = key.as_bytes();
                     let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);

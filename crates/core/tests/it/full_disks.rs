@@ -4,7 +4,7 @@ use torc_core::command::{Options, PutContext};
 use torc_core::effect::Input;
 use torc_core::outcome::{Cause, Outcome};
 use torc_core::quorum::QuorumSize;
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 
 use crate::cluster::{Cluster, DEFAULT, delete, get, put};
 use crate::stories::values;
@@ -12,7 +12,7 @@ use crate::stories::values;
 fn fill(cluster: &mut Cluster) {
     for node in cluster.names.clone() {
         let full = StoreHealth {
-            room: Room::Scarce,
+            room: DiskRoom::Scarce,
             ..StoreHealth::default()
         };
         cluster.step(node, Input::StoreHealth(full));

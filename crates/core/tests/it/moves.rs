@@ -9,7 +9,7 @@ use torc_core::id::{BucketId, NodeId, PartitionId};
 use torc_core::outcome::Outcome;
 use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, get, put};
 
@@ -135,7 +135,7 @@ fn a_newcomer_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.control(takes, Work::Transfers, PAUSE);
     cluster.decide(goal(&[takes, a, b]));
-    for room in [Room::Scarce, Room::Enough] {
+    for room in [DiskRoom::Scarce, DiskRoom::Enough] {
         cluster.run_for_ms(2_000);
         assert_eq!((stage(&cluster), held(&cluster, takes)), (None, 0));
         cluster.step(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use torc_core::cluster::{Admission, Command, Conditions, Member, Plan};
+use torc_core::cluster::{Arrival, Command, Conditions, Member, Plan};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::node::Node;
@@ -38,7 +38,7 @@ impl Cluster {
     /// One more node joins.
     pub fn join(&mut self) -> NodeId {
         let member = Member::named(&format!("n{}", self.names.len() + 1));
-        let Admission::New(command) = self.ring().cluster().admit(&member) else {
+        let Arrival::New(command) = self.ring().cluster().admit(&member) else {
             panic!("it is new")
         };
         self.decide(|_| command);

@@ -11,12 +11,12 @@ use torc_core::limits::HOLD_BACK_MS_MAX;
 use torc_core::message::Message;
 use torc_core::outcome::{Cause, Certainty, Outcome};
 use torc_core::quorum::QuorumSize;
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 
 const SLOW: StoreHealth = StoreHealth {
-    room: Room::Enough,
+    room: DiskRoom::Enough,
     slow: true,
     is_damaged: false,
 };

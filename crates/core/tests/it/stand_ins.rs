@@ -7,7 +7,7 @@ use torc_core::hints::HintLimits;
 use torc_core::id::{BucketId, ClientRequestId, NodeId};
 use torc_core::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use torc_core::quorum::QuorumSize;
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 
 use crate::asked_runs::keys_alike;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put};
@@ -191,7 +191,7 @@ fn where_all_homes_are_full_nobody_stands_in() {
     let (homes, others) = cluster.preference_list(DEFAULT, "k");
     for &home in &homes {
         let full = StoreHealth {
-            room: Room::Scarce,
+            room: DiskRoom::Scarce,
             ..StoreHealth::default()
         };
         cluster.step(home, Input::StoreHealth(full));

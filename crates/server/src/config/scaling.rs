@@ -2,7 +2,7 @@
 
 use http::Uri;
 use serde::{Deserialize, Serialize};
-use torc_core::scaling::{Limits, Mode, Times};
+use torc_core::scaling::{Limits, ScalingMode, Times};
 
 use super::problem::Problem;
 
@@ -56,10 +56,10 @@ impl Default for ScalingConfig {
 
 impl ScalingConfig {
     /// `None`: off.
-    pub fn mode(&self) -> Option<Mode> {
+    pub fn mode(&self) -> Option<ScalingMode> {
         match self.mode.as_str() {
-            "propose" => Some(Mode::Propose),
-            "apply" => Some(Mode::Apply),
+            "propose" => Some(ScalingMode::Propose),
+            "apply" => Some(ScalingMode::Apply),
             _ => None,
         }
     }
@@ -118,7 +118,7 @@ impl ScalingConfig {
             .iter()
             .filter(|text| !text.is_empty())
             .count();
-        if named > 1 || (named == 0 && self.mode() == Some(Mode::Apply)) {
+        if named > 1 || (named == 0 && self.mode() == Some(ScalingMode::Apply)) {
             problems.push(Problem::new(
                 format!("`[scaling]` names {named} executors"),
                 "it takes one to start and stop machines",

@@ -9,7 +9,7 @@ use torc_core::limits::{CONTEXT_ENTRIES_MAX, HINTS_BYTES_MAX, OPERATIONS_MAX};
 use torc_core::liveness::Liveness;
 use torc_core::node::Node;
 use torc_core::reaping::Block;
-use torc_core::storage::Room;
+use torc_core::storage::DiskRoom;
 use torc_core::time::Wall;
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
@@ -239,7 +239,7 @@ fn status(shell: &Shell) -> StatusView {
             bytes: store.disk_bytes,
             free_bytes: Some(store.free_bytes),
             free_bytes_min: store.free_bytes_min,
-            full: health.room != Room::Enough,
+            full: health.room != DiskRoom::Enough,
             slow: health.slow,
             commits: store.commits,
             syncs: store.syncs,
@@ -294,14 +294,14 @@ fn warnings(shell: &Shell) -> Vec<String> {
             .filter_map(BucketGroupView::warning),
     );
     let health = engine.health();
-    if health.room != Room::Enough {
+    if health.room != DiskRoom::Enough {
         let store = engine.store().stats();
         let still_passes = match health.room {
-            Room::Enough | Room::Scarce => "clients' values are refused, deletes and repair pass",
-            Room::Gone => "nothing is written",
+            DiskRoom::Enough | DiskRoom::Scarce => "clients' values are refused, deletes and repair pass",
+            DiskRoom::Gone => "nothing is written",
         };
         let (free, needed) = (store.free_bytes, store.free_bytes_min);
-        let lacking = if health.room == Room::Gone && free >= needed {
+        let lacking = if health.room == DiskRoom::Gone && free >= needed {
             "the store can't write for now (the log says why)".to_owned()
         } else if free >= needed {
             let held = store.memory_bytes >> 20;

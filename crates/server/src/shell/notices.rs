@@ -9,7 +9,7 @@ use torc_core::id::{ClientRequestId, NodeId, RequestId};
 use torc_core::liveness::Liveness;
 use torc_core::outcome::Outcome;
 use torc_core::ring::Ring;
-use torc_core::storage::{Room, StoreHealth};
+use torc_core::storage::{DiskRoom, StoreHealth};
 use torc_frontends::resp::Scope;
 
 use super::measures::Verdict;
@@ -157,12 +157,14 @@ pub fn slow_in_parts(scope: &Scope, client: SocketAddr, took_ms: u64, catalog: &
 pub fn store_health(before: StoreHealth, after: StoreHealth) {
     if before.room != after.room {
         match after.room {
-            Room::Enough => tracing::info!("there is room on the disk again: all writes are taken"),
-            Room::Scarce => tracing::error!(
+            DiskRoom::Enough => tracing::info!("there is room on the disk again: all writes are taken"),
+            DiskRoom::Scarce => tracing::error!(
                 "room on the disk is scarce: clients' values are refused, deletes and repair pass; /v1/status says how much must be \
                  free"
             ),
-            Room::Gone => tracing::error!("there is no room left on the disk: nothing is written until space is freed"),
+            DiskRoom::Gone => {
+                tracing::error!("there is no room left on the disk: nothing is written until space is freed")
+            }
         }
     }
     match (before.slow, after.slow) {

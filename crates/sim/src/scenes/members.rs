@@ -1,11 +1,11 @@
 //! Scenes in which members come and go.
 
-use torc_core::cluster::{Admission, Chore, Command, Member, Stage, Steward};
+use torc_core::cluster::{Arrival, Chore, Command, Member, Stage, Steward};
 use torc_core::effect::Input;
 use torc_core::gossip::member::Usage;
 use torc_core::outcome::Outcome;
 use torc_core::quorum::QuorumSize::{All, One, Quorum};
-use torc_core::scaling::{Action, Limits, Mode, Scaler, Times};
+use torc_core::scaling::{Action, Limits, Scaler, ScalingMode, Times};
 use torc_core::time::Time;
 
 use crate::scenes::set::{A, B, GIVER, Set, TAKER, VOTERS, goal, id};
@@ -116,16 +116,16 @@ pub fn two_nodes_join_under_one_name(seed: u64) {
         set.world.cluster_at(host).expect("it runs").admit(&member)
     };
     for host in [1, 2] {
-        let Admission::New(command) = ask(&set, host) else {
+        let Arrival::New(command) = ask(&set, host) else {
             panic!("the name is free")
         };
         set.world.step(host, Input::Propose(Box::new(command)));
     }
     set.pass_ms(1_000);
     let answers = [1, 2].map(|host| ask(&set, host));
-    let is_one_refused = answers.iter().any(|answer| matches!(answer, Admission::Refused(_)));
+    let is_one_refused = answers.iter().any(|answer| matches!(answer, Arrival::Refused(_)));
     assert!(
-        is_one_refused && answers.contains(&Admission::Known(id(3))),
+        is_one_refused && answers.contains(&Arrival::Known(id(3))),
         "{answers:?}"
     );
 }
@@ -139,7 +139,7 @@ pub fn the_load_swings_across_the_thresholds(seed: u64) {
         shrink_after_ms: 60_000,
     };
     let mut scaler = Scaler::new(
-        Mode::Apply,
+        ScalingMode::Apply,
         Limits {
             times,
             ..Limits::new(3, 5)

@@ -17,7 +17,8 @@ use torc_core::causality::Record;
 use torc_core::id::{NodeId, Place, Token};
 use torc_core::key::RecordKey;
 use torc_core::storage::{
-    AtHand, CleanMarker, HintMemory, Holding, LogChange, Meta, Room, Spoiled, StoreError, StoreOp, StoreReply, Write,
+    AtHand, CleanMarker, DiskRoom, HintMemory, Holding, LogChange, Meta, Spoiled, StoreError, StoreOp, StoreReply,
+    Write,
 };
 
 use crate::chance::Chance;
@@ -95,7 +96,7 @@ pub struct Disk {
     /// How syncs go.
     pub mode: SyncMode,
     /// What it has room for.
-    pub room: Room,
+    pub room: DiskRoom,
     /// The system gives it no space: commits wait.
     pub is_full: bool,
     /// A sync failed.
@@ -128,7 +129,7 @@ impl Default for Disk {
             waiting: Vec::new(),
             is_busy: false,
             mode: SyncMode::Honest,
-            room: Room::Enough,
+            room: DiskRoom::Enough,
             is_full: false,
             is_out_of_service: false,
             failing_reads: 0,

@@ -6,7 +6,7 @@ use torc_core::cluster::group::known;
 use torc_core::effect::{Input, Outbox};
 use torc_core::key::RecordKey;
 use torc_core::node::Node;
-use torc_core::storage::{BootState, Room, Spoiled, StoreError, StoreHealth, StoreReply};
+use torc_core::storage::{BootState, DiskRoom, Spoiled, StoreError, StoreHealth, StoreReply};
 
 use crate::world::disk::SyncMode;
 use crate::world::image::{Hints, Image, Records};
@@ -295,7 +295,7 @@ impl World {
         self.resume(host);
         let this = &mut self.hosts[host];
         (this.hears_late_us, this.clock.offset_ms) = (0, 0);
-        (this.disk.mode, this.disk.room) = (SyncMode::Honest, Room::Enough);
+        (this.disk.mode, this.disk.room) = (SyncMode::Honest, DiskRoom::Enough);
         (this.disk.is_full, this.disk.failing_reads) = (false, 0);
         if this.disk.is_out_of_service {
             self.kill(host, Death::Process, 50_000);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use torc_core::cluster::{Admission, Cluster, Member, Page};
+use torc_core::cluster::{Arrival, Cluster, Member, Page};
 use torc_core::effect::Input;
 use torc_core::id::NodeId;
 use torc_core::ring::Ring;
@@ -104,13 +104,13 @@ impl World {
             .cloned()
             .unwrap_or_else(|| member(host, self.scenario.dcs));
         match page.cluster.admit(&own) {
-            Admission::Known(known) if known == id => {
+            Arrival::Known(known) if known == id => {
                 let log = page.log_of(id, self.chance.draw());
                 self.hosts[host].disk.begin_log(log);
                 return true;
             }
-            Admission::New(command) => self.step(asked, Input::Propose(Box::new(command))),
-            Admission::Known(_) | Admission::Refused(_) => {}
+            Arrival::New(command) => self.step(asked, Input::Propose(Box::new(command))),
+            Arrival::Known(_) | Arrival::Refused(_) => {}
         }
         false
     }

@@ -13,7 +13,9 @@ use torc_core::bucket::{Durability, StorageClass};
 use torc_core::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::id::{BucketId, Life, Token};
 use torc_core::key::RecordKey;
-use torc_core::storage::{BootState, CleanMarker, Page, Range, StoreError, StoreHealth, StoreOp, StoreReply, Write};
+use torc_core::storage::{
+    BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
+};
 use torc_core::time::Hlc;
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
@@ -194,7 +196,7 @@ impl Tested {
         }
     }
 
-    pub fn page(&mut self, scan: StoreOp) -> Page {
+    pub fn page(&mut self, scan: StoreOp) -> ScanPage {
         match self.ask(scan) {
             StoreReply::Page(page) => page,
             other => panic!("not a page: {other:?}"),

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use torc_core::bucket::StorageClass;
-use torc_core::storage::{Room, Spoiled, StoreOp};
+use torc_core::storage::{DiskRoom, Spoiled, StoreOp};
 
 use crate::harness::{Dir, PATIENCE, Tested};
 
 /// The next change of room that the store tells of. It may tell of a slow disk at any time.
-fn room_after(tested: &Tested, before: Room) -> Room {
+fn room_after(tested: &Tested, before: DiskRoom) -> DiskRoom {
     let mut told = std::iter::from_fn(|| tested.health.recv_timeout(PATIENCE).ok());
     told.find(|health| health.room != before).expect("told").room
 }
@@ -38,16 +38,16 @@ fn memory_buckets_beyond_their_share_make_the_store_full_and_take_from_the_cache
         tested.run([nothing]);
         tested.fill(StorageClass::Disk, 0..5_000, |_| vec![1; 1_000]);
     }
-    assert_eq!(room_after(&tested, Room::Enough), Room::Scarce);
+    assert_eq!(room_after(&tested, DiskRoom::Enough), DiskRoom::Scarce);
 }
 
 #[test]
 fn a_full_disk_is_told_and_so_is_its_end() {
     let tested = Dir::new().open();
     tested.store.faults().free_bytes = Some(1);
-    assert_eq!(room_after(&tested, Room::Enough), Room::Scarce);
+    assert_eq!(room_after(&tested, DiskRoom::Enough), DiskRoom::Scarce);
     tested.store.faults().free_bytes = None;
-    assert_eq!(room_after(&tested, Room::Scarce), Room::Enough);
+    assert_eq!(room_after(&tested, DiskRoom::Scarce), DiskRoom::Enough);
 }
 
 /// Once a flush that failed took the store out of service. And while facts could not be written, the records that came with them

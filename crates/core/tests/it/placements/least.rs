@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use torc_core::ring::spread::{Balance, Topology};
-use torc_core::ring::{Before, Member, Placement, Wanted};
+use torc_core::ring::{Before, Placement, RingNode, Wanted};
 
 /// More than all copies together cost.
 const MUCH: i64 = 1_000_000;
@@ -66,7 +66,7 @@ impl Network {
 
 /// How many nodes must get a copy that they don't have, if every partition is to be spread and every node to have its share,
 /// rounded up or down.
-pub(super) fn least_moves(before: &[Before], members: &[Member], wanted: &Wanted) -> u32 {
+pub(super) fn least_moves(before: &[Before], members: &[RingNode], wanted: &Wanted) -> u32 {
     let topology = Topology::new(members);
     let spread = Balance::new(&topology, wanted);
     let mut network = Network::default();

@@ -8,11 +8,11 @@ use proptest::prelude::*;
 
 use self::least::least_moves;
 use torc_core::id::{NodeId, PartitionId};
-use torc_core::ring::{Before, Member, Placement, Wanted};
+use torc_core::ring::{Before, Placement, RingNode, Wanted};
 
-fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> Member {
+fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> RingNode {
     let name = format!("node-{index}");
-    Member {
+    RingNode {
         id: NodeId((twox_hash::XxHash3_64::oneshot(name.as_bytes()) >> 32) as u32),
         name: name.as_str().into(),
         dc: format!("dc{dc}").as_str().into(),
@@ -22,7 +22,7 @@ fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> Member {
 }
 
 /// Members over one to four data centres and one to six racks in each; `flat`: one rack in all.
-fn clusters(flat: bool) -> impl Strategy<Value = Vec<Member>> {
+fn clusters(flat: bool) -> impl Strategy<Value = Vec<RingNode>> {
     let places = if flat {
         (1..=1_u8, 1..=1_u8)
     } else {
@@ -51,8 +51,8 @@ fn could_be_more_even(counts: &[(usize, usize)]) -> bool {
         .any(|&(fuller, _)| counts.iter().any(|&(held, size)| held < size && fuller >= held + 2))
 }
 
-fn check(placement: &Placement, members: &[Member], partitions: u32, n: u8) -> Result<(), TestCaseError> {
-    let by_id: BTreeMap<NodeId, &Member> = members.iter().map(|member| (member.id, member)).collect();
+fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) -> Result<(), TestCaseError> {
+    let by_id: BTreeMap<NodeId, &RingNode> = members.iter().map(|member| (member.id, member)).collect();
     let mut dcs: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for member in members {
         dcs.entry(&member.dc).or_default().insert(&member.rack);
@@ -61,7 +61,7 @@ fn check(placement: &Placement, members: &[Member], partitions: u32, n: u8) -> R
     let id = |&node: &u16| placement.nodes()[usize::from(node)];
     prop_assert_eq!(placement.partitions(), partitions);
     for partition in (0..partitions).map(|partition| PartitionId(partition as u16)) {
-        let homes: Vec<&Member> = placement
+        let homes: Vec<&RingNode> = placement
             .homes(partition)
             .iter()
             .map(|&home| by_id[&placement.nodes()[usize::from(home)]])
@@ -75,12 +75,13 @@ fn check(placement: &Placement, members: &[Member], partitions: u32, n: u8) -> R
             "each home has a stand-in"
         );
         prop_assert!(stand_ins.is_disjoint(&distinct), "no home stands in");
-        let in_dc = |dc: &str, of: &[&Member]| of.iter().filter(|member| &*member.dc == dc).count();
-        let everyone: Vec<&Member> = members.iter().collect();
+        let in_dc = |dc: &str, of: &[&RingNode]| of.iter().filter(|member| &*member.dc == dc).count();
+        let everyone: Vec<&RingNode> = members.iter().collect();
         let counts: Vec<_> = dcs.keys().map(|dc| (in_dc(dc, &homes), in_dc(dc, &everyone))).collect();
         prop_assert!(!could_be_more_even(&counts), "data centres {:?}", counts);
         for (dc, racks) in &dcs {
-            let in_rack = |rack: &str, of: &[&Member]| of.iter().filter(|m| &*m.dc == *dc && &*m.rack == rack).count();
+            let in_rack =
+                |rack: &str, of: &[&RingNode]| of.iter().filter(|m| &*m.dc == *dc && &*m.rack == rack).count();
             let counts: Vec<_> = racks
                 .iter()
                 .map(|rack| (in_rack(rack, &homes), in_rack(rack, &everyone)))
@@ -145,7 +146,7 @@ fn moves(before: &[Before], after: &Placement) -> u32 {
 
 #[test]
 fn shares_are_proportional_to_capacity_where_nothing_stands_in_the_way() {
-    let members: Vec<Member> = (0..6).map(|i| member(i, 0, 0, 1 + i as u32)).collect();
+    let members: Vec<RingNode> = (0..6).map(|i| member(i, 0, 0, 1 + i as u32)).collect();
     let mut sorted = members.clone();
     sorted.sort_by_key(|member| member.id);
     for (share, member) in Placement::shares(&members, 256, &Wanted::Copies(3))
@@ -159,7 +160,7 @@ fn shares_are_proportional_to_capacity_where_nothing_stands_in_the_way() {
 #[test]
 fn no_node_of_an_even_cluster_holds_five_percent_more_than_its_ideal() {
     for count in 3..=60_usize {
-        let members: Vec<Member> = (0..count).map(|i| member(i, 0, (i % 3) as u8, 1)).collect();
+        let members: Vec<RingNode> = (0..count).map(|i| member(i, 0, (i % 3) as u8, 1)).collect();
         let placement = Placement::new(&members, 1024, &Wanted::Copies(3));
         if count % 3 == 0 {
             let ideal = 3.0 * 1024.0 / count as f64;
@@ -174,7 +175,7 @@ fn no_node_of_an_even_cluster_holds_five_percent_more_than_its_ideal() {
 
 #[test]
 fn a_newcomer_changes_the_stand_ins_only_where_it_is_one() {
-    let mut members: Vec<Member> = (0..20).map(|i| member(i, 0, 0, 1)).collect();
+    let mut members: Vec<RingNode> = (0..20).map(|i| member(i, 0, 0, 1)).collect();
     let before = Placement::new(&members, 256, &Wanted::Copies(3));
     members.push(member(20, 0, 0, 1));
     let after = Placement::after(&held(&before), &members, &Wanted::Copies(3));
@@ -222,7 +223,7 @@ proptest! {
         match change {
             0 if members.len() > 1 => drop(members.remove(at)),
             1 => members[at].capacity = joiners[0].capacity,
-            _ => members.extend(joiners.into_iter().take(if change == 3 { 4 } else { 1 }).enumerate().map(|(i, joiner)| Member {
+            _ => members.extend(joiners.into_iter().take(if change == 3 { 4 } else { 1 }).enumerate().map(|(i, joiner)| RingNode {
                 id: NodeId(i as u32),
                 ..joiner
             })),

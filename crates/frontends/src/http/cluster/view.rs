@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use torc_core::cluster::{Cluster, Member, Phase, Share, Survey};
+use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, Survey};
 use torc_core::handshake::split_address;
 use torc_core::id::NodeId;
 use torc_core::node::Node;
@@ -196,7 +196,7 @@ impl MovesView {
         Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
     }
 
-    fn new(id: NodeId, share: Share, partition_bytes: u64, survey: &Survey) -> Self {
+    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &Survey) -> Self {
         let is_copying = share.to_take > 0 && !survey.away.contains(&id);
         let usage = survey.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);

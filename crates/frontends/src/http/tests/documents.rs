@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torc_core::background::{Background, PaceChange, Work};
 use torc_core::causality::token;
 use torc_core::id::NodeId;
-use torc_core::outcome::{Holding, HoldingState, Inspected, Outcome};
+use torc_core::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
 
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
@@ -251,7 +251,7 @@ fn homes_that_are_silent_or_damaged_are_shown_so() {
     let Route::Command(planned) = server.route(&http::Method::GET, "/v1/inspect/default/k", &[], b"") else {
         panic!("a command")
     };
-    let homes = [("n1", HoldingState::Damaged), ("n9", HoldingState::Silent)].map(|(name, state)| Holding {
+    let homes = [("n1", HoldingState::Damaged), ("n9", HoldingState::Silent)].map(|(name, state)| InspectedCopy {
         node: server.ring.cluster().named(name).unwrap_or(NodeId(9)),
         state,
     });

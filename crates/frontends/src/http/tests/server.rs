@@ -18,7 +18,7 @@ use torc_core::node::Node;
 use torc_core::outcome::Outcome;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
-use torc_core::storage::{BootState, Page, StoreOp, StoreReply};
+use torc_core::storage::{BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
 use crate::http::tests::hold::hold;
@@ -191,7 +191,7 @@ impl Server {
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
             StoreOp::Scan { range, records_max, .. } => {
-                let mut page = Page::default();
+                let mut page = ScanPage::default();
                 for (key, record) in &self.records {
                     let name = key.as_bytes();
                     let is_past = range.end.as_ref().is_some_and(|end| name >= &end[..]);

@@ -14,7 +14,7 @@ use torc_core::key::RecordKey;
 use torc_core::node::Node;
 use torc_core::outcome::Outcome;
 use torc_core::seal::Seals;
-use torc_core::storage::{AtHand, BootState, Page, StoreOp, StoreReply};
+use torc_core::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
 use crate::resp::{Connection, Host, Scope, ServerFacts, Ticket};
@@ -121,7 +121,7 @@ impl World {
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
             StoreOp::Scan { range, records_max, .. } => {
-                let mut page = Page::default();
+                let mut page = ScanPage::default();
                 for (key, record) in &self.records {
                     let name = key.as_bytes();
                     let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 use tokio::time::timeout;
-use torc_core::cluster::{Admission, Command};
-use torc_core::handshake::{Hello, Reply, Verdict};
+use torc_core::cluster::{Arrival, Command};
+use torc_core::handshake::{DoorDecision, Hello, Reply};
 
 use super::Membership;
 use super::call::Stranger;
@@ -42,7 +42,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
     let caller = stranger.hello().await?;
     let (shell, origin) = (&membership.shell, stranger.origin());
     let judge = || membership.door(&shell.common.ring()).judge(&caller, origin);
-    if let Ok(Verdict::Propose(command)) = judge() {
+    if let Ok(DoorDecision::Propose(command)) = judge() {
         propose(membership, *command, &caller).await;
     }
     let verdict = match judge() {
@@ -53,12 +53,12 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
         }
     };
     membership.meet(&caller);
-    if verdict == Verdict::Ahead {
+    if verdict == DoorDecision::Ahead {
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
     }
     let call = stranger.reply(&reply(membership, &verdict, &caller)).await?;
-    if let Verdict::Link(peer) = verdict {
+    if let DoorDecision::Link(peer) = verdict {
         membership.link(peer, &caller, call).await;
     }
     Ok(())
@@ -73,25 +73,25 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     shell.engine.borrow_mut().propose(command.clone());
     let mut rings = shell.common.rings();
     // Another newcomer may get the id first. Then this one had better ask again at once.
-    let open = Admission::New(command);
+    let open = Arrival::New(command);
     let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
     drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
-fn reply(membership: &Membership, verdict: &Verdict, caller: &Hello) -> Reply {
+fn reply(membership: &Membership, verdict: &DoorDecision, caller: &Hello) -> Reply {
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
     match verdict {
-        Verdict::Link(_) => Reply::Linked(own),
-        Verdict::Note | Verdict::Ahead => Reply::Noted(own),
-        Verdict::Tell if is_cut => Reply::Noted(own),
+        DoorDecision::Link(_) => Reply::Linked(own),
+        DoorDecision::Note | DoorDecision::Ahead => Reply::Noted(own),
+        DoorDecision::Tell if is_cut => Reply::Noted(own),
         // Two processes must not act as one member.
-        Verdict::Admit(id) if engine.links.is_connected(*id) => {
+        DoorDecision::Admit(id) if engine.links.is_connected(*id) => {
             Reply::Wait("a node with the same name and address is still connected to it".into())
         }
-        Verdict::Tell | Verdict::Admit(_) => Reply::Page(own, Box::new(node.page())),
-        Verdict::Propose(_) => {
+        DoorDecision::Tell | DoorDecision::Admit(_) => Reply::Page(own, Box::new(node.page())),
+        DoorDecision::Propose(_) => {
             let mut why =
                 "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();
             for voter in node.group().voters() {

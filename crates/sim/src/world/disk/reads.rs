@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torc_core::bucket::StorageClass;
 use torc_core::key::RecordKey;
-use torc_core::storage::{Page, Range, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
+use torc_core::storage::{Range, ScanPage, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
 
 use super::Disk;
 
@@ -39,8 +39,14 @@ impl Disk {
         }
     }
 
-    fn scan(&self, range: &Range, class: StorageClass, records_max: u32, bytes_max: usize) -> Result<Page, StoreError> {
-        let mut page = Page::default();
+    fn scan(
+        &self,
+        range: &Range,
+        class: StorageClass,
+        records_max: u32,
+        bytes_max: usize,
+    ) -> Result<ScanPage, StoreError> {
+        let mut page = ScanPage::default();
         let mut bytes = 0;
         for (key, record) in self.records(class) {
             let name = key.as_bytes();
