@@ -52,8 +52,6 @@ pub enum Code {
     ResultTooLarge,
     /// A queue is full.
     Busy,
-    /// Planned, and not there yet.
-    NotInThisVersion,
     /// Too few replicas can answer, and that is known.
     NotEnoughReplicas,
     /// This node can't serve.
@@ -85,7 +83,6 @@ impl Code {
         Self::BodyTooLarge,
         Self::ResultTooLarge,
         Self::Busy,
-        Self::NotInThisVersion,
         Self::NotEnoughReplicas,
         Self::Unavailable,
         Self::Deadline,
@@ -114,7 +111,6 @@ impl Code {
             Self::BodyTooLarge => "body_too_large",
             Self::ResultTooLarge => "result_too_large",
             Self::Busy => "busy",
-            Self::NotInThisVersion => "not_in_this_version",
             Self::NotEnoughReplicas => "not_enough_replicas",
             Self::Unavailable => "unavailable",
             Self::Deadline => "deadline",
@@ -141,7 +137,6 @@ impl Code {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
             Self::Busy => StatusCode::TOO_MANY_REQUESTS,
-            Self::NotInThisVersion => StatusCode::NOT_IMPLEMENTED,
             Self::NotEnoughReplicas | Self::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             Self::Deadline => StatusCode::GATEWAY_TIMEOUT,
             Self::DiskFull => StatusCode::INSUFFICIENT_STORAGE,

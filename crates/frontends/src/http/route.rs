@@ -274,12 +274,6 @@ fn dispatch(
         Endpoint::Readyz => Route::Node(NodeRequest::Readyz),
         Endpoint::Metrics => Route::Node(NodeRequest::Metrics),
         Endpoint::OpenApi => Route::Answer(openapi::reply()),
-        Endpoint::Console => {
-            return Err(Problem::new(
-                Code::NotInThisVersion,
-                "the console is not in this version; /v1/cluster and /v1/status show what it will",
-            ));
-        }
     })
 }
 

@@ -93,12 +93,6 @@ impl Failure {
         }
     }
 
-    /// Something that a later version will do.
-    pub fn later(what: &str) -> Self {
-        let message = format!("`{what}` is not in this version; see CHANGELOG.md for what is");
-        Self::local("not_in_this_version", message)
-    }
-
     /// The same, and what helps.
     pub fn with_advice(mut self, advice: &str) -> Self {
         let message = self.error["message"].as_str().unwrap_or_default();

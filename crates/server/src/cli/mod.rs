@@ -86,17 +86,6 @@ pub enum Command {
     /// Take, renew and release locks
     #[command(subcommand)]
     Lock(lock::LockCommand),
-    /// Watch a key (not in this version)
-    Watch(Later),
-    /// Verify the data of a cluster (not in this version)
-    Verify(Later),
-}
-
-/// A command of a later version: takes anything, so that its refusal is clear.
-#[derive(Debug, Args)]
-pub struct Later {
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
-    arguments: Vec<String>,
 }
 
 /// A command's view of the node.
@@ -222,8 +211,6 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::Export(args) => export::run(&args, &mut session),
         Command::Import(args) => import::run(&args, &mut session),
         Command::Lock(command) => lock::run(&command, &mut session),
-        Command::Watch(_) => Err(Failure::later("torc watch")),
-        Command::Verify(_) => Err(Failure::later("torc verify")),
     };
     Ok(match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -157,7 +157,6 @@ fn exit_codes_tell_refused_from_wrong_usage_from_unknown() {
     assert_eq!(code(&["dev", "--nodes", "0"]), Some(2));
     assert_eq!(code(&["dev", "--nodes", "65"]), Some(2));
     assert_eq!(code(&["get", "no-such-bucket", "k"]), Some(1));
-    assert_eq!(code(&["watch", "x"]), Some(1));
     assert_eq!(code(&["put", "default", "k", "v", "--if-absent"]), Some(1));
     assert_eq!(code(&["cluster", "wait"]), Some(0));
     let bench = [

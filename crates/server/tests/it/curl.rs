@@ -260,7 +260,6 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
             .is_some_and(|paths| paths.contains_key("/v1/kv/{bucket}/{key}")),
         "{paths}"
     );
-    curl(one, &[], "/console").expect(501);
 
     let refused = curl(one, &["-X", "PATCH"], "/v1/kv/default/k").expect(405);
     assert!(
@@ -272,10 +271,6 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
     assert_eq!(
         curl(one, &conditional, "/v1/kv/default/k").expect(409).json()["error"],
         "wrong_mode"
-    );
-    assert_eq!(
-        curl(one, &[], "/console").expect(501).json()["error"],
-        "not_in_this_version"
     );
     let unknown = curl(one, &[], "/v1/kv/default/k?colour=red").expect(400).json();
     assert!(

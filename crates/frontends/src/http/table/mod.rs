@@ -89,8 +89,6 @@ pub enum Endpoint {
     Metrics,
     /// The OpenAPI document.
     OpenApi,
-    /// Not in this version.
-    Console,
 }
 
 impl Endpoint {
@@ -142,7 +140,6 @@ impl Endpoint {
             Self::Readyz => "readyz",
             Self::Metrics => "metrics",
             Self::OpenApi => "openapi",
-            Self::Console => "console",
         }
     }
 }

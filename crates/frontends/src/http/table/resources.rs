@@ -419,16 +419,6 @@ pub static RESOURCES: &[Resource] = &[
             &[Code::BadRequest],
         )],
     },
-    Resource {
-        prefix: "/console",
-        tail: Tail::Nothing,
-        operations: &[show(
-            Endpoint::Console,
-            "Not in this version.",
-            &[],
-            &[Code::BadRequest, Code::NotInThisVersion],
-        )],
-    },
 ];
 
 /// What can be asked of a kind of background work.

@@ -121,12 +121,6 @@ fn every_row_is_routed_to_what_it_says() {
             let route = server.route(&operation.method, &target, &context, &body_of(operation));
             let is_planned = matches!(route, Route::Command(_) | Route::Node(_));
             match operation.endpoint {
-                Endpoint::Console => {
-                    let Route::Answer(reply) = route else {
-                        panic!("{route:?}")
-                    };
-                    assert_eq!(error(&reply), (501, "not_in_this_version".into()));
-                }
                 Endpoint::OpenApi => assert!(matches!(route, Route::Answer(reply) if reply.status == 200)),
                 Endpoint::SetPace(work) => {
                     let route = server.route(&operation.method, &target, &[], b"{\"run_now\":true}");
