@@ -108,17 +108,9 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 
-    /// A name for this run, kept in the JSON and the plot
-    #[arg(long, default_value = "")]
-    pub label: String,
-
     /// Print JSON
     #[arg(long)]
     pub json: bool,
-
-    /// Draw latency by percentile, and throughput over time, into this file
-    #[arg(long, value_name = "FILE")]
-    pub svg: Option<PathBuf>,
 
     /// Also print this directory's file system and fdatasync rate; refuse one in memory
     #[arg(long, value_name = "DIR")]

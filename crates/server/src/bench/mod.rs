@@ -10,7 +10,6 @@ mod http;
 mod keys;
 mod mix;
 mod phase;
-mod plot;
 mod process;
 mod progress;
 mod protocol;
@@ -103,15 +102,6 @@ pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
         let resp = Resp::new(prefix, args.bucket.as_deref(), args.database, quorums);
         run_protocol(&args, &resp, &addresses, disk)?
     };
-    if let Some(path) = &args.svg {
-        let title = if args.label.is_empty() {
-            "torc bench"
-        } else {
-            &args.label
-        };
-        let picture = plot::draw(title, &report.setup.line(), &recorder);
-        std::fs::write(path, picture).with_context(|| format!("cannot write {}", path.display()))?;
-    }
     if args.json {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {

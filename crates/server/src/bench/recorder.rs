@@ -46,7 +46,7 @@ pub struct ErrorCount {
 pub struct Recorder {
     /// When to measure.
     pub window: Window,
-    /// Latencies in nanoseconds, in the order of [`Kind::ALL`].
+    /// Latencies in nanoseconds, in the order of [`Kind`].
     pub latencies: [Histogram<u64>; 4],
     /// How long failed operations took to fail.
     pub failures: Histogram<u64>,
