@@ -7,14 +7,12 @@ pub mod codec;
 pub mod context;
 pub mod dot;
 pub mod growth;
-#[cfg(test)]
-mod histories;
-#[cfg(test)]
-mod laws;
 pub mod lww;
 pub mod marks;
 pub mod record;
 pub mod siblings;
+#[cfg(test)]
+mod tests;
 pub mod token;
 pub mod value;
 

@@ -10,8 +10,6 @@ mod command;
 mod course;
 mod founding;
 pub mod group;
-#[cfg(test)]
-pub(crate) mod histories;
 mod ledger;
 mod members;
 mod page;
@@ -22,16 +20,12 @@ mod plan;
 mod progress;
 mod rescue;
 mod steward;
-#[cfg(test)]
-mod stewardship;
 mod survey;
 pub mod talk;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod voters;
 mod wish;
-#[cfg(test)]
-mod wishes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -17,9 +17,7 @@ pub mod update;
 pub mod view;
 
 #[cfg(test)]
-mod model;
-#[cfg(test)]
-mod rules;
+mod tests;
 
 pub use chain::{Chain, add_want, may_share};
 pub use gathered::{Gathered, decides, look_again, records_wanted, want_of};

@@ -10,7 +10,7 @@
 mod history;
 mod scaler;
 #[cfg(test)]
-mod stories;
+mod tests;
 
 use crate::id::NodeId;
 use crate::scaling::history::Levels;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, Conflict};
-use crate::cluster::histories::{places, settle};
+use crate::cluster::tests::histories::{places, settle};
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, PartId, Plan};
 use crate::id::{BucketId, NodeId};

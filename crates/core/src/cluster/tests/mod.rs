@@ -1,5 +1,9 @@
 //! Stories of members, buckets and one partition.
 
+pub(crate) mod histories;
+mod stewardship;
+mod wishes;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bucket::{Bucket, Conflict};

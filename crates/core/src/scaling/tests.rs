@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::bucket::Bucket;
-use crate::cluster::histories::next_steps;
+use crate::cluster::tests::histories::next_steps;
 use crate::cluster::{Arrival, Chore, Cluster, Command, Member, Steward, Survey};
 use crate::gossip::member::Usage;
 use crate::id::NodeId;

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use crate::causality::arbitrary::{context, lww_record, marks};
-use crate::causality::histories::history;
+use crate::causality::tests::histories::history;
 use crate::causality::{Dot, LwwRecord, Payload, SiblingsRecord};
 
 fn merged<T: Clone>(a: &T, b: &T, merge: fn(&mut T, &T)) -> T {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::bucket::Bucket;
-use crate::cluster::histories::next_steps;
+use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
     Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step, Steward, Survey, Wish,

@@ -1,0 +1,4 @@
+//! Properties of records that must hold in every history.
+
+mod histories;
+mod laws;

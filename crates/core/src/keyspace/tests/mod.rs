@@ -1,0 +1,4 @@
+//! Redis keys in an available bucket: rule by rule, and against a model.
+
+mod model;
+mod rules;
