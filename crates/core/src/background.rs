@@ -40,12 +40,6 @@ impl Work {
             Self::Transfers => "transfers",
         }
     }
-
-    /// The kind that [`Work::name`] writes so.
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|work| work.name() == name)
-    }
 }
 
 /// The settings of one kind of work.
@@ -345,13 +339,5 @@ mod tests {
         assert_eq!(background.scrub.microseconds_for(1 << 20), 8 * usual);
         background.set_yielding(false);
         assert_eq!(background.scrub.microseconds_for(1 << 20), usual);
-    }
-
-    #[test]
-    fn every_kind_of_work_is_found_by_its_name() {
-        for work in Work::ALL {
-            assert_eq!(Work::from_name(work.name()), Some(work));
-        }
-        assert_eq!(Work::from_name("hint"), None);
     }
 }

@@ -89,12 +89,6 @@ impl Operations {
     pub fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
-
-    /// True if there are none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
 }
 
 #[cfg(test)]

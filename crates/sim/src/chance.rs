@@ -1,35 +1,29 @@
 //! Where a run's choices come from: one seed, cut into streams, so that what one part of the world draws does not shift
 //! what another gets.
 
-/// A stream of choices (SplitMix64).
+use torc_core::random::Random;
+
+/// A stream of choices.
 #[derive(Clone, Debug)]
-pub struct Chance {
-    state: u64,
-}
+pub struct Chance(Random);
 
 impl Chance {
     /// Stream number `stream` of a seed.
     #[must_use]
     pub fn new(seed: u64, stream: u64) -> Self {
-        let mut chance = Self {
-            state: seed ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03),
-        };
+        let mut chance = Self(Random::new(seed ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03)));
         chance.draw();
         chance
     }
 
     /// 64 random bits.
     pub fn draw(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut bits = self.state;
-        bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        bits ^ (bits >> 31)
+        self.0.next_u64()
     }
 
     /// A number in `0..bound`; 0 for a bound of 0.
     pub fn below(&mut self, bound: u64) -> u64 {
-        ((u128::from(self.draw()) * u128::from(bound)) >> 64) as u64
+        self.0.below(bound)
     }
 
     /// An index in `0..count`.

@@ -81,7 +81,6 @@ pub struct Trees {
     pending: BTreeMap<CommitId, SmallVec<[Delta; 1]>>,
     count: Option<Count>,
     partitions: Partitions,
-    corrected: u64,
 }
 
 impl Trees {
@@ -172,12 +171,6 @@ impl Trees {
     pub fn progress(&self) -> (usize, usize) {
         let counted = self.counted.len();
         (counted, counted + self.uncounted.len())
-    }
-
-    /// Leaves that a count found other than they were kept.
-    #[must_use]
-    pub fn corrected(&self) -> u64 {
-        self.corrected
     }
 
     /// What a commit changes, if the record is compared with other homes. `new` of `None`: it is removed.
@@ -325,7 +318,6 @@ impl Trees {
             Some(leaf) => {
                 if let Some(tree) = self.counted.get_mut(&count.id) {
                     let difference = tree.leaf(leaf) ^ count.sums.leaf(leaf);
-                    self.corrected += u64::from(difference != 0);
                     tree.toggle(leaf, difference);
                 }
             }

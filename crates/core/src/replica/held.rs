@@ -98,10 +98,4 @@ impl HeldRecords {
     pub fn len(&self) -> usize {
         self.held.len()
     }
-
-    /// True if none is.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.held.is_empty()
-    }
 }

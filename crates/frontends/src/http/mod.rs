@@ -41,7 +41,7 @@ pub use inspect::inspect_context;
 pub use names::NodeNames;
 pub use openapi::document as openapi_document;
 pub use origin::refuse_foreign;
-pub use percent::{BadEscape, decode as percent_decode, encode_into as percent_encode_into};
+pub use percent::{BadEscape, decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
 pub use problem::{Code, Problem};
 pub use raw::{RawRequest, parse as parse_raw};
 pub use rendering::Rendering;

@@ -39,6 +39,14 @@ pub fn decode(text: &str) -> Result<Bytes, BadEscape> {
     Ok(Bytes::from(out))
 }
 
+/// `bytes`, percent-encoded.
+#[must_use]
+pub fn encode(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    encode_into(bytes, &mut text);
+    text
+}
+
 /// Appends `bytes`, percent-encoded.
 pub fn encode_into(bytes: &[u8], out: &mut String) {
     out.reserve(bytes.len());

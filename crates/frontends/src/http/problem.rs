@@ -64,7 +64,7 @@ pub enum Code {
 
 impl Code {
     /// All codes.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 22] = [
         Self::BadRequest,
         Self::BadContext,
         Self::ForeignOrigin,

@@ -2,6 +2,7 @@
 
 use memchr::memchr;
 use memchr::memmem;
+use torc_frontends::http::percent_encode;
 
 use super::keys::append_digits;
 use super::protocol::{Malformed, Protocol, Refusal, Reply, Verdict};
@@ -20,17 +21,6 @@ pub struct Http {
     set_prefix: Vec<u8>,
     get_suffix: Vec<u8>,
     set_suffix: Vec<u8>,
-}
-
-/// Percent-encodes all but RFC 3986's unreserved characters.
-fn percent_encode(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .map(|byte| match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(*byte).to_string(),
-            other => format!("%{other:02X}"),
-        })
-        .collect()
 }
 
 impl Http {

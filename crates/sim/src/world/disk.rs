@@ -229,12 +229,6 @@ impl Disk {
         }
     }
 
-    /// True if the log has entries that only a background sync will make durable.
-    #[must_use]
-    pub fn has_unsynced(&self) -> bool {
-        !self.log.is_empty()
-    }
-
     /// True if nothing is asked for or in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
