@@ -305,6 +305,9 @@ impl Node {
             return self.give(giving, reply);
         }
         if self.group.on_stored(token, reply == StoreReply::Done, &mut self.site) {
+            if reply != StoreReply::Done {
+                self.site.on_commit_failed();
+            }
             return;
         }
         let Some(reply) = self.entropy.on_stored(token, reply, &mut self.site) else {

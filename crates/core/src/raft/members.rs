@@ -41,8 +41,20 @@ impl Raft {
         // Nobody leaves before all others are there, with their records: it may have the only ones beside this member's.
         let is_there = |seat: &Seat| voters.contains(seat) && self.has_records(reign, *seat);
         let may_leave = wanted.iter().all(is_there);
+        // A seat whose node answers as another one has no records, and makes each majority harder. It goes before its successor
+        // comes, unless writes would then need fewer disks than are wanted.
+        let is_heard = |seat: &Seat| reign.hears(&[*seat], PATIENCE_MS, now);
+        let is_dead = |old: &&Seat| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
+        let is_enough = |rest: &Vec<Seat>| rest.len() / 2 >= wanted.len() / 2;
+        let purged = voters
+            .iter()
+            .filter(leaves)
+            .filter(is_dead)
+            .map(without)
+            .filter(is_enough);
         // Without a majority that is there the step could never be committed, nor taken back.
-        let next = larger
+        let next = purged
+            .chain(larger)
             .chain(smaller.filter(|_| may_leave))
             .find(|next: &Vec<Seat>| reign.hears(next, PATIENCE_MS, now));
         if let Some(next) = next {

@@ -470,7 +470,9 @@ impl Cluster {
                 }
                 StoreReply::Page(page)
             }
-            StoreOp::Commit { .. } if self.failing.contains(&id) => StoreReply::Failed(StoreError::OutOfService),
+            StoreOp::Commit { .. } | StoreOp::ChangeLog(_) if self.failing.contains(&id) => {
+                StoreReply::Failed(StoreError::OutOfService)
+            }
             StoreOp::Commit { writes, .. } => {
                 for write in writes {
                     if let Some(record) = &write.record {

@@ -108,14 +108,18 @@ fn who_has_lost_its_disk_votes_again_as_another_seat() {
     }
 }
 
-/// Until its old seat is removed both may vote. Nobody answers for the old one, this node least of all.
+/// Where the group is a voter short already, the new seat comes before the old one goes. Nobody answers for the old one, this node least of all.
 #[test]
 fn who_has_two_seats_sends_nothing_to_itself() {
-    let mut cluster = founded(3);
-    let node = cluster.names[0];
+    let mut cluster = founded(5);
+    let [node, first, witness] = [0, 1, 2].map(|at| cluster.names[at]);
     cluster.cut(node);
+    cluster.cut(first);
     cluster.run_for_ms(5_000);
     cluster.is_slow = true;
+    return_without_disk(&mut cluster, first);
+    cluster.run_until(|cluster| cluster.nodes[&witness].group().voters().count() == 4);
+    cluster.cut(first);
     return_without_disk(&mut cluster, node);
     cluster.run_until(|cluster| {
         let voters = cluster.nodes[&node].group().voters();
@@ -187,4 +191,21 @@ fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     assert_eq!(capacity(&cluster, founder), Some(1));
     cluster.mend();
     cluster.run_until(|cluster| capacity(cluster, founder) == Some(7));
+}
+
+/// Only writes of records took a node out of service. An idle one stayed ready, and `may-stop` counted on it.
+#[test]
+fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
+    let mut cluster = founded(3);
+    let node = cluster.names[2];
+    cluster.run_for_ms(60_000);
+    assert_eq!(cluster.nodes[&node].readiness(), Ok(()));
+    cluster.failing.push(node);
+    propose(&mut cluster, node, 2);
+    cluster.run_for_ms(100);
+    assert!(
+        cluster.nodes[&node]
+            .readiness()
+            .is_err_and(|why| why.contains("out of service"))
+    );
 }

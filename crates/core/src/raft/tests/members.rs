@@ -313,3 +313,35 @@ fn a_member_that_loses_its_disk_before_it_joins_is_replaced_too() {
     world.pass_ms(500, &[0, 1, 2, 3]);
     assert_eq!(world.replaced.pop(), Some(world.hosts[3].seat));
 }
+
+/// The old seat stayed until every other voter had spoken. Beside one dead node it counted for ever, as a second one.
+#[test]
+fn the_seat_of_a_lost_disk_goes_although_another_voter_is_down() {
+    let mut world = World::new(5, 5);
+    let up = [0, 1, 2, 3];
+    world.stand(0);
+    world.talk(&up);
+    world.wipe(3);
+    world.pass_ms(1_000, &up);
+    let wanted = [seat(0), seat(1), seat(2), seat(4), world.hosts[3].seat];
+    world.change(0, &wanted);
+    world.pass_ms(2_000, &up);
+    assert_eq!(world.hosts[0].raft.voters(), wanted);
+}
+
+/// The new seat came first. If its node took yet another one just then, two of four voters were gone for good.
+#[test]
+fn a_node_never_has_two_seats_among_three_copies() {
+    let mut world = settled();
+    world.wipe(2);
+    world.pass_ms(1_000, &ALL);
+    let wanted = [seat(0), seat(1), world.hosts[2].seat];
+    world.change(0, &wanted);
+    world.pass_ms(2_000, &ALL);
+    let log = &world.hosts[0].raft.log;
+    let sizes = (1..=log.last().index).filter_map(|index| match &world.hosts[0].raft.entry(index)?.content {
+        Content::Voters(voters) => Some(voters.len()),
+        Content::Data(_) => None,
+    });
+    assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
+}
