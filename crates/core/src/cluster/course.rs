@@ -97,13 +97,7 @@ impl Cluster {
         for &(id, capacity) in capacities {
             self.set_capacity(id, capacity)?;
         }
-        // They go together: whether a partition keeps a home must not depend on their order.
-        for &id in removed {
-            self.members.entry(id).and_modify(|member| member.is_gone = true);
-        }
-        for &id in removed {
-            self.remove(index, id)?;
-        }
+        self.remove(index, removed)?;
         if capacities.is_empty() && !removed.is_empty() && awaited == 0 {
             self.keep_needed_leavers();
         }

@@ -172,22 +172,33 @@ impl Cluster {
     /// What all can do is on from now on.
     pub(super) fn raise_features(&mut self) {
         let present = self.members.values().filter(|member| !member.is_gone);
-        self.features |= present.fold(u64::MAX, |all, member| all & member.features);
+        self.features |= present
+            .map(|member| member.features)
+            .reduce(|all, one| all & one)
+            .unwrap_or(0);
     }
 
-    pub(super) fn remove(&mut self, index: u64, id: NodeId) -> Result<Answer, Refusal> {
-        self.member(id).ok_or(Refusal::Unknown)?;
-        self.mark_gone(index, id);
+    pub(super) fn remove(&mut self, index: u64, ids: &[NodeId]) -> Result<Answer, Refusal> {
+        if ids.iter().any(|id| self.member(*id).is_none()) {
+            return Err(Refusal::Unknown);
+        }
+        self.mark_gone(index, ids);
         Ok(Answer::Done)
     }
 
-    pub(super) fn mark_gone(&mut self, index: u64, id: NodeId) {
-        if !self.was_removed(id) {
-            self.want_plan();
+    /// They go together: whether a partition keeps a home must not depend on their order.
+    pub(super) fn mark_gone(&mut self, index: u64, ids: &[NodeId]) {
+        for &id in ids {
+            if !self.was_removed(id) {
+                self.want_plan();
+            }
+            self.members.entry(id).and_modify(|member| member.is_gone = true);
         }
-        self.members.entry(id).and_modify(|member| member.is_gone = true);
-        let before = self.clone();
-        self.change_parts(index, |part| part.forget(id, before.is_orphan(part)));
+        self.raise_features();
+        for &id in ids {
+            let before = self.clone();
+            self.change_parts(index, |part| part.forget(id, before.is_orphan(part)));
+        }
     }
 
     /// Forgets who is gone once no partition names it. Until then others must know whom they can't ask.

@@ -151,7 +151,7 @@ impl Cluster {
                 self.expect(expected)?;
                 self.describe(id, member)
             }
-            Command::Remove(id) => self.remove(index, id),
+            Command::Remove(id) => self.remove(index, &[id]),
             Command::Create {
                 expected,
                 bucket,

@@ -37,9 +37,7 @@ impl Cluster {
         let rank = self.members.keys().filter(|id| **id <= rescuer).count() as u64;
         let index = (era_of(self.epoch) + rank) << ERA_SHIFT;
         let mut next = self.clone();
-        for &node in lost {
-            next.mark_gone(index, node);
-        }
+        next.mark_gone(index, lost);
         next.keep_needed_leavers();
         next.forget_gone(index);
         next.change_parts(index, |part| part.epoch = index);

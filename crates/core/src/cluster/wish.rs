@@ -98,18 +98,21 @@ impl Wish {
         if self.removes.as_ref().is_some_and(|agreed| *agreed != names) {
             return Err(Objection::Refused(Refusal::Stale));
         }
-        let (expected, mut after) = (cluster.epoch, cluster.clone());
-        after
-            .wish(expected, &capacities, &removed, 0)
-            .map_err(Objection::Refused)?;
-        let present = after.holder_count();
+        let expected = cluster.epoch;
+        let tried = |awaited| {
+            let mut after = cluster.clone();
+            after.wish(expected, &capacities, &removed, awaited).map(|_| after)
+        };
         // Earlier wishes go on waiting for their nodes, unless this one is only about that.
         let is_about_waiting = self.expect_nodes > 0 || (capacities.is_empty() && removed.is_empty());
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
-        for member in cluster.nodes_to_come(pending, &vacant) {
-            after.add_member(member);
-        }
-        let wanted = after.holder_count().max(self.expect_nodes);
+        let to_come = cluster.nodes_to_come(pending, &vacant);
+        // Leavers stay in the place of lost nodes only if nobody is awaited. So they are not counted here.
+        let present = tried(1).map_or(0, |after| after.holder_count());
+        let wanted = (present + to_come.len() as u32).max(self.expect_nodes);
+        let awaited = if wanted > present { wanted } else { 0 };
+        let mut after = tried(awaited).map_err(Objection::Refused)?;
+        to_come.into_iter().for_each(|member| after.add_member(member));
         let (plan, obstacle) = match Plan::new(&after, &survey.conditions(cluster)) {
             Ok(plan) => (plan, None),
             // A dead node is lost whether or not its copies have another place.
@@ -121,7 +124,7 @@ impl Wish {
             expected,
             capacities,
             removed: removed.clone(),
-            awaited: if wanted > present { wanted } else { 0 },
+            awaited,
         };
         Ok(Preview {
             command,

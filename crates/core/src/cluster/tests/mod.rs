@@ -331,6 +331,45 @@ fn a_feature_is_on_once_all_members_have_it_and_then_for_ever() {
 }
 
 #[test]
+fn a_feature_is_on_when_the_last_member_that_lacks_it_is_removed() {
+    let mut group = Group::new(1);
+    for number in 1..=4 {
+        let newer = Member {
+            features: 3,
+            ..member(number)
+        };
+        group.describe(number, newer).expect("it is a member");
+    }
+    group.apply(Command::Remove(NodeId(5))).expect("it is a member");
+    assert_eq!(group.cluster.features(), 3);
+}
+
+/// The rescue removed one after another. The first called the goal off, since the homes still seemed to live.
+#[test]
+fn a_rescue_that_removes_all_homes_leaves_the_newcomer_its_copy() {
+    let mut group = Group::new(1);
+    let mut bucket = Bucket::available(BucketId(0), "pairs", Conflict::Lww);
+    bucket.n = 2;
+    let create = Command::Create {
+        expected: group.cluster.epoch(),
+        wanted: Wanted::Copies(2),
+        bucket,
+        homes: vec![copies(&[4, 5])],
+    };
+    group.apply(create).expect("it is new");
+    let place = PartId {
+        placement: PlacementId(2),
+        ..PLACE
+    };
+    let (expected, goals) = (group.cluster.epoch(), vec![(place, copies(&[1, 2]))]);
+    group
+        .apply(Command::Plan { expected, goals })
+        .expect("they are members");
+    let rescued = group.cluster.rescued(NodeId(2), &nodes(&[1, 4, 5]));
+    assert_eq!(rescued.part(place).expect("it stays").goal, Some(nodes(&[2])));
+}
+
+#[test]
 fn buckets_share_a_placement_until_one_changes_its_copies() {
     let mut group = Group::new(2);
     let mut bucket = Bucket::available(BucketId(0), "flags", Conflict::Lww);

@@ -265,6 +265,21 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 32));
 }
 
+/// The plan counted the leaver as staying, and the command did not. So the cluster waited for a node that nobody had announced.
+#[test]
+fn a_replacement_during_a_leave_waits_for_one_node() {
+    let mut world = World::new(4, 1);
+    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    world.kill(3);
+    world
+        .wish(|wish| wish.replace = [("n3".into(), None)].into())
+        .expect("a successor comes");
+    assert_eq!(world.group.cluster.nodes_awaited(), 1);
+    world.survey.away.clear();
+    world.join();
+    assert_eq!(world.settle(), [16; 3]);
+}
+
 #[test]
 fn a_voter_that_is_down_goes_first_when_there_are_to_be_fewer() {
     let (cluster, now) = (World::new(4, 1).group.cluster, [1, 2, 3, 4].map(NodeId));
