@@ -23,6 +23,8 @@ struct Peer {
     introduced: bool,
     /// It has said on this connection that it takes this node's disk for the one that it knows: it answers what it is asked.
     accepting: bool,
+    /// The two had met on an earlier connection of this boot.
+    met_before: bool,
     /// It answers none of our probes, although others may hear it.
     unreachable: bool,
     liveness: Liveness,
@@ -153,6 +155,7 @@ impl Peers {
     /// Notes a connection that came or went.
     pub fn set_connected(&mut self, node: NodeId, connected: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
+            peer.met_before |= peer.has_met();
             peer.connected = connected;
             peer.introduced = false;
             peer.silent = false;
@@ -185,6 +188,12 @@ impl Peers {
     #[must_use]
     pub fn has_met(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(Peer::has_met)
+    }
+
+    /// True if the two had met since this node started, and then lost their connection.
+    #[must_use]
+    pub fn has_met_before(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.met_before)
     }
 
     /// Notes whether a peer answers this node's probes.

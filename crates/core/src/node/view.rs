@@ -107,7 +107,9 @@ impl Node {
             ));
         }
         // Whoever stops the next node once this one is ready counts on those that are left to use one another.
-        let is_missed = |peer: NodeId| self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer);
+        let is_missed = |peer: NodeId| {
+            self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer) && !self.site.peers.has_met_before(peer)
+        };
         let mut others = self.site.places.members().iter();
         if let Some(other) = others.find(|other| is_missed(other.id))
             && self.boots.is_new_here(&self.site)

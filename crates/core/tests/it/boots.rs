@@ -124,6 +124,9 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
     connect(&mut cluster, b);
     assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
     assert!(cluster.nodes[&a].is_reachable(c) && cluster.nodes[&b].is_reachable(c));
+    // In its first ten seconds it was not ready again when another node stopped, and a load balancer had no node left.
+    cluster.cut(b);
+    assert_eq!(cluster.nodes[&c].readiness(), Ok(()));
 }
 
 /// What a rebuild brings is merged with what stands on the disk, and that could not be read: the record was left out, and the copy
