@@ -18,9 +18,9 @@ use crate::id::NodeId;
 use crate::seal::Seals;
 
 /// The version of what nodes say to one another. It rises when commands of the cluster group are judged by other rules.
-pub const PROTOCOL: u32 = 5;
+pub const PROTOCOL: u32 = 6;
 /// The oldest version that this release works with.
-const PROTOCOL_MIN: u32 = 5;
+const PROTOCOL_MIN: u32 = 6;
 /// What this release can do beyond its protocol, as bits. A cluster turns a bit on once all members have it.
 pub const FEATURES: u64 = 0;
 
@@ -69,6 +69,24 @@ pub enum Reply {
     Wait(String),
     /// Asking again won't help. The text is for the caller's operator.
     Refused(String),
+}
+
+impl Reply {
+    /// What the caller may believe. An older node can't know that it is too old, so the caller must see to that.
+    #[must_use]
+    pub fn checked(self) -> Self {
+        match &self {
+            Self::Linked(its) | Self::Noted(its) | Self::Page(its, _) | Self::NoCluster(its, _)
+                if its.version < PROTOCOL_MIN =>
+            {
+                Self::Wait(format!(
+                    "it speaks protocol {}, and this release needs {PROTOCOL_MIN} or later; upgrade that node",
+                    its.version
+                ))
+            }
+            _ => self,
+        }
+    }
 }
 
 /// Where a connection comes from.

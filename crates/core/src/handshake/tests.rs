@@ -264,7 +264,8 @@ fn framed(reply: &Reply) -> BytesMut {
 
 #[test]
 fn a_hello_has_these_bytes_for_ever() {
-    let (hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+    let (mut hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+    hello.version = 5;
     encode_hello_frame(&hello, &mut frame).expect("short");
     assert_eq!(
         format!("{frame:x}"),

@@ -151,6 +151,56 @@ fn a_node_at_another_address_is_found_there() {
     }
 }
 
+/// A node was moved, and its old machine started again. The two took the links from one another many times a second.
+#[test]
+fn a_second_process_of_a_member_is_kept_out_while_the_first_is_connected() {
+    let mut cluster = written(3);
+    cluster[0].stop();
+    let mut twin = Node::new("twin", cluster[0].base_port + 50, cluster.dir.path());
+    let copied = std::process::Command::new("cp")
+        .arg("-r")
+        .args([&cluster[0].dir, &twin.dir])
+        .status();
+    assert!(copied.is_ok_and(|status| status.success()));
+    std::fs::copy(&cluster[0].config, &twin.config).expect("a file of this test");
+    cluster[0].start();
+    cluster.await_ready();
+    let (port, dir) = (twin.base_port.to_string(), twin.dir.display().to_string());
+    let links_ended = || cluster[0].log().matches("the connection to a peer ended").count();
+    let before = links_ended();
+    twin.start_with(&["--base-port", &port, "--dir", &dir]);
+    eventually("it is told why", Duration::from_secs(20), || {
+        twin.log().contains("another process is connected as 'n1'")
+    });
+    assert_eq!(links_ended(), before);
+    has_all(&cluster[1], "3");
+}
+
+/// Only the node that was called looked at the version. So the first node of an upgrade linked to any older one.
+#[test]
+fn a_node_does_not_believe_the_reply_of_a_release_that_is_too_old() {
+    let mut cluster = Cluster::configure(&small(2));
+    let listener = std::net::TcpListener::bind(cluster[0].peer_address()).expect("a port of this test");
+    let old = Hello {
+        cluster: "torc".into(),
+        member: Member::named("n1"),
+        version: 1,
+        seals: Seals::public().fingerprint(),
+        process: 1,
+        standing: None,
+        to: None,
+    };
+    let mut frame = BytesMut::new();
+    encode_reply_frame(&PeerReply::NoCluster(old, None), &mut frame).expect("short");
+    cluster[1].start();
+    eventually("it is told why", Duration::from_secs(20), || {
+        let (mut called, _) = listener.accept().expect("the node calls");
+        called.write_all(&frame).expect("it is short");
+        called.read_to_end(&mut Vec::new()).expect("the node hangs up");
+        cluster[1].log().contains("speaks protocol 1")
+    });
+}
+
 #[test]
 fn a_removed_node_that_returns_is_told_why_and_can_join_as_a_new_member() {
     let mut cluster = written(4);

@@ -52,7 +52,7 @@ impl Call {
             call.stream.write_all(&frame).await?;
             let read = call.read(&FrameDecoder::new()).await;
             match read.context("no reply (is that a peer port, base port + 1, of this release?)")? {
-                Frame::Reply(reply) => Ok((*reply, call)),
+                Frame::Reply(reply) => Ok((reply.checked(), call)),
                 Frame::Hello(_) | Frame::Envelope(_) => bail!("it does not reply to the handshake"),
             }
         })

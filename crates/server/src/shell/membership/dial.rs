@@ -68,6 +68,7 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
         wait = (wait * 2).min(RETRY_TIME_MAX);
     }
     membership.moved.borrow_mut().remove(&peer);
+    membership.linked.borrow_mut().remove(&peer);
 }
 
 /// A peer's name and address in the ring; `None` once either node is no member.

@@ -17,6 +17,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
+use torc_core::cluster::Member;
 use torc_core::handshake::{Door, Hello, Standing};
 use torc_core::id::NodeId;
 use torc_core::ring::Ring;
@@ -38,6 +39,8 @@ pub struct Membership {
     own: Hello,
     /// Where members have said that they are, if the ring says otherwise. The group may need these links to decide on the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
+    /// What each peer said of itself when its last link was made.
+    linked: RefCell<BTreeMap<NodeId, Hello>>,
     /// The last caller that this node does not know yet: the number of its ring, and its address.
     ahead: Cell<Option<(u64, String)>>,
     /// What the last ring said that had this node as a member.
@@ -56,6 +59,7 @@ impl Membership {
             shell: Rc::clone(shell),
             own: config.hello(seed()),
             moved: RefCell::default(),
+            linked: RefCell::default(),
             ahead: Cell::default(),
             has_handed_over: Cell::new(false),
             departure: Cell::default(),
@@ -172,6 +176,19 @@ impl Membership {
         self.shell.engine.borrow().links.is_connected(peer)
     }
 
+    /// Two processes must not act as one member. Says so if the caller is the second one.
+    fn second_process(&self, caller: &Hello) -> Option<String> {
+        let peer = self.shell.common.ring().cluster().named(&caller.member.name)?;
+        let linked = self.linked.borrow();
+        let first = linked
+            .get(&peer)
+            .filter(|first| first.process != caller.process && self.is_linked(peer))?;
+        let Member { name, address, .. } = &first.member;
+        Some(format!(
+            "another process is connected as '{name}', from {address}; stop one of the two"
+        ))
+    }
+
     /// Uses a connection as the link to a peer, until it ends.
     async fn link(&self, peer: NodeId, hello: &Hello, call: call::Call) {
         let name = &*hello.member.name;
@@ -181,6 +198,7 @@ impl Membership {
                 "a peer has another secret: contexts that it gives out are refused here; set `secret` to the same at every node"
             );
         }
+        self.linked.borrow_mut().insert(peer, hello.clone());
         let end = super::peers::run(&self.shell, peer, call.stream, call.buffer).await;
         self.unlinked.notify_waiters();
         tracing::info!(

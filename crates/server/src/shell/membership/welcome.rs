@@ -52,6 +52,14 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
             anyhow::bail!("node '{}': {rejection}", caller.member.name);
         }
     };
+    // A removed node must still hear of that, even if a new member has its name.
+    if let Some(why) = membership
+        .second_process(&caller)
+        .filter(|_| verdict != DoorDecision::Tell)
+    {
+        stranger.reply(&Reply::Wait(why.clone())).await?;
+        anyhow::bail!("the caller at {}: {why}", caller.member.address);
+    }
     membership.meet(&caller);
     if verdict == DoorDecision::Ahead {
         let ring = caller.standing.map(|standing| standing.ring);
@@ -86,10 +94,6 @@ fn reply(membership: &Membership, verdict: &DoorDecision, caller: &Hello) -> Rep
         DoorDecision::Link(_) => Reply::Linked(own),
         DoorDecision::Note | DoorDecision::Ahead => Reply::Noted(own),
         DoorDecision::Tell if is_cut => Reply::Noted(own),
-        // Two processes must not act as one member.
-        DoorDecision::Admit(id) if engine.links.is_connected(*id) => {
-            Reply::Wait("a node with the same name and address is still connected to it".into())
-        }
         DoorDecision::Tell | DoorDecision::Admit(_) => Reply::Page(own, Box::new(node.page())),
         DoorDecision::Propose(_) => {
             let mut why =
