@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::id::BucketId;
-use crate::limits::{SIBLINGS_MAX, VALUE_BYTES_MAX};
+use crate::limits::{SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
 use crate::quorum::QuorumSize;
 
 /// The side of CAP that a bucket took at creation.
@@ -73,6 +73,12 @@ pub struct Bucket {
 }
 
 impl Bucket {
+    /// See [`SIBLINGS_BYTES_MAX`].
+    #[must_use]
+    pub fn siblings_bytes_max(&self) -> u64 {
+        SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
+    }
+
     /// An available bucket with the defaults of `docs/configuration.md`.
     #[must_use]
     pub fn available(id: BucketId, name: &str, conflict: Conflict) -> Self {

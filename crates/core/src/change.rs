@@ -7,11 +7,12 @@ use crate::bucket::StorageClass;
 use crate::causality::codec::record_hash;
 use crate::causality::{
     ClientContext, Context, Dot, Earlier, Expiry, Lives, LwwRecord, Payload, Record, RequestMark, SiblingsRecord,
-    Stamp, Version,
+    Stamp, Version, token,
 };
 use crate::id::ClientRequestId;
 use crate::key::RecordKey;
 use crate::life::Lineage;
+use crate::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS_BYTES_MAX};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Failure};
 use crate::site::Site;
@@ -353,13 +354,12 @@ fn put_sibling(
         };
         return repeated(start, current, Signed::Repeat(answer));
     }
-    let limit = siblings_max;
-    let after = record.siblings_after_put(&context) as u32;
-    if after > limit && after > record.siblings.len() as u32 {
-        return Changed::Refused(Failure::refused(Cause::TooManySiblings { limit, actual: after }));
+    let bucket = site.catalog.bucket(key.bucket());
+    let bytes_max = bucket.map_or(SIBLINGS_BYTES_MAX, |bucket| bucket.siblings_bytes_max());
+    if let Err(cause) = check_growth(&record, &context, &put.payload, siblings_max, bytes_max) {
+        return Changed::Refused(Failure::refused(cause));
     }
     let dot = site.minter.mint_dot(&record.seen, lineage);
-    let bucket = site.catalog.bucket(key.bucket());
     if bucket.is_some_and(|bucket| bucket.storage == StorageClass::Memory) {
         site.minter.note_signed_in_memory();
     }
@@ -411,6 +411,36 @@ fn put_sibling(
         record: Arc::new(Record::Siblings(record)),
         signed: Signed::Dot(dot, with_dot(sent, dot)),
     }
+}
+
+/// Whatever a node stores, it must be able to send: the record to its peers, and the context to a client who sends it back. Merges
+/// may have brought a record beyond these limits. A put that does not add to the excess is taken.
+fn check_growth(
+    record: &SiblingsRecord,
+    context: &Context,
+    payload: &Payload,
+    limit: u32,
+    bytes_max: u64,
+) -> Result<(), Cause> {
+    let actual = record.siblings_after_put(context) as u32;
+    if actual > limit && actual > record.siblings.len() as u32 {
+        return Err(Cause::TooManySiblings { limit, actual });
+    }
+    if actual > 1 && record.value_bytes_unseen_by(context) + payload.value_bytes() > bytes_max.max(record.value_bytes())
+    {
+        let limit = actual - 1;
+        return Err(Cause::TooManySiblings { limit, actual });
+    }
+    if record.seen.entries() + context.entries() > CONTEXT_ENTRIES_MAX && !record.seen.descends(context) {
+        let mut seen = record.seen.clone();
+        seen.merge(context);
+        if !token::fits(&seen) {
+            return Err(Cause::BadContext(format!(
+                "with this context the key's own would not fit into {CONTEXT_TOKEN_CHARS_MAX} characters; read the key, and send the context of that answer"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn put_lww(

@@ -14,12 +14,22 @@ pub struct Malformed;
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
     at: usize,
+    items_max: usize,
 }
 
 impl<'a> Cursor<'a> {
     /// At the first byte.
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, at: 0 }
+        Self::within(bytes, usize::MAX)
+    }
+
+    /// The same for bytes in which no list may have more than so many items.
+    pub(crate) fn within(bytes: &'a [u8], items_max: usize) -> Self {
+        Self {
+            bytes,
+            at: 0,
+            items_max,
+        }
     }
 
     /// How many bytes were read.
@@ -83,7 +93,7 @@ impl<'a> Cursor<'a> {
     /// is allocated for it.
     pub(crate) fn count(&mut self, item_bytes: usize) -> Result<usize, Malformed> {
         let count = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
-        if count > self.left() / item_bytes {
+        if count > self.items_max.min(self.left() / item_bytes) {
             Err(Malformed)
         } else {
             Ok(count)
@@ -92,9 +102,9 @@ impl<'a> Cursor<'a> {
 
     /// A length, and where that many bytes lie.
     pub(crate) fn range(&mut self) -> Result<std::ops::Range<usize>, Malformed> {
-        let length = self.count(1)?;
+        let length = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
         let start = self.at;
-        self.at += length;
+        self.take(length)?;
         Ok(start..self.at)
     }
 

@@ -4,6 +4,7 @@
 
 use crate::causality::{Context, Dot, Record, Stamp};
 use crate::id::{ActorId, Life, NodeId};
+use crate::limits::CONTEXT_ENTRIES_MAX;
 use crate::mutants::{Mutant, active};
 use crate::numbers::Numbers;
 use crate::storage::CleanMarker;
@@ -134,7 +135,9 @@ impl Minter {
         self.has_minted = true;
         let mine = |actor: &ActorId| {
             let is_of_this_life = actor.node == self.node && actor.life == self.life;
-            is_of_this_life && !self.reaped.contains(actor.birth) && seen.highest(*actor) < COUNTER_MAX
+            // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has replaced them.
+            let is_sound = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
+            is_of_this_life && !self.reaped.contains(actor.birth) && is_sound()
         };
         let continued = match lineage {
             Lineage::Kept(last) => last.map(|dot| dot.actor).filter(mine),

@@ -28,6 +28,9 @@ pub const CAPACITY_MAX: u32 = 1_000_000;
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
 pub const SIBLINGS_MAX: u32 = 100;
+/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Homes that sign at the same time each
+/// allow so many, and what they merge must still fit into a frame.
+pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 /// Context entries past which a key is reported and, on client puts only, pruned.
 pub const CONTEXT_ENTRIES_MAX: usize = 50;
 /// Entries that a pruned context may have beside those of live siblings, if these alone are near the limit.

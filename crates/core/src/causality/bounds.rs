@@ -1,6 +1,7 @@
 //! What keeps contexts short. Folding takes out the entries of actors that will never sign again, once it is
 //! proven that nothing older is left anywhere. Pruning is the last resort, of client puts alone: it drops the entries that
-//! have not grown for longest, and what they had replaced may come back. Neither touches an actor with a live sibling.
+//! have not grown for longest, and what they had replaced may come back. Folding needs every home, so only pruning bounds a
+//! context while one is away. Neither touches an actor with a live sibling.
 
 use crate::causality::{Context, SiblingsRecord};
 use crate::id::{ActorId, Life, NodeId};

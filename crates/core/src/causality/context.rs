@@ -63,8 +63,7 @@ impl Context {
     /// The same of one actor.
     #[must_use]
     pub fn entries_of(&self, actor: ActorId) -> usize {
-        let single = self.dots.iter().filter(|dot| dot.actor == actor).count();
-        usize::from(self.slot(actor).is_ok()) + single
+        usize::from(self.slot(actor).is_ok()) + self.dots_of(actor).len()
     }
 
     /// The vector part, by actor.
@@ -89,13 +88,9 @@ impl Context {
     /// The highest counter of `actor` that was seen, single dots included; 0 if none.
     #[must_use]
     pub fn highest(&self, actor: ActorId) -> u64 {
-        let single = self
-            .dots
-            .iter()
-            .filter(|dot| dot.actor == actor)
-            .map(|dot| dot.counter)
-            .max();
-        self.contiguous(actor).max(single.unwrap_or(0))
+        self.dots_of(actor)
+            .last()
+            .map_or_else(|| self.contiguous(actor), |dot| dot.counter)
     }
 
     /// True if everything that `other` has seen was seen here too.
@@ -133,6 +128,11 @@ impl Context {
     pub fn forget(&mut self, actor: ActorId) {
         self.vector.retain(|entry| entry.0 != actor);
         self.dots.retain(|dot| dot.actor != actor);
+    }
+
+    fn dots_of(&self, actor: ActorId) -> &[Dot] {
+        let rest = &self.dots[self.dots.partition_point(|dot| dot.actor < actor)..];
+        &rest[..rest.partition_point(|dot| dot.actor == actor)]
     }
 
     /// Every counter from 1 up to this one was seen.

@@ -61,6 +61,23 @@ impl SiblingsRecord {
         self.siblings.iter().map(|sibling| sibling.0).filter(is_covered)
     }
 
+    /// The length of the values that a put with `context` would leave beside its own.
+    #[must_use]
+    pub fn value_bytes_unseen_by(&self, context: &Context) -> u64 {
+        let replaced: Dots = self.replaced_by(context).collect();
+        let left = self.siblings.iter().filter(|sibling| !replaced.contains(&sibling.0));
+        left.map(|sibling| sibling.1.payload.value_bytes()).sum()
+    }
+
+    /// The length of all values.
+    #[must_use]
+    pub fn value_bytes(&self) -> u64 {
+        self.siblings
+            .iter()
+            .map(|sibling| sibling.1.payload.value_bytes())
+            .sum()
+    }
+
     /// How many siblings a put with `context` would leave, itself included.
     #[must_use]
     pub fn siblings_after_put(&self, context: &Context) -> usize {

@@ -65,8 +65,17 @@ impl From<Malformed> for TokenError {
     }
 }
 
-/// The token of `context`, for the record that `seal` is of. One of more than about 190 actors is longer than [`decode`]
-/// accepts; pruning keeps contexts far below that.
+/// True if [`decode`] takes the token of this context, also after a few more actors have signed. No put and no import lets the
+/// context of a record grow beyond that.
+#[must_use]
+pub fn fits(context: &Context) -> bool {
+    const SPARE_BYTES: usize = 512;
+    let mut raw = Raw::new();
+    push_dots(context, &mut raw);
+    raw.len() + SPARE_BYTES <= RAW_BYTES_MAX
+}
+
+/// The token of `context`, for the record that `seal` is of.
 #[must_use]
 pub fn encode(context: &ClientContext, seal: &Seal) -> String {
     let mut token = String::new();
@@ -155,11 +164,13 @@ fn kind_of(context: &ClientContext) -> u8 {
 fn push_body(context: &ClientContext, out: &mut Raw) {
     match context {
         ClientContext::Clock(hlc) => out.extend_from_slice(&hlc.0.to_le_bytes()),
-        ClientContext::Dots(context) => {
-            let actors = codec::v1::actors_of(context, std::iter::empty());
-            codec::v1::push_context(context, &actors, out);
-        }
+        ClientContext::Dots(context) => push_dots(context, out),
     }
+}
+
+fn push_dots(context: &Context, out: &mut Raw) {
+    let actors = codec::v1::actors_of(context, std::iter::empty());
+    codec::v1::push_context(context, &actors, out);
 }
 
 fn read_body(kind: u8, body: &[u8]) -> Result<ClientContext, Malformed> {

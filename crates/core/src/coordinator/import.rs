@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use crate::bucket::{Bucket, Conflict};
 use crate::causality::marks::ReplacedRequest;
-use crate::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord};
+use crate::causality::{
+    ClientContext, Expiry, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord, token,
+};
 use crate::command;
 use crate::coordinator::read_round::{ReadRound, RoundState};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
 use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
-use crate::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX};
+use crate::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, REQUEST_MARKS_MAX};
 use crate::message::{ReadWant, Space};
 use crate::outcome::{Cause, Failure, Outcome, Written};
 use crate::quorum::QuorumSize;
@@ -100,28 +102,24 @@ impl Importing {
             RoundState::Ready => round.merged(),
         };
         let held = merged.record(&self.plan.key);
-        match &*self.record {
-            Record::Siblings(brought) => {
-                if let Some(held) = held.and_then(|held| held.as_siblings()) {
-                    let mut merged = brought.clone();
-                    merged.merge(held);
-                    if let Err(failure) = has_room(&self.plan.bucket, &merged, held) {
-                        return self.finish(Outcome::Failed(failure), site);
-                    }
+        if let Some(held) = held
+            && let mut both = Record::clone(&self.record)
+            && both.merge(held).is_ok()
+            && let Err(failure) = has_room(&self.plan.bucket, &both, Some(held))
+        {
+            return self.finish(Outcome::Failed(failure), site);
+        }
+        if let Record::Lww(brought) = &*self.record {
+            let head = merged.record(&self.plan.key.with_sort_key(&[]));
+            let head = head.filter(|_| self.plan.key.is_field()).and_then(|head| head.as_lww());
+            let cleared_at = merged.cleared_at(&self.plan.key);
+            let held = held.and_then(|held| held.as_lww());
+            if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
+                if !site.is_clock_sound() {
+                    let failure = Failure::refused(Cause::Busy { retry_after_ms: 1_000 });
+                    return self.finish(Outcome::Failed(failure), site);
                 }
-            }
-            Record::Lww(brought) => {
-                let head = merged.record(&self.plan.key.with_sort_key(&[]));
-                let head = head.filter(|_| self.plan.key.is_field()).and_then(|head| head.as_lww());
-                let cleared_at = merged.cleared_at(&self.plan.key);
-                let held = held.and_then(|held| held.as_lww());
-                if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
-                    if !site.is_clock_sound() {
-                        let failure = Failure::refused(Cause::Busy { retry_after_ms: 1_000 });
-                        return self.finish(Outcome::Failed(failure), site);
-                    }
-                    self.record = Arc::new(Record::Lww(signed_anew(brought, floor, site)));
-                }
+                self.record = Arc::new(Record::Lww(signed_anew(brought, floor, site)));
             }
         }
         let spread = spread(self.meta, &self.plan, self.size, &self.record, site);
@@ -209,23 +207,22 @@ fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Recor
 
 /// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the future.
 fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
-    let payload_bytes_max = match (bucket.conflict, record) {
+    let check = |payload: &Payload| match payload {
+        Payload::Value(value) => validate::value(value, bucket),
+        Payload::Tombstone | Payload::HashHead => Ok(()),
+    };
+    match (bucket.conflict, record) {
         (Conflict::Siblings, Record::Siblings(record)) => {
-            has_room(bucket, record, &SiblingsRecord::default())?;
-            let payloads = record.siblings.iter().map(|(_, version)| &version.payload);
-            payloads.map(value_bytes).max().unwrap_or(0)
+            record
+                .siblings
+                .iter()
+                .try_for_each(|(_, version)| check(&version.payload))?;
         }
-        (Conflict::Lww, Record::Lww(record)) => value_bytes(&record.payload),
+        (Conflict::Lww, Record::Lww(record)) => check(&record.payload)?,
         (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
         (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
-    };
-    let limit = u64::from(bucket.value_bytes_max);
-    if payload_bytes_max > limit {
-        return Err(Failure::refused(Cause::ValueTooLarge {
-            limit,
-            actual: payload_bytes_max,
-        }));
     }
+    has_room(bucket, record, None)?;
     let ahead_ms = latest(record).0.saturating_sub(now.0);
     if ahead_ms > CLOCK_AHEAD_MS_MAX {
         let (ahead, most) = (ahead_ms / 1_000, CLOCK_AHEAD_MS_MAX / 1_000);
@@ -252,27 +249,43 @@ fn latest(record: &Record) -> Wall {
     }
 }
 
-/// A record with siblings makes no more of its key than a put may, unless as much is there already.
-fn has_room(bucket: &Bucket, merged: &SiblingsRecord, held: &SiblingsRecord) -> Result<(), Failure> {
+/// A record makes no more of its key than puts may, unless as much is there already.
+fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
+    let too_much = |what: String| {
+        let text = format!("the key would {what}; write it anew where it comes from, and export it again");
+        Err(Failure::refused(Cause::BadRequest(text)))
+    };
+    // Each sibling may have been signed at two homes.
+    let (most, marks) = (
+        REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
+        merged.marks().as_slice().len(),
+    );
+    if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
+        return too_much(format!("remember {marks} requests, and can remember {most}"));
+    }
+    let Some(merged) = merged.as_siblings() else {
+        return Ok(());
+    };
+    let nothing = SiblingsRecord::default();
+    let held = held.and_then(Record::as_siblings).unwrap_or(&nothing);
     let (limit, actual) = (bucket.siblings_max, merged.siblings.len() as u32);
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
+    let (most, bytes) = (bucket.siblings_bytes_max(), merged.value_bytes());
+    if bytes > most.max(held.value_bytes()) {
+        return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));
+    }
     let (most, entries) = (CONTEXT_ENTRIES_MAX + limit as usize, merged.seen.entries());
-    if entries > most && entries > held.seen.entries() {
-        return Err(Failure::refused(Cause::BadRequest(format!(
-            "the context of the key would have {entries} entries, and can have {most}; write the key anew where it comes \
-             from, and export it again"
-        ))));
+    if entries > most.max(held.seen.entries()) {
+        return too_much(format!("have a context of {entries} entries, and can have {most}"));
+    }
+    if merged.seen != held.seen && !token::fits(&merged.seen) {
+        return too_much(format!(
+            "have a context that does not fit into {CONTEXT_TOKEN_CHARS_MAX} characters"
+        ));
     }
     Ok(())
-}
-
-fn value_bytes(payload: &Payload) -> u64 {
-    match payload {
-        Payload::Value(value) => value.data.len() as u64,
-        Payload::Tombstone | Payload::HashHead => 0,
-    }
 }
 
 fn other_kind(bucket: &Bucket, is: &str, other: &str) -> Failure {

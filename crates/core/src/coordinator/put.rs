@@ -20,7 +20,7 @@ use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress, RunsAt};
 use crate::id::NodeId;
 use crate::key::RecordKey;
-use crate::limits::{CONTENT_TYPE_BYTES_MAX, REMINTS_MAX};
+use crate::limits::REMINTS_MAX;
 use crate::message::{Attempt, ReadWant, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Cause, Certainty, Failure, Outcome, Written};
@@ -500,15 +500,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Fai
 /// `ValueTooLarge`, `BadRequest`, or `BadContext` for a context of the other kind of bucket.
 pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
     if let PutAction::Value(value, _) = &command.action {
-        let limit = u64::from(bucket.value_bytes_max);
-        let actual = value.data.len() as u64;
-        if actual > limit {
-            return Err(Failure::refused(Cause::ValueTooLarge { limit, actual }));
-        }
-        if value.content_type.len() > CONTENT_TYPE_BYTES_MAX {
-            let text = format!("the content type is longer than {CONTENT_TYPE_BYTES_MAX} bytes");
-            return Err(Failure::refused(Cause::BadRequest(text)));
-        }
+        validate::value(value, bucket)?;
     }
     match (&command.context, bucket.conflict) {
         (PutContext::Seen(ClientContext::Dots(_)), Conflict::Lww) => Err(Failure::refused(Cause::BadContext(

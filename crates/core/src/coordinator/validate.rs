@@ -5,12 +5,13 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::bucket::{Bucket, Conflict, Mode};
+use crate::causality::Value;
 use crate::command::{Options, Target};
 use crate::coordinator::Meta;
 use crate::id::BucketId;
 use crate::key::RecordKey;
 use crate::keyspace::Want;
-use crate::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::outcome::{Cause, Failure, Outcome};
 use crate::quorum::{Home, Need, QuorumSize, QuorumTooLarge, Tally, Verdict, take_stand_ins};
 use crate::ring::Homes;
@@ -180,6 +181,22 @@ fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
             limit: limit as u64,
             actual: bytes.len() as u64,
         }));
+    }
+    Ok(())
+}
+
+/// A value is within its bucket's limits.
+///
+/// # Errors
+/// `ValueTooLarge`, or `BadRequest` for its content type.
+pub fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
+    let (limit, actual) = (u64::from(bucket.value_bytes_max), value.data.len() as u64);
+    if actual > limit {
+        return Err(Failure::refused(Cause::ValueTooLarge { limit, actual }));
+    }
+    if value.content_type.len() > CONTENT_TYPE_BYTES_MAX {
+        let text = format!("the content type is longer than {CONTENT_TYPE_BYTES_MAX} bytes");
+        return Err(Failure::refused(Cause::BadRequest(text)));
     }
     Ok(())
 }

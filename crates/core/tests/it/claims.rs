@@ -2,16 +2,17 @@
 
 use bytes::Bytes;
 use torc_core::bucket::Bucket;
-use torc_core::causality::{ClientContext, Context, Record};
+use torc_core::causality::{ClientContext, Context, Dot, Payload, Record, RequestMark, token};
 use torc_core::command::{Command, Import, Keys, KeysStart, KeysWant, Options};
-use torc_core::id::{BucketId, Life};
+use torc_core::id::{ActorId, BucketId, ClientRequestId, Life};
 use torc_core::key::RecordKey;
-use torc_core::limits::CLOCK_AHEAD_MS_MAX;
+use torc_core::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_TOKEN_CHARS_MAX};
 use torc_core::outcome::{Cause, Failure, Outcome};
+use torc_core::seal::Seals;
 use torc_core::storage::{BootState, CleanMarker};
 use torc_core::time::{Hlc, Wall};
 
-use crate::cluster::{Cluster, DEFAULT, REDIS, target};
+use crate::cluster::{Cluster, DEFAULT, REDIS, put, target};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -151,4 +152,74 @@ fn a_context_beyond_what_a_home_has_signed_begins_no_rebuild() {
     let found = cluster.get(node, DEFAULT, "k");
     cluster.put(node, DEFAULT, "k", "last", found.context);
     assert_eq!(cluster.get(node, DEFAULT, "k").siblings.len(), 1);
+}
+
+fn refusal(outcome: Outcome) -> Cause {
+    match outcome {
+        Outcome::Failed(failure) => failure.cause,
+        other => panic!("{other:.300?}"),
+    }
+}
+
+/// The 32nd made a record that no frame could hold. It was stored, and its partition could neither move nor be rebuilt.
+#[test]
+fn puts_of_large_values_leave_a_record_that_can_be_sent() {
+    let mut cluster = Cluster::new(3);
+    let (node, value) = (cluster.names[0], "v".repeat(1 << 20));
+    (0..8).for_each(|_| drop(cluster.put(node, DEFAULT, "k", &value, None)));
+    let one_more = cluster.ask(node, put(DEFAULT, "k", &value, None, Options::default()));
+    assert_eq!(refusal(one_more), Cause::TooManySiblings { limit: 8, actual: 9 });
+    let found = cluster.get(node, DEFAULT, "k");
+    cluster.put(node, DEFAULT, "k", &value, found.context);
+}
+
+/// Two such puts made a context whose token was too long to be sent back. Each honest put then added to it.
+#[test]
+fn forged_contexts_leave_a_token_that_nodes_take() {
+    let mut cluster = Cluster::new(3);
+    let node = cluster.names[0];
+    let ClientContext::Dots(seen) = cluster.put(node, DEFAULT, "k", "v", None) else {
+        panic!("a siblings bucket")
+    };
+    let actor = seen.vector()[0].0;
+    for from in [1_000, 4_000] {
+        let dots = (0..700).map(|at| from + 2 * at).map(|counter| Dot { actor, counter });
+        let forged = Some(ClientContext::Dots(Context::from_parts([], dots)));
+        cluster.ask(node, put(DEFAULT, "k", "forged", forged, Options::default()));
+    }
+    let token_chars = |context: &ClientContext| token::encode(context, &Seals::public().of_key("default", b"k")).len();
+    for chars_max in [CONTEXT_TOKEN_CHARS_MAX, CONTEXT_TOKEN_CHARS_MAX, 200] {
+        let context = cluster.get(node, DEFAULT, "k").context.expect("it was written");
+        assert!(token_chars(&context) <= chars_max, "{}", token_chars(&context));
+        cluster.put(node, DEFAULT, "k", "honest", Some(context));
+    }
+}
+
+/// Siblings and entries were counted, and nothing else. Each of these was stored, and then hurt its readers or its homes.
+#[test]
+fn an_import_is_held_to_all_limits_of_a_put() {
+    let mut cluster = Cluster::new(3);
+    cluster.put(cluster.names[0], DEFAULT, "k", "v", None);
+    let Record::Siblings(sound) = exported(&cluster) else {
+        panic!("a record of a siblings bucket")
+    };
+    let (dot, version) = sound.siblings[0].clone();
+    let mut long_token = sound.clone();
+    for birth in u64::MAX - 99..u64::MAX {
+        let (actor, counter) = (ActorId { birth, ..dot.actor }, u64::MAX);
+        long_token.put(&Context::new(), Dot { actor, counter }, version.clone());
+    }
+    let mut long_type = sound.clone();
+    if let Payload::Value(value) = &mut long_type.siblings[0].1.payload {
+        value.content_type = "t".repeat(257).into();
+    }
+    let mut many_marks = sound;
+    for order in 0..400 {
+        let request = (ClientRequestId::parse("id").expect("short"), 1);
+        many_marks.mark(RequestMark::new(Hlc(order), Wall(0), request, dot));
+    }
+    for forged in [long_token, long_type, many_marks] {
+        let cause = refusal(import(&mut cluster, DEFAULT, Record::Siblings(forged)));
+        assert!(matches!(cause, Cause::BadRequest(_)), "{cause:?}");
+    }
 }

@@ -20,7 +20,7 @@ use torc_core::seal::Seal;
 use crate::http::consistent::{self, Access, Awaited, Conditions};
 use crate::http::json;
 use crate::http::names::NodeNames;
-use crate::http::object::Object;
+use crate::http::object::{Capped, NumberOrName, Object};
 use crate::http::percent;
 use crate::http::plan::{content_type_of, context_of, delete_context, needs_agreement, ttl_at};
 use crate::http::problem::{Code, Problem, result_too_large};
@@ -43,9 +43,9 @@ pub(crate) enum Slot {
 #[serde(deny_unknown_fields)]
 struct Body<'a> {
     #[serde(borrow)]
-    operations: Vec<Object<Item<'a>>>,
-    r: Option<Size<'a>>,
-    w: Option<Size<'a>>,
+    operations: Capped<Object<Item<'a>>, BATCH_ITEMS_MAX>,
+    r: Option<NumberOrName>,
+    w: Option<NumberOrName>,
 }
 
 #[derive(Deserialize)]
@@ -78,15 +78,6 @@ enum Op {
     Delete,
 }
 
-/// A quorum as a number or a name.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Size<'a> {
-    Number(u64),
-    #[serde(borrow)]
-    Text(Cow<'a, str>),
-}
-
 /// Reads the body.
 pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     if request.body.len() > BATCH_BYTES_MAX {
@@ -100,9 +91,9 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
             "the body is no batch: {error}; it is {{\"operations\":[{{\"op\":\"put\",\"bucket\":…,\"key\":…,\"value\":…}}]}}"
         ))
     })?;
-    if body.operations.len() > BATCH_ITEMS_MAX {
+    if body.operations.count > BATCH_ITEMS_MAX {
         let text = format!("a batch can have {BATCH_ITEMS_MAX} operations; send them in several");
-        let actual = body.operations.len() as u64;
+        let actual = body.operations.count as u64;
         return Err(Problem::bad_request(text).with_size(BATCH_ITEMS_MAX as u64, Some(actual)));
     }
     let options = Options {
@@ -110,9 +101,9 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
         write: size("w", body.w.as_ref())?,
         ..Options::default()
     };
-    let mut slots = Vec::with_capacity(body.operations.len());
-    let mut commands = Vec::with_capacity(body.operations.len());
-    for Object(item) in &body.operations {
+    let mut slots = Vec::with_capacity(body.operations.count);
+    let mut commands = Vec::with_capacity(body.operations.count);
+    for Object(item) in &body.operations.items {
         slots.push(match command(item, options, request) {
             Ok((command, slot)) => {
                 commands.push(command);
@@ -343,13 +334,11 @@ fn bytes(name: &str, text: &str) -> Result<Bytes, Problem> {
     percent::decode(text).map_err(|error| Problem::bad_request(format!("'{name}': {error}")))
 }
 
-fn size(name: &str, size: Option<&Size<'_>>) -> Result<Option<QuorumSize>, Problem> {
-    let text = match size {
-        None => return Ok(None),
-        Some(Size::Number(number)) => number.to_string(),
-        Some(Size::Text(text)) => text.to_string(),
+fn size(name: &str, size: Option<&NumberOrName>) -> Result<Option<QuorumSize>, Problem> {
+    let Some(NumberOrName(text)) = size else {
+        return Ok(None);
     };
-    QuorumSize::parse(&text).map(Some).ok_or_else(|| {
+    QuorumSize::parse(text).map(Some).ok_or_else(|| {
         let text: String = text.chars().take(64).collect();
         Problem::bad_request(format!(
             "'{name}' is '{text}'; it can be 1 to 9, or one, quorum, all, local_one, local_quorum, each_quorum"

@@ -171,9 +171,11 @@ pub(crate) fn export(bucket: &str, key: &str, query: Query, request: &Request<'_
 pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
     let bucket = request.bucket(bucket)?;
     let options = query.options()?;
-    let record = codec::read(&request.body).map_err(|error| {
+    // More than the core will take, so that it can say what is wrong with a record that is only a little too large.
+    let items_max = 2 * bucket.siblings_max as usize + 500;
+    let record = codec::read_within(&request.body, items_max).map_err(|error| {
         Problem::bad_request(format!(
-            "the body is no record in its stored form: {error}; send one exactly as GET gave it"
+            "the body is no record in its stored form with at most {items_max} siblings, entries and requests: {error}; send one exactly as GET gave it"
         ))
     })?;
     let target = target(&bucket, key, query.sort)?;

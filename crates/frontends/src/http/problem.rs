@@ -3,7 +3,7 @@
 
 use http::StatusCode;
 use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
-use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use torc_core::outcome::{Answered, Cause, Certainty, Failure};
 
 use crate::NO_ROOM;
@@ -305,8 +305,10 @@ impl From<Failure> for Problem {
             Cause::TooManySiblings { limit, actual } => Self::new(
                 Code::TooManySiblings,
                 format!(
-                    "the put would leave {actual} siblings and the bucket allows {limit}; read the key and put with the \
-                     Torc-Context of that answer, which replaces them all"
+                    "the put would leave {actual} siblings, and the key may have {limit} (the bucket's siblings_max, or fewer \
+                     if they have over {} MiB together); read the key and put with the Torc-Context of that answer, which \
+                     replaces them all",
+                    SIBLINGS_BYTES_MAX >> 20
                 ),
             )
             .with_size(u64::from(limit), Some(u64::from(actual))),

@@ -14,7 +14,7 @@ use crate::causality::Record;
 use crate::causality::codec::marks::Form;
 #[cfg(doc)]
 use crate::causality::{LwwRecord, SiblingsRecord};
-use crate::cursor::{Malformed, crc32c};
+use crate::cursor::{Cursor, Malformed, crc32c};
 use crate::key::RecordKey;
 
 mod marks;
@@ -70,6 +70,10 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
 /// # Errors
 /// [`CodecError`]: the record is unknown, which is not the same as absent.
 pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
+    decode_within(bytes, usize::MAX)
+}
+
+fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> {
     let version = *bytes.first().ok_or(CodecError::Malformed)?;
     if !(VERSION..=VERSION_MARKED).contains(&version) {
         return Err(CodecError::BadVersion(version));
@@ -82,10 +86,11 @@ pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
     if crc32c(&bytes[..end]).to_le_bytes() != bytes[end..] {
         return Err(CodecError::BadChecksum);
     }
+    let cursor = Cursor::within(&bytes[..end], items_max);
     Ok(match version {
-        VERSION_MARKED => v3::read(bytes, end)?,
-        VERSION_TIMED => Record::Siblings(v2::read(bytes, end)?),
-        _ => v1::read(bytes, end)?,
+        VERSION_MARKED => v3::read(bytes, cursor)?,
+        VERSION_TIMED => Record::Siblings(v2::read(bytes, cursor)?),
+        _ => v1::read(bytes, cursor)?,
     })
 }
 
@@ -95,7 +100,16 @@ pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
 /// # Errors
 /// As [`decode`].
 pub fn read(bytes: &Bytes) -> Result<Record, CodecError> {
-    Ok(match decode(bytes)? {
+    read_within(bytes, usize::MAX)
+}
+
+/// [`read`] of a record from a client. The work grows with the square of its siblings, entries and marks, so each of these lists may
+/// have `items_max` items.
+///
+/// # Errors
+/// As [`decode`]; a longer list is malformed.
+pub fn read_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> {
+    Ok(match decode_within(bytes, items_max)? {
         Record::Lww(record) => Record::Lww(record.healed()),
         Record::Siblings(record) => Record::Siblings(record.healed()),
     })

@@ -32,9 +32,8 @@ pub(super) fn push_moments(record: &SiblingsRecord, actors: &v1::Actors, out: &m
     }
 }
 
-/// Reads form and body of `bytes[..end]`; the version has been looked at.
-pub(super) fn read(bytes: &Bytes, end: usize) -> Result<SiblingsRecord, Malformed> {
-    let mut cursor = Cursor::new(&bytes[..end]);
+/// Reads form and body; the cursor is at the start of `bytes`, and the version has been looked at.
+pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<SiblingsRecord, Malformed> {
     let _version = cursor.u8()?;
     if cursor.u8()? != SIBLINGS {
         return Err(Malformed);

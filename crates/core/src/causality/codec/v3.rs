@@ -23,9 +23,8 @@ pub(super) fn push(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads form and body of `bytes[..end]`; the version has been looked at.
-pub(super) fn read(bytes: &Bytes, end: usize) -> Result<Record, Malformed> {
-    let mut cursor = Cursor::new(&bytes[..end]);
+/// Reads form and body; the cursor is at the start of `bytes`, and the version has been looked at.
+pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<Record, Malformed> {
     let _version = cursor.u8()?;
     let form = cursor.u8()?;
     if form & v1::LWW != 0 {

@@ -43,6 +43,7 @@ pub const PUT_ERRORS: &[Code] = &[
 pub const IMPORT_ERRORS: &[Code] = &[
     Code::BadRequest,
     Code::NoSuchBucket,
+    Code::TooManySiblings,
     Code::BodyTooLarge,
     Code::ValueTooLarge,
     Code::KeyTooLarge,

@@ -236,3 +236,24 @@ fn values_past_the_bound_of_an_answer_are_left_out_and_their_results_say_so() {
         (&"result_too_large".into(), &5_000.into())
     );
 }
+
+/// All of the body was built in memory before it was judged: 8 MB of brackets in the place of `r` took 500 MB.
+#[test]
+fn nothing_is_kept_of_what_a_batch_may_not_have() {
+    let mut server = Server::new();
+    let item = r#"{"op":"get","bucket":"default","key":"k"},"#;
+    for (body, told) in [
+        (
+            r#"{"operations":[],"r":[[0],[0"#.to_owned(),
+            "expected a number or a name",
+        ),
+        (
+            format!(r#"{{"operations":[{}0]}}"#, item.repeat(1_000)),
+            "can have 1000 operations",
+        ),
+    ] {
+        let reply = server.ask("POST", "/v1/batch", &[], body.as_bytes());
+        let message = String::from_utf8_lossy(&reply.body);
+        assert!(message.contains(told), "{message}");
+    }
+}

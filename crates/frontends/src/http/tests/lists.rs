@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use torc_core::causality::{Dot, Record, codec};
 
 use crate::http::tests::server::{Server, context, error, header, json};
 
@@ -126,4 +127,24 @@ fn what_is_wrong_with_a_listing_is_named() {
         json(&server.get("/v1/kv/default?key=absent"))["items"],
         serde_json::json!([])
     );
+}
+
+/// The record was mended before its siblings were counted. That took time by their square: minutes, on the node's thread.
+#[test]
+fn an_import_with_countless_siblings_is_refused_while_it_is_read() {
+    let mut server = Server::new();
+    server.put("/v1/kv/default/k", b"v");
+    let Ok(Record::Siblings(mut record)) = codec::read(&server.get("/v1/records/default/k").body) else {
+        panic!("a record of a siblings bucket")
+    };
+    let (dot, version) = record.siblings[0].clone();
+    let unseen = (2..3_000).map(|at| Dot { counter: 2 * at, ..dot });
+    record.siblings.extend(unseen.map(|dot| (dot, version.clone())));
+    let reply = server.ask(
+        "PUT",
+        "/v1/records/default/k",
+        &[],
+        &codec::encode(&Record::Siblings(record)),
+    );
+    assert_eq!(error(&reply), (400, "bad_request".into()));
 }
