@@ -153,10 +153,10 @@ pub const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
 pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
 /// Most voters of a Raft group: nine copies, and as many that come before these go.
 pub const RAFT_VOTERS_MAX: usize = 18;
-/// Bytes of entries that a member of a consistent bucket keeps in memory for another that lags. One that lags more copies the records.
+/// Bytes of entries that the consistent buckets of a node keep in memory for members that lag. One that lags more copies the records.
 pub const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
-/// The same on its disk: a small part of a segment of the store.
-pub const GROUP_LOG_DISK_BYTES_MAX: u64 = 4 << 20;
+/// The disk keeps one of so many parts of that: little of a segment of the store, which writes them again with each segment.
+pub const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub const CALLS_MAX: usize = 16_384;
 /// The same for calls that may wait for an element.

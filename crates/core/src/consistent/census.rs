@@ -88,6 +88,12 @@ impl Census {
         longest.map_or(&[], |(status, _)| &status.voters)
     }
 
+    /// True if a node has just said that it leads and lacks records. It serves nobody.
+    pub fn leads_in_vain(&self, node: NodeId, now: Time) -> bool {
+        self.fresh(node, now)
+            .is_some_and(|status| status.is_leading && status.start.is_none())
+    }
+
     fn fresh(&self, node: NodeId, now: Time) -> Option<&Status> {
         let (status, at) = self.heard.get(&node)?;
         (now < at.plus_ms(FRESH_MS)).then_some(status)
@@ -144,13 +150,15 @@ impl Census {
             .iter()
             .max_by_key(|(_, status)| status.last)
             .ok_or(NoRescue::NotNeeded)?;
-        let (seat, best) = all
-            .iter()
-            .filter(|one| is_whole(one.1))
-            .max_by_key(|one| one.1.last)
-            .unwrap_or(longest);
+        // A copy that the longest log does not reach has missed more than a damaged one has lost.
+        let is_recent = |status: &Status| status.last.index >= longest.1.trimmed;
+        let worth = |status: &Status| {
+            let has_records = status.last.index > 0 && !status.is_refilling;
+            (has_records, is_recent(status), is_whole(status), status.last)
+        };
+        let (seat, best) = all.iter().max_by_key(|one| worth(one.1)).unwrap_or(longest);
         let left = all.iter().filter(|(seat, _)| longest.1.voters.contains(seat)).count();
-        if left > longest.1.voters.len() / 2 && is_whole(best) {
+        if left > longest.1.voters.len() / 2 && is_whole(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
         let (after, voters) = (charter.era, vec![*seat]);

@@ -13,7 +13,7 @@ use crate::consistent::say;
 use crate::consistent::talk::{Header, Word};
 use crate::cursor::{Cursor, Malformed};
 use crate::id::{BucketId, GroupId, Token};
-use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_LOG_DISK_BYTES_MAX};
+use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_LOG_DISK_PARTS};
 use crate::map::FastMap;
 use crate::mutants::{Mutant, active};
 use crate::packed::{self, Packed, structs};
@@ -22,14 +22,15 @@ use crate::site::Site;
 use crate::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
 use crate::time::Time;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 /// Committed entries wait so long for their commit, in milliseconds. A record that several of them write is stored once.
 const GATHER_MS: u64 = 10;
 /// After so long they get a sync of their own, if no save has come to share one with.
 const APPLY_MS: u64 = 50;
 /// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
 const APPLY_BYTES: u64 = 256 << 10;
-/// An idle member notes the group's time so often, in milliseconds. If all members restart, ttls end later by that much.
+/// An idle leader logs an entry so often, in milliseconds. With it each member notes the group's time, and one that has missed it
+/// can't be elected with an older time. So a change of leader, or a restart of all, makes ttls end later by about that much at most.
 const NOTE_TIME_MS: u64 = 10_000;
 /// No group gets this old, in milliseconds.
 const TIME_MS_MAX: u64 = 1 << 48;
@@ -43,6 +44,8 @@ pub struct Lack {
     pub next: Bytes,
     /// The copies show entries up to this one. They fit the other records once it is applied.
     pub upto: u64,
+    /// The log began anew, so every record may be old. Otherwise some are damaged, and the rest is sound.
+    pub is_refill: bool,
 }
 
 /// What the head of the log holds.
@@ -57,7 +60,7 @@ struct Notes {
 }
 
 structs! {
-    Lack { start end next upto }
+    Lack { start end next upto is_refill }
     Notes { head seated_in era applied time_ms lack }
 }
 
@@ -312,26 +315,33 @@ impl Journal {
             return self.tell_lack(site);
         }
         self.clock = (time_ms.min(TIME_MS_MAX), site.now.time);
-        self.widen_lack(records::bounds(self.bucket));
+        self.widen_lack(records::bounds(self.bucket), true);
         self.perform(effects, site);
     }
 
     /// These records can't be relied on. The token names the write that makes this durable.
     pub fn begin_lack(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
-        self.widen_lack(range);
+        self.widen_lack(range, false);
         self.tell_lack(site);
         self.write(Awaited::Nothing, &[], site)
     }
 
-    fn widen_lack(&mut self, (start, end): (Bytes, Bytes)) {
+    fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
         let (next, upto) = (start.clone(), 0);
         self.lack = Some(match self.lack.take() {
-            None => Lack { start, end, next, upto },
+            None => Lack {
+                start,
+                end,
+                next,
+                upto,
+                is_refill,
+            },
             Some(old) => Lack {
                 start: start.min(old.start),
                 end: end.max(old.end),
                 next: next.min(old.next),
                 upto: old.upto,
+                is_refill: is_refill || old.is_refill,
             },
         });
     }
@@ -358,7 +368,7 @@ impl Journal {
         } else if self.owes_commit() {
             self.written_at
         } else {
-            self.raft.deadline().min(self.write_at())
+            self.raft.deadline().min(self.write_at()).min(self.note_time_at())
         }
     }
 
@@ -380,7 +390,15 @@ impl Journal {
         } else {
             self.unannounced_since
         };
-        since.plus_ms(APPLY_MS).min(self.written_at.plus_ms(NOTE_TIME_MS))
+        since.plus_ms(APPLY_MS)
+    }
+
+    fn note_time_at(&self) -> Time {
+        if self.raft.may_propose() {
+            self.written_at.plus_ms(NOTE_TIME_MS)
+        } else {
+            Time::NEVER
+        }
     }
 
     /// Does what waits for time.
@@ -389,6 +407,10 @@ impl Journal {
             return;
         }
         self.act(site, |raft, now, out| raft.on_time(now, out));
+        if site.now.time >= self.note_time_at() {
+            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
+            proposed.expect("it may propose");
+        }
         if site.now.time >= self.write_at() {
             self.write(Awaited::Nothing, &[], site);
         }
@@ -485,7 +507,7 @@ impl Journal {
             self.stored
         };
         let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(stored);
-        let (in_memory, on_disk) = (upto(self.bytes_max), upto(self.bytes_max.min(GROUP_LOG_DISK_BYTES_MAX)));
+        let (in_memory, on_disk) = (upto(self.bytes_max), upto(self.bytes_max / GROUP_LOG_DISK_PARTS));
         let on_disk = on_disk.min(self.raft.trimmable());
         if on_disk > self.head.start.at.index
             && let Some(start) = self.raft.start_at(on_disk)

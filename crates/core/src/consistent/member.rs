@@ -60,7 +60,10 @@ impl GroupMember {
             return;
         }
         self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
-        self.journal.bytes_max = settings.log_bytes_max;
+        // A group may keep what the others leave, and an equal share in any case.
+        let (groups, bytes) = settings.logs;
+        let left = (settings.log_bytes_max + self.journal.raft.bytes()).saturating_sub(bytes);
+        self.journal.bytes_max = left.clamp(settings.log_bytes_max / groups.max(1), settings.log_bytes_max);
         if !settings.is_discarding {
             self.copies.go_on(&mut self.journal, site);
         }
@@ -186,6 +189,8 @@ impl GroupMember {
             is_leading: journal.is_leading(),
             voters: raft.voters().to_vec(),
             last: raft.last(),
+            trimmed: raft.trimmed(),
+            is_refilling: journal.lack.as_ref().is_some_and(|lack| lack.is_refill),
             start: raft.start_at(journal.stored()).filter(|_| journal.lack.is_none()),
             time_ms: journal.time_ms(site.now.time),
             dismissed_at: part.filter(|_| is_out && journal.is_leading()).map(|part| part.epoch),

@@ -55,6 +55,8 @@ pub struct Settings {
     pub interpreter: Option<Rc<dyn Interpreter>>,
     /// See [`GROUP_LOG_BYTES_MAX`].
     pub log_bytes_max: u64,
+    /// How many logs the node had at the end of its last turn, and their bytes in memory.
+    logs: (u64, u64),
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is giving up a damaged file. It might remove what is copied meanwhile.
@@ -117,6 +119,7 @@ impl Groups {
             settings: Settings {
                 interpreter: None,
                 log_bytes_max: GROUP_LOG_BYTES_MAX,
+                logs: (0, 0),
                 is_leaving: false,
                 is_discarding: false,
             },
@@ -209,6 +212,8 @@ impl Groups {
             self.with(bucket, site, BucketGroup::end_turn);
         }
         self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
+        let members = self.groups.values().filter_map(|group| group.member.as_ref());
+        self.settings.logs = members.fold((0, 0), |sum, member| (sum.0 + 1, sum.1 + member.journal.raft.bytes()));
     }
 
     /// The node acts on a new ring.

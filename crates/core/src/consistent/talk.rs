@@ -74,6 +74,10 @@ pub struct Status {
     pub voters: Vec<Seat>,
     /// The end of its log.
     pub last: Position,
+    /// Its log has the entries after this one.
+    pub trimmed: u64,
+    /// All its records are being copied anew.
+    pub is_refilling: bool,
     /// Where a copy of its records would begin the log; `None` if it lacks records.
     pub start: Option<Start>,
     /// The group's time.
@@ -152,7 +156,7 @@ structs! {
     Replies { 0 }
     Position { term index }
     Header { era time_ms held shared is_fit is_full }
-    Status { seat era term is_leading voters last start time_ms dismissed_at }
+    Status { seat era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
     Ask { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }
     Pulled { records end at_most }

@@ -1,6 +1,7 @@
 //! What a node shows of its consistent buckets.
 
 use crate::bucket::Mode;
+use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
 use crate::consistent::{Groups, part_of};
 use crate::id::{BucketId, NodeId};
@@ -15,7 +16,7 @@ pub struct GroupView {
     pub is_founded: bool,
     /// The nodes that are to vote.
     pub homes: Vec<NodeId>,
-    /// The leader, if this node knows one and can reach it.
+    /// The leader, if this node knows one that it can reach and that has all records.
     pub leader: Option<NodeId>,
     /// The nodes that vote. One that has lost its disk may be named twice.
     pub voters: Vec<NodeId>,
@@ -94,7 +95,7 @@ impl Groups {
             homes: part_of(bucket, site)
                 .map(|part| part.next_homes().to_vec())
                 .unwrap_or_default(),
-            leader: group.and_then(|group| group.leader(site)).map(|leader| leader.2),
+            leader: group.and_then(|group| serving_leader(group, site)),
             voters: voters.iter().map(|seat| seat.node).collect(),
             copy: member.map(copy_of),
             calls: group.map_or(0, |group| group.calls.len()),
@@ -102,6 +103,15 @@ impl Groups {
             proposals: service.map_or(0, |service| service.proposals),
         }
     }
+}
+
+fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
+    let (_, _, leader) = group.leader(site)?;
+    let lacks = match &group.member {
+        Some(member) if leader == site.id => member.journal.lack.is_some(),
+        Some(_) | None => group.census.leads_in_vain(leader, site.now.time),
+    };
+    (!lacks).then_some(leader)
 }
 
 fn copy_of(GroupMember { journal, .. }: &GroupMember) -> CopyView {

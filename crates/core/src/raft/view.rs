@@ -28,6 +28,12 @@ impl Raft {
         (self.log.changed_at() <= self.commit).then(|| self.log.voters())
     }
 
+    /// The entry before the first one that was not trimmed.
+    #[must_use]
+    pub fn trimmed(&self) -> u64 {
+        self.log.start().at.index
+    }
+
     /// Bytes of the entries after one and up to another.
     #[must_use]
     pub fn bytes_between(&self, after: u64, upto: u64) -> u64 {

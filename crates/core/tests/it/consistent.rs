@@ -1,11 +1,13 @@
 //! Stories of consistent buckets.
 
+use torc_core::bucket::Bucket;
 use torc_core::cluster;
 use torc_core::command::{Call, Command, Options};
 use torc_core::consistent::{CopyView, GroupView, NoRescue};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, RequestId};
 use torc_core::outcome::{Certainty, Outcome};
+use torc_core::ring::Wanted;
 use torc_redis::{Job, Reply};
 
 use crate::cluster::Cluster;
@@ -14,9 +16,13 @@ const STRONG: BucketId = BucketId(3);
 const N1: NodeId = NodeId(1);
 
 fn call(line: &str) -> Command {
+    call_in(STRONG, line)
+}
+
+fn call_in(bucket: BucketId, line: &str) -> Command {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     Command::Call(Call {
-        bucket: STRONG,
+        bucket,
         job: Job::of(&words),
         wait_ms: if line.starts_with("BLPOP") { u64::MAX } else { 0 },
         options: Options::default(),
@@ -57,6 +63,41 @@ impl Cluster {
 
     fn copy(&self, node: NodeId) -> CopyView {
         self.view(node).copy.expect("a member")
+    }
+
+    fn damage_a(&mut self, node: NodeId) {
+        let disk = self.disks.get_mut(&node).expect("a disk");
+        let names = disk.records.keys().filter(|key| key.as_bytes().ends_with(b"a"));
+        disk.damaged = names.cloned().collect();
+        assert!(!disk.damaged.is_empty());
+    }
+
+    /// Three nodes. The last one has missed more than the others' logs keep, and the second is lost for good.
+    fn with_one_good_copy() -> (Self, [NodeId; 2]) {
+        let (mut cluster, [good, lost, behind]) = Self::counting();
+        cluster.nodes.values_mut().for_each(|node| node.set_log_bytes_max(100));
+        cluster.cut(behind);
+        let pairs: String = (0..1_500).map(|key| format!(" {key} v")).collect();
+        for line in [&format!("MSET{pairs}"), "INCR b", "INCR b", "INCR b", "INCR b"] {
+            cluster.call(good, line).expect("a majority is there");
+        }
+        cluster.decide(|_| cluster::Command::Remove(lost));
+        cluster.cut(lost);
+        (cluster, [good, behind])
+    }
+
+    /// Rescues the bucket, and says whose copy goes on.
+    fn rescue(&mut self, at: NodeId) -> NodeId {
+        self.run_for_ms(10_000);
+        self.step(at, Input::LookAtGroups);
+        self.deliver();
+        assert_eq!(self.view(at).leader, None, "nobody serves");
+        let rescue = self.nodes[&at]
+            .bucket_rescue(STRONG)
+            .expect("no copy is whole and recent");
+        self.decide(|_| rescue.command);
+        self.run_for_ms(1_000);
+        rescue.survivor
     }
 
     fn until_equal(&mut self, a: NodeId, b: NodeId) {
@@ -122,14 +163,7 @@ fn a_member_that_has_missed_too_much_copies_the_records_and_keeps_no_deleted_one
 #[test]
 fn a_leader_with_damaged_records_hands_over_and_its_client_sees_no_error() {
     let (mut cluster, [leader, other, _]) = Cluster::counting();
-    let disk = cluster.disks.get_mut(&leader).expect("a disk");
-    disk.damaged = disk
-        .records
-        .keys()
-        .filter(|key| key.as_bytes().ends_with(b"a"))
-        .cloned()
-        .collect();
-    assert!(!disk.damaged.is_empty());
+    cluster.damage_a(leader);
     assert_eq!(cluster.call(other, "INCR a"), Ok(Reply::Integer(2)));
     cluster.until_equal(leader, other);
     assert!(cluster.disks[&leader].damaged.is_empty());
@@ -243,13 +277,7 @@ fn a_leader_that_is_to_leave_does_not_hand_over_to_a_silent_member() {
 #[test]
 fn a_damaged_record_in_the_only_copy_does_not_keep_the_others_from_being_copied() {
     let (mut cluster, [first]) = Cluster::counting();
-    let disk = cluster.disks.get_mut(&first).expect("a disk");
-    disk.damaged = disk
-        .records
-        .keys()
-        .filter(|key| key.as_bytes().ends_with(b"a"))
-        .cloned()
-        .collect();
+    cluster.damage_a(first);
     assert!(matches!(cluster.call(first, "INCR a"), Ok(Reply::Error(_))));
     assert_eq!(cluster.call(first, "INCR b"), Ok(Reply::Integer(1)));
     let second = cluster.join();
@@ -287,4 +315,71 @@ fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
     assert_eq!(waiters.map(|waiter| cluster.is_answered(waiter)), [true, false]);
     cluster.run_in_steps(1, 20);
     assert!(cluster.is_answered(waiters[1]), "the first did not come back");
+}
+
+/// Both logs were level, so the higher id won. The rescue cleared a copy that lacked one record, and kept one that had hardly any.
+#[test]
+fn a_rescue_prefers_a_damaged_copy_to_one_that_is_still_being_filled() {
+    let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
+    cluster.damage_a(good);
+    cluster.bring_back(behind);
+    cluster.run_until(|cluster| !cluster.copy(good).is_whole && !cluster.copy(behind).is_whole);
+    assert_eq!(cluster.rescue(behind), good);
+    assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
+}
+
+/// A majority was there, and one copy was whole. But it could never get the log, so nothing was served and the rescue was refused.
+#[test]
+fn a_rescue_prefers_a_damaged_copy_to_a_whole_one_that_is_far_behind() {
+    let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
+    cluster.damage_a(good);
+    cluster.begin(good, call("GET a"));
+    cluster.run_until(|cluster| !cluster.copy(good).is_whole);
+    cluster.bring_back(behind);
+    assert_eq!(cluster.rescue(behind), good);
+    assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
+}
+
+/// Its log was level, so it could be elected, and the group's time went back by as long as it had been down.
+#[test]
+fn a_member_that_was_away_from_an_idle_group_lacks_an_entry() {
+    let (mut cluster, [leader, away, _]) = Cluster::counting();
+    cluster.cut(away);
+    cluster.run_for_ms(11_000);
+    assert!(cluster.copy(away).last < cluster.copy(leader).committed);
+}
+
+/// Each bucket kept 64 MiB for a node that was down, and there may be 256 buckets.
+#[test]
+fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
+    const BYTES_MAX: u64 = 20_000;
+    let (mut cluster, [node, _, away]) = Cluster::counting();
+    let strong = cluster.ring().catalog().bucket(STRONG).expect("it is there").clone();
+    for number in 1..=5 {
+        let mut bucket = Bucket::clone(&strong);
+        bucket.name = format!("more{number}").into();
+        cluster.decide(|expected| cluster::Command::Create {
+            expected,
+            wanted: Wanted::Copies(3),
+            bucket,
+            homes: Vec::new(),
+        });
+    }
+    let write = |cluster: &mut Cluster| {
+        for group in cluster.nodes[&node].groups() {
+            let set = call_in(group.bucket, &format!("SET k {}", "v".repeat(1_000)));
+            reply(cluster.ask(node, set)).expect("a majority is there");
+        }
+    };
+    write(&mut cluster);
+    cluster
+        .nodes
+        .values_mut()
+        .for_each(|node| node.set_log_bytes_max(BYTES_MAX));
+    cluster.cut(away);
+    (0..30).for_each(|_| write(&mut cluster));
+    cluster.run_for_ms(11_000);
+    let copies = cluster.nodes[&node].groups().into_iter().filter_map(|group| group.copy);
+    let bytes: u64 = copies.map(|copy| copy.log_bytes).sum();
+    assert!((BYTES_MAX / 2..2 * BYTES_MAX).contains(&bytes), "{bytes}");
 }

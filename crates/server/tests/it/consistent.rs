@@ -179,6 +179,25 @@ fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
     assert_eq!(cluster[3].get(COUNTER).text(), count.to_string());
 }
 
+/// All nodes answered, so the cluster group seemed able to decide. The rescue left it out, and failed.
+#[test]
+fn one_rescue_is_enough_when_two_of_three_nodes_are_back_with_empty_disks() {
+    let mut cluster = start(3);
+    cluster[2].ask("PUT", COUNTER, &[], b"7").expect(204);
+    roles(&cluster);
+    (0..2).for_each(|at| cluster[at].kill());
+    for at in 0..2 {
+        std::fs::remove_dir_all(&cluster[at].dir).expect("a directory of this test");
+        cluster[at].start();
+    }
+    eventually("all answer, and nobody leads", SOON, || {
+        let seen = cluster[2].json("/v1/cluster");
+        seen["leader"].is_null() && seen["groups"][0]["leader"].is_null() && seen["groups"][0]["missing"] == json!([])
+    });
+    assert!(run(&cluster, 2, "cluster rescue --yes").contains("the copy of n3"));
+    eventually("the bucket serves", SOON, || cluster[2].get(COUNTER).text() == "7");
+}
+
 #[test]
 fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     let cluster = start(1);

@@ -23,7 +23,11 @@ const CENSUS_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
 pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
-    let is_clear = |node: &Node| node.rescue_plan().is_ok() || node.survey().can_decide();
+    let is_clear = |node: &Node| {
+        // Voters that have lost their disks answer too. So a voter waits until it knows a leader, or that there is none.
+        let (survey, knows_leader) = (node.survey(), node.group().leader().is_some());
+        node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
+    };
     until(shell, LEADERLESS_TIME_MAX, is_clear).await;
     let stopped = stopped_buckets(shell).await;
     let (lost, ring) = (shell.engine.borrow().node().rescue_plan(), shell.common.ring());
