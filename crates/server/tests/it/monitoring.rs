@@ -9,12 +9,18 @@ use crate::harness::Cluster;
 const ALERTS: &str = include_str!("../../../../docs/monitoring/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../../docs/monitoring/dashboard.json");
 
-/// What can be asked for, by name, with the labels that its series have.
+/// What can be asked for, by name, with the labels that its series have. What is said twice fails: Prometheus refuses such a text.
 fn metrics_of(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let (mut families, mut series) = (BTreeSet::new(), BTreeSet::new());
     for line in text.lines() {
+        if !line.starts_with('#') {
+            let (name_and_labels, _) = line.rsplit_once(' ').expect("a series and its value");
+            assert!(series.insert(name_and_labels), "{name_and_labels} has two values");
+        }
         if let Some(family) = line.strip_prefix("# TYPE ") {
             let (name, kind) = family.split_once(' ').expect("a name and a kind");
+            assert!(families.insert(name), "{name} has two TYPE lines");
             let endings: &[&str] = match kind {
                 "counter" if !name.ends_with("_total") => panic!("{name} counts and does not end so"),
                 "counter" | "gauge" => &[""],
@@ -134,4 +140,13 @@ fn a_name_that_no_node_has_and_a_label_that_no_series_has_are_seen() {
     let names: Vec<&str> = used.iter().map(|used| used.0.as_str()).collect();
     assert_eq!(names, ["torc_a_total", "torc_b"]);
     assert_eq!(used[0].1, ["x", "y"]);
+}
+
+/// Two parts of the node each told of the ring's epoch, and no test minded.
+#[test]
+fn a_family_or_a_series_that_comes_twice_is_seen() {
+    let is_refused = |text: &str| std::panic::catch_unwind(|| metrics_of(text)).is_err();
+    assert!(is_refused("# TYPE a gauge\n# TYPE a gauge\n"));
+    assert!(is_refused("# TYPE a gauge\na{x=\"1\"} 1\na{x=\"1\"} 2\n"));
+    assert!(!is_refused("# TYPE a gauge\na{x=\"1\"} 1\na{x=\"2\"} 1\n"));
 }

@@ -1,0 +1,237 @@
+//! Metrics of the work that keeps copies whole and equal, a function for each kind.
+
+use torc_core::background::{Pace, Work};
+use torc_core::node::Node;
+use torc_core::time::Time;
+
+use crate::shell::exposition::Exposition;
+
+pub(super) fn background(node: &Node, now: Time, exposition: &mut Exposition) {
+    hints(node, exposition);
+    anti_entropy(node, exposition);
+    scrub(node, exposition);
+    reaping(node, now, exposition);
+    rebuilds(node, exposition);
+    paces(node, exposition);
+}
+
+fn hints(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    for (name, help, value) in [
+        (
+            "torc_hints_kept",
+            "Records taken to keep them for a home that was away",
+            stats.hints_kept,
+        ),
+        (
+            "torc_hints_signed",
+            "Puts signed here in the place of a home, since no home could",
+            stats.hints_signed,
+        ),
+        (
+            "torc_hints_refused",
+            "Writes that this node had no room to keep for a home",
+            stats.hints_refused,
+        ),
+        (
+            "torc_hints_dropped",
+            "Records kept for homes that were dropped because they were on an older disk",
+            stats.hints_dropped,
+        ),
+        (
+            "torc_hints_delivered",
+            "Records delivered to the home that they were kept for",
+            node.hints().delivered(),
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "torc_hints_pending",
+            "Records kept for homes that have not taken them yet",
+            node.hints().pending() as f64,
+        ),
+        (
+            "torc_hints_bytes",
+            "Bytes of the records kept for homes",
+            node.hints().bytes() as f64,
+        ),
+    ] {
+        exposition.gauge(name, help, value);
+    }
+}
+
+fn anti_entropy(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    let entropy = node.entropy();
+    for (name, help, value) in [
+        (
+            "torc_anti_entropy_exchanges",
+            "Comparisons with other homes, whole or broken off",
+            stats.entropy_exchanges,
+        ),
+        (
+            "torc_anti_entropy_keys_repaired",
+            "Records found to differ and merged, here or at the other home",
+            stats.entropy_keys_repaired,
+        ),
+        (
+            "torc_anti_entropy_bytes",
+            "Bytes sent and read by comparisons that this node began",
+            stats.entropy_bytes,
+        ),
+        (
+            "torc_anti_entropy_records_counted",
+            "Records read to count trees",
+            stats.entropy_records_counted,
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "torc_anti_entropy_dirty_ranges",
+            "Partitions known to differ from another home's",
+            entropy.dirty_ranges as f64,
+        ),
+        (
+            "torc_anti_entropy_trees_uncounted",
+            "Trees that are being counted and not compared meanwhile",
+            (entropy.trees - entropy.trees_counted) as f64,
+        ),
+    ] {
+        exposition.gauge(name, help, value);
+    }
+}
+
+fn scrub(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    let scrub = node.scrub();
+    for (name, help, value) in [
+        (
+            "torc_damaged_records",
+            "Damaged records found, each once until it is mended",
+            stats.damaged_records,
+        ),
+        (
+            "torc_mended_records",
+            "Damaged records replaced by what the other homes hold",
+            stats.mended_records,
+        ),
+        (
+            "torc_lost_records",
+            "Damaged records of which there was no other copy, overwritten by a client",
+            stats.lost_records,
+        ),
+        (
+            "torc_discarded_files",
+            "Damaged files of the store that were given up and rebuilt",
+            stats.discarded_files,
+        ),
+        ("torc_scrubbed_bytes", "Bytes read by scrubs", stats.scrubbed_bytes),
+        (
+            "torc_scrubbed_records",
+            "Records verified by scrubs",
+            stats.scrubbed_records,
+        ),
+        ("torc_scrubs", "Whole scrubs", stats.scrubs),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "torc_damaged_records_unmended",
+            "Damaged records that are known and not mended yet",
+            node.damaged_records() as f64,
+        ),
+        (
+            "torc_scrub_running",
+            "1 while everything on disk is being read and verified",
+            f64::from(u8::from(scrub.is_running)),
+        ),
+        (
+            "torc_scrub_ended_timestamp_seconds",
+            "When everything on disk was verified last; 0 if never",
+            scrub.ended.map_or(0.0, |ended| ended.0 as f64 / 1e3),
+        ),
+    ] {
+        exposition.gauge(name, help, value);
+    }
+}
+
+fn reaping(node: &Node, now: Time, exposition: &mut Exposition) {
+    let stats = node.stats();
+    let reaping = node.reaping();
+    let blocked_us = reaping.blocks.iter().map(|block| now.0.saturating_sub(block.2.0)).max();
+    let blocked_s = blocked_us.unwrap_or(0) as f64 / 1e6;
+    for (name, help, value) in [
+        (
+            "torc_reaped_records",
+            "Deleted and expired records forgotten here, because all homes had agreed",
+            stats.reaped_records,
+        ),
+        (
+            "torc_quarantined_records",
+            "Records removed because this disk was older than what the other homes had forgotten",
+            stats.quarantined_records,
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "torc_reaping_waiting_records",
+            "Dead records found and on their way to be forgotten",
+            reaping.records as f64,
+        ),
+        (
+            "torc_reaping_blocked_seconds",
+            "How long the longest of those who keep dead records from being forgotten has been in the way; 0 if nobody is",
+            blocked_s,
+        ),
+    ] {
+        exposition.gauge(name, help, value);
+    }
+}
+
+fn rebuilds(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    exposition.counter(
+        "torc_rebuilt_records",
+        "Records taken from peers to complete a copy",
+        stats.rebuilt_records,
+    );
+    let rebuilding = node.rebuilding().into_iter().map(|(bucket, share)| {
+        let bucket = node.catalog().bucket(bucket);
+        let name = bucket.map_or_else(String::new, |bucket| bucket.name.to_string());
+        (vec![("bucket", name)], share)
+    });
+    exposition.gauges(
+        "torc_rebuild_progress_ratio",
+        "Share of a bucket's copy that is rebuilt; no series if all are complete",
+        rebuilding.collect(),
+    );
+}
+
+fn paces(node: &Node, exposition: &mut Exposition) {
+    let works = |value: fn(&Pace) -> f64| {
+        let of = move |work: Work| {
+            (
+                vec![("work", work.name().to_owned())],
+                value(node.background().pace(work)),
+            )
+        };
+        Work::ALL.map(of).into_iter().collect::<Vec<_>>()
+    };
+    exposition.gauges(
+        "torc_background_paused",
+        "1 if an operator has paused this background work",
+        works(|pace| f64::from(u8::from(pace.paused))),
+    );
+    exposition.gauges(
+        "torc_background_limit_bytes_per_second",
+        "The bound of this background work",
+        works(|pace| pace.bytes_per_second as f64),
+    );
+}

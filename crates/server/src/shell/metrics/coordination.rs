@@ -1,0 +1,113 @@
+//! Metrics of the requests that the core coordinates, and of the node as a whole.
+
+use torc_core::node::Node;
+
+use crate::shell::exposition::Exposition;
+
+pub(super) fn coordination(node: &Node, exposition: &mut Exposition) {
+    operations(node, exposition);
+    contexts(node, exposition);
+    standing(node, exposition);
+}
+
+fn operations(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    for (name, help, value) in [
+        ("torc_core_requests", "Requests that the core began", stats.requests),
+        (
+            "torc_busy",
+            "Requests turned away because too many were in flight",
+            stats.busy,
+        ),
+        ("torc_commits", "Commits asked of the store", stats.commits),
+        (
+            "torc_read_repairs",
+            "Homes that a read found behind and mended",
+            stats.read_repairs,
+        ),
+        (
+            "torc_write_backs",
+            "Strict reads that wrote back before they answered",
+            stats.write_backs,
+        ),
+        (
+            "torc_remints",
+            "Writes signed anew above a stamp that they had not seen",
+            stats.remints,
+        ),
+        (
+            "torc_updates_carried",
+            "Updates that shared the read and the sync of another of the same key",
+            stats.updates_carried,
+        ),
+        ("torc_forwards", "Commands sent to a home", stats.forwards),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    exposition.gauge(
+        "torc_operations_in_flight",
+        "Operations that this node coordinates",
+        node.operations_in_flight() as f64,
+    );
+}
+
+fn contexts(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    for (name, help, value) in [
+        (
+            "torc_context_entries_pruned",
+            "Entries dropped from contexts that had grown too long: what they had replaced may come back",
+            stats.context_entries_pruned,
+        ),
+        (
+            "torc_folded_contexts",
+            "Contexts rid of the entries of lives that are over, because all homes had agreed to",
+            stats.folded_contexts,
+        ),
+        (
+            "torc_contexts_over_limit",
+            "Puts that left a context above its bound",
+            stats.contexts_over_limit,
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    exposition.gauge(
+        "torc_context_entries_max",
+        "The largest context that a put left",
+        stats.context_entries_max as f64,
+    );
+}
+
+/// How this node stands with its peers.
+fn standing(node: &Node, exposition: &mut Exposition) {
+    let stats = node.stats();
+    for (name, help, value) in [
+        (
+            "torc_refused_messages",
+            "Messages of peers that were refused",
+            stats.refusals,
+        ),
+        (
+            "torc_wrong_epoch_messages",
+            "Messages of peers whose ring differs",
+            stats.wrong_epoch,
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
+    for (name, help, value) in [
+        (
+            "torc_ready",
+            "1 if this node can be relied on",
+            f64::from(u8::from(node.readiness().is_ok())),
+        ),
+        (
+            "torc_clock_skew_seconds",
+            "This node's clock against the median of its peers",
+            node.clock_skew_ms() as f64 / 1e3,
+        ),
+    ] {
+        exposition.gauge(name, help, value);
+    }
+}
