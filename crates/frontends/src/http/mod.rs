@@ -43,6 +43,7 @@ pub use openapi::document as openapi_document;
 pub use origin::refuse_foreign;
 pub use percent::{BadEscape, decode as percent_decode, encode as percent_encode, encode_into as percent_encode_into};
 pub use problem::{Code, Problem};
+pub use query::Parameter;
 pub use raw::{RawRequest, parse as parse_raw};
 pub use rendering::Rendering;
 pub use reply::{HttpReply, names as header_names};

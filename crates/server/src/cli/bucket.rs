@@ -7,10 +7,11 @@ use comfy_table::{Table, TableStyle};
 use http::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
+use torc_core::limits::REPLICAS_MAX;
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
-use super::{Session, cluster, percent, print_line};
+use super::{Session, cluster, percent, print_line, values};
 
 /// `torc bucket`.
 #[derive(Debug, Subcommand)]
@@ -41,16 +42,16 @@ pub struct Settings {
     /// The bucket's name: 1 to 64 of a-z, 0-9, _ and -
     name: String,
     /// Copies of each record [new buckets: 3]
-    #[arg(long)]
+    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
     n: Option<u8>,
     /// Copies by data centre, such as dc1=2,dc2=1 [new buckets: spread]
     #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
     placement: Option<Value>,
     /// Answers that a read waits for: 1 to 9, one, quorum, all, local_one, local_quorum, each_quorum [new buckets: quorum]
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     r: Option<String>,
     /// Answers that a write waits for [new buckets: quorum]
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     w: Option<String>,
     /// Time to live of writes that name none [new buckets: none]
     #[arg(long, value_name = "SECONDS|none", value_parser = ttl)]
@@ -94,11 +95,11 @@ fn placement(text: &str) -> Result<Value, String> {
     Ok(json!(by_dc))
 }
 
-fn ttl(text: &str) -> Result<Value, std::num::ParseIntError> {
+fn ttl(text: &str) -> Result<Value, String> {
     if text == "none" {
         Ok(Value::Null)
     } else {
-        text.parse::<u64>().map(Value::from)
+        values::ttl(text).map(Value::from)
     }
 }
 

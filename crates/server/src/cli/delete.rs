@@ -6,7 +6,7 @@ use http::Method;
 
 use super::failure::{Failure, Intent};
 use super::put::{Before, etag, report};
-use super::{Session, Sureness, percent, record_path};
+use super::{Session, Sureness, percent, record_path, values};
 
 /// `torc delete`.
 #[derive(Debug, Args)]
@@ -22,7 +22,7 @@ pub struct DeleteArgs {
     #[command(flatten)]
     pub before: Before,
     /// Answers to wait for: a number or a name such as quorum
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
     /// Delete exactly what this context has seen [default: what the key holds now]
     #[arg(long, conflicts_with = "blind")]

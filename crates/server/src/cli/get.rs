@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::Value;
 
 use super::failure::{Failure, Intent};
-use super::{Session, Sureness, percent, print_line, record_path};
+use super::{Session, Sureness, percent, print_line, record_path, values};
 
 /// `torc get`.
 #[derive(Debug, Args)]
@@ -21,10 +21,10 @@ pub struct GetArgs {
     #[arg(long)]
     pub sort_key: Option<String>,
     /// Answers to wait for: a number or a name such as quorum
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     pub r: Option<String>,
-    /// eventual, quorum or strong
-    #[arg(long, conflicts_with = "r")]
+    /// The same by what it promises
+    #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
     #[command(flatten)]
     pub sureness: Sureness,

@@ -17,7 +17,7 @@ use super::export::file_of;
 use super::failure::{Failure, Intent};
 use super::pieces::Pieces;
 use super::progress::Progress;
-use super::{Session, percent, print_line};
+use super::{Session, percent, print_line, values};
 
 /// One connection takes so many records at a time, or so many bytes.
 const LINES_MAX: usize = 250;
@@ -35,7 +35,7 @@ pub struct ImportArgs {
     #[arg(long, value_name = "DIR")]
     pub all: Option<PathBuf>,
     /// Answers to wait for: a number or a name such as quorum
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
 }
 

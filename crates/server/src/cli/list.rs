@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use torc_frontends::http::percent_decode;
 
 use super::failure::Failure;
-use super::{Session, Sureness, percent, print_bytes, print_line};
+use super::{Session, Sureness, percent, print_bytes, print_line, values};
 
 const PAGE_ITEMS: u64 = 1_000;
 
@@ -28,10 +28,10 @@ pub struct ListArgs {
     #[arg(long)]
     pub limit: Option<u64>,
     /// Answers to wait for: a number or a name such as quorum
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     pub r: Option<String>,
-    /// eventual, quorum or strong
-    #[arg(long, conflicts_with = "r")]
+    /// The same by what it promises
+    #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
     #[command(flatten)]
     pub sureness: Sureness,

@@ -21,6 +21,7 @@ mod pieces;
 mod progress;
 mod put;
 mod status;
+mod values;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -29,6 +30,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::Value;
+use torc_core::limits::TIMEOUT_MS_MAX;
 
 pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};
@@ -226,7 +228,7 @@ pub struct Sureness {
     pub strict: bool,
 
     /// How long to wait, in milliseconds
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u32).range(1..=i64::from(TIMEOUT_MS_MAX)))]
     pub timeout_ms: Option<u32>,
 }
 

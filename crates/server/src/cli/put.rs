@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::json;
 
 use super::failure::{Failure, Intent};
-use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path};
+use super::{Answer, Session, Sureness, bucket, percent, print_line, record_path, values};
 
 /// `torc put`.
 #[derive(Debug, Args)]
@@ -27,10 +27,10 @@ pub struct PutArgs {
     #[command(flatten)]
     pub before: Before,
     /// Answers to wait for: a number or a name such as quorum
-    #[arg(long)]
+    #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
     /// Seconds until the value expires
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "SECONDS", value_parser = values::ttl)]
     pub ttl: Option<u64>,
     /// What the value is
     #[arg(long, value_name = "TYPE")]
@@ -110,10 +110,10 @@ pub fn etag(text: &str) -> Result<String, std::num::ParseIntError> {
 #[derive(Debug, Args)]
 pub struct Before {
     /// Answers that the read of what the key holds now waits for: a number or a name such as quorum
-    #[arg(long, conflicts_with = "seen")]
+    #[arg(long, conflicts_with = "seen", value_parser = values::quorum)]
     r: Option<String>,
-    /// The same: eventual, quorum or strong
-    #[arg(long, conflicts_with_all = ["seen", "r"])]
+    /// The same by what it promises
+    #[arg(long, conflicts_with_all = ["seen", "r"], value_parser = values::CONSISTENCIES)]
     consistency: Option<String>,
 }
 

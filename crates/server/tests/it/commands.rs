@@ -156,6 +156,22 @@ fn exit_codes_tell_refused_from_wrong_usage_from_unknown() {
     assert_eq!(code(&["get", "default"]), Some(2));
     assert_eq!(code(&["dev", "--nodes", "0"]), Some(2));
     assert_eq!(code(&["dev", "--nodes", "65"]), Some(2));
+    // The node refused these, which looked like a failure that may pass.
+    for line in [
+        "get default k --r banana",
+        "get default k --consistency banana",
+        "get default k --timeout-ms 0",
+        "put default k v --ttl 0",
+        "put default k v --w 0",
+        "delete default k --r banana",
+        "list default --consistency banana",
+        "import default --w banana",
+        "bucket set default --w banana",
+        "bucket set default --ttl 0",
+        "bucket create none --n 0",
+    ] {
+        assert_eq!(code(&Vec::from_iter(line.split(' '))), Some(2), "{line}");
+    }
     assert_eq!(code(&["get", "no-such-bucket", "k"]), Some(1));
     assert_eq!(code(&["put", "default", "k", "v", "--if-absent"]), Some(1));
     assert_eq!(code(&["cluster", "wait"]), Some(0));
