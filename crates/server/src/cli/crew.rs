@@ -79,6 +79,12 @@ impl<J: Send + 'static, R: Send + 'static> Crew<J, R> {
         Ok(())
     }
 
+    /// Throws away all that is under way. Fails if a signal has come, even while nothing was.
+    pub fn discard(&mut self) -> Result<(), Failure> {
+        self.take_all(|_| Ok(()))?;
+        self.results.try_recv().map_or(Ok(()), |result| result.map(drop))
+    }
+
     /// From now on a signal that asks this program to end is a failure, so that it can clean up.
     pub fn fail_on_signals(&self) -> std::io::Result<()> {
         use tokio::signal::unix::{SignalKind, signal};

@@ -14,12 +14,13 @@ use serde_json::json;
 use torc_core::causality::{Payload, Record, codec};
 use torc_redis::Piece;
 
+use super::bucket::shown;
 use super::crew::Crew;
 use super::failure::{Failure, Intent};
 use super::output::Output;
 use super::pieces::Pieces;
 use super::progress::Progress;
-use super::{Session, percent, print_line};
+use super::{Session, percent, print_line, values};
 
 /// Records that one request asks for.
 const PAGE_ITEMS: usize = 1_000;
@@ -36,6 +37,9 @@ pub struct ExportArgs {
     /// Export every bucket, each into a file of its name in this directory
     #[arg(long, value_name = "DIR")]
     pub all: Option<PathBuf>,
+    /// Homes to read of each record. Fewer than a quorum may miss writes and deletions; a consistent bucket always needs its majority
+    #[arg(long, default_value = "quorum", value_parser = values::quorum)]
+    pub r: String,
 }
 
 /// What `/v1/records/{bucket}` answers.
@@ -70,35 +74,75 @@ struct Line<'a> {
 
 /// Records of a bucket, to be written as lines.
 struct Part {
-    bucket: usize,
     items: Vec<Item>,
     is_consistent: bool,
 }
 
 /// Lines for a bucket's file.
 struct Lines {
-    bucket: usize,
     text: Vec<u8>,
     records: u64,
 }
 
-/// Reads the records page by page, while several threads make lines of what has come. Keys written meanwhile may or may not
-/// be in it.
+/// The threads that make lines. Their only failure of their own is a signal.
+type Scribes = Crew<Part, Result<Lines, Failure>>;
+
+/// Reads one bucket after another. One that can't be read does not keep the others from being exported.
 pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
-    let (buckets, mut outputs) = outputs(args, session)?;
-    let mut progress = Progress::new("exported", None);
-    let mut crew = Crew::start(session, |_, part| lines(&part))?;
-    if args.output.is_some() || args.all.is_some() {
-        crew.fail_on_signals().map_err(unwritable)?;
+    let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
+    let mut scribes = Crew::start(session, |_, part| Ok(lines(&part)))?;
+    let has_files = args.output.is_some() || args.all.is_some();
+    for (at, (bucket, path)) in targets(args, session)?.into_iter().enumerate() {
+        let output = path.map_or_else(|| Ok(Output::stdout()), |path| Output::create(&path));
+        let mut output = output.map_err(unwritable)?;
+        if has_files && at == 0 {
+            scribes.fail_on_signals().map_err(unwritable)?;
+        }
+        let write = |lines: Result<Lines, Failure>| {
+            let lines = lines?;
+            progress.add(lines.records, 0);
+            output.write(&lines.text).map_err(unwritable)
+        };
+        match copy(&bucket, &args.r, session, &mut scribes, write) {
+            Ok(()) => output.finish().map_err(unwritable)?,
+            Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
+            Err(why) => {
+                scribes.discard()?;
+                missing.push((bucket, why));
+            }
+        }
     }
-    let mut write = |lines: Lines| {
-        progress.add(lines.records, 0);
-        outputs[lines.bucket].write(&lines.text).map_err(unwritable)
-    };
-    for (bucket, name) in buckets.iter().enumerate() {
-        let is_consistent = session.group_of(name)?.is_some();
-        let (mut last_key, mut pieces) = (String::new(), Pieces::default());
-        each_page(name, session, |mut items| {
+    if !missing.is_empty() {
+        return Err(incomplete(&missing, args));
+    }
+    let records = progress.finish(session.json);
+    if session.json {
+        let summary = json!({ "records": records }).to_string();
+        // Standard output is the export unless a file is.
+        if has_files {
+            print_line(&summary);
+        } else {
+            eprintln!("{summary}");
+        }
+    }
+    Ok(())
+}
+
+/// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may not be in it.
+fn copy(
+    bucket: &str,
+    r: &str,
+    session: &mut Session,
+    scribes: &mut Scribes,
+    mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let is_consistent = session.group_of(bucket)?.is_some();
+    let (mut last_key, mut pieces) = (String::new(), Pieces::default());
+    each_page(
+        bucket,
+        if is_consistent { "quorum" } else { r },
+        session,
+        |mut items| {
             if is_consistent {
                 // Only the last key of a page can go on, and it does so at the start of the next page.
                 for item in items.first().into_iter().chain(items.iter().skip(1).next_back()) {
@@ -116,52 +160,65 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
                     std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
                 });
             }
-            let part = Part {
-                bucket,
-                items,
-                is_consistent,
-            };
-            crew.ask(part)?.map_or(Ok(()), &mut write)?;
+            scribes.ask(Part { items, is_consistent })?.map_or(Ok(()), &mut write)?;
             // The pieces of a key must keep their order.
             if is_consistent {
-                crew.take_all(&mut write)?;
+                scribes.take_all(&mut write)?;
             }
             Ok(())
-        })?;
-        for key in pieces.unfinished() {
-            eprintln!("torc: {name}/{key} went away while its pieces were read: an import will leave it out");
-        }
+        },
+    )
+    .map_err(|why| in_own_words(why, is_consistent))?;
+    for key in pieces.unfinished() {
+        eprintln!("torc: {bucket}/{key} went away while its pieces were read: an import will leave it out");
     }
-    crew.take_all(write)?;
-    for output in outputs {
-        output.finish().map_err(unwritable)?;
-    }
-    let records = progress.finish(session.json);
-    if session.json {
-        let summary = json!({ "records": records }).to_string();
-        // Standard output is the export unless a file is.
-        if args.output.is_some() || args.all.is_some() {
-            print_line(&summary);
+    scribes.take_all(write)
+}
+
+/// A node that lacks answers advises options of other commands.
+fn in_own_words(mut why: Failure, is_consistent: bool) -> Failure {
+    if let (Some(needed), Some(answered)) = (why.error["needed"].as_u64(), why.error["answered"].as_u64()) {
+        let or_less = if is_consistent || answered == 0 {
+            String::new()
         } else {
-            eprintln!("{summary}");
-        }
+            format!(", or try --r {answered}, which may miss writes")
+        };
+        why.error["message"] =
+            format!("{needed} of its homes must answer, and {answered} did; start the nodes that are down{or_less}")
+                .into();
     }
-    Ok(())
+    why
+}
+
+/// One failure that names each bucket with its reason. It has the code of the first.
+fn incomplete(missing: &[(String, Failure)], args: &ExportArgs) -> Failure {
+    let told = missing
+        .iter()
+        .map(|(bucket, why)| format!("bucket '{bucket}' is not exported: {}", shown(&why.error["message"])));
+    let rest = args
+        .all
+        .as_ref()
+        .map(|_| "older files of these stay, and all other buckets are exported".to_owned());
+    let message = Vec::from_iter(told.chain(rest)).join("; ");
+    let mut failure = Failure::local(&shown(&missing[0].1.error["error"]), message);
+    failure.error["buckets"] = missing.iter().map(|(bucket, _)| bucket.as_str()).collect();
+    failure
 }
 
 fn each_page(
     bucket: &str,
+    r: &str,
     session: &mut Session,
     mut take: impl FnMut(Vec<Item>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
     loop {
-        // Of more than half of the homes, as they hold it: less could be an old state.
+        // Strictly, so that it shows no state that a later read could miss. With fewer answers that would need more homes.
         let query = percent::query(&[
             ("start", start),
             ("limit", Some(PAGE_ITEMS.to_string())),
-            ("r", Some("quorum".to_owned())),
-            ("strict", Some("true".to_owned())),
+            ("r", Some(r.to_owned())),
+            ("strict", (r == "quorum").then(|| "true".to_owned())),
         ]);
         let page = session.patiently(|session| page(session, &format!("/v1/records/{bucket}{query}")))?;
         take(page.items)?;
@@ -177,20 +234,16 @@ fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
     serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
 }
 
-/// The buckets to read, and where each goes.
-fn outputs(args: &ExportArgs, session: &mut Session) -> Result<(Vec<String>, Vec<Output>), Failure> {
-    if let Some(dir) = &args.all {
-        let buckets = session.buckets()?;
-        std::fs::create_dir_all(dir).map_err(unwritable)?;
-        let outputs = buckets.iter().map(|bucket| Output::create(&file_of(dir, bucket)));
-        let outputs = outputs.collect::<io::Result<_>>().map_err(unwritable)?;
-        return Ok((buckets, outputs));
-    }
-    let output = match &args.output {
-        Some(path) => Output::create(path).map_err(unwritable)?,
-        None => Output::stdout(),
+/// The buckets to read, each with its file, or with none for standard output.
+fn targets(args: &ExportArgs, session: &mut Session) -> Result<Vec<(String, Option<PathBuf>)>, Failure> {
+    let Some(dir) = &args.all else {
+        return Ok(vec![(args.bucket.clone().unwrap_or_default(), args.output.clone())]);
     };
-    Ok((args.bucket.iter().cloned().collect(), vec![output]))
+    let buckets = session.buckets()?.into_iter();
+    std::fs::create_dir_all(dir).map_err(unwritable)?;
+    Ok(buckets
+        .map(|bucket| (bucket.clone(), Some(file_of(dir, &bucket))))
+        .collect())
 }
 
 /// The file of a bucket in a directory that holds all.
@@ -207,7 +260,6 @@ fn lines(part: &Part) -> Result<Lines, Failure> {
         text.push(b'\n');
     }
     Ok(Lines {
-        bucket: part.bucket,
         text,
         records: part.items.len() as u64,
     })

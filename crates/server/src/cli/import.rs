@@ -42,6 +42,8 @@ pub struct ImportArgs {
 /// Lines that go over one connection.
 struct Lines {
     bucket: String,
+    /// Their file and bucket, for errors.
+    origin: String,
     /// `&w=…`, or nothing.
     w: String,
     text: Vec<u8>,
@@ -70,7 +72,7 @@ struct Large {
 /// Sends lines over several connections; the first that is not merged ends it and is named.
 pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     let sources = sources(args, session)?;
-    let bytes = sources.iter().map(|source| source.2).sum();
+    let bytes = sources.iter().map(|source| source.bytes).sum();
     let mut progress = Progress::new("merged", bytes);
     let mut crew = Crew::start(session, |session, lines| merge(session, lines, None))?;
     let (mut skipped, mut unfinished) = (0, Vec::new());
@@ -78,11 +80,10 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
         progress.add(merged.records, merged.bytes);
         skipped += merged.skipped;
     };
-    for (bucket, mut reader, _) in sources {
+    for mut source in sources {
         let w = percent::query(&[("w", args.w.clone())]).replace('?', "&");
-        let bucket = percent::encode(bucket.as_bytes());
         let (mut number, mut large) = (0, Large::default());
-        while let Some(lines) = next_lines(&mut reader, (&bucket, &w), &mut number)? {
+        while let Some(lines) = next_lines(&mut source, &w, &mut number)? {
             // The pieces of a large key must arrive in order, so this thread sends them all.
             let has_pieces = String::from_utf8_lossy(&lines.text).contains("\"piece\":");
             let merged = if has_pieces || large.pieces.is_open() {
@@ -94,7 +95,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
                 count(merged);
             }
         }
-        unfinished.extend(large.pieces.unfinished().map(|key| format!("{bucket}/{key}")));
+        unfinished.extend(large.pieces.unfinished().map(|key| format!("{}/{key}", source.bucket)));
     }
     while let Some(merged) = crew.take()? {
         count(merged);
@@ -123,14 +124,26 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
     Err(Failure::local("bad_line", text))
 }
 
-type Source = (String, Box<dyn BufRead>, Option<u64>);
+/// What to read into a bucket.
+struct Source {
+    bucket: String,
+    /// What errors call it.
+    name: String,
+    reader: Box<dyn BufRead>,
+    /// How long it is, if that is known.
+    bytes: Option<u64>,
+}
 
-/// What to read into which bucket, and how long it is, if that is known.
 fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Failure> {
     let open = |bucket: &str, path: &Path| -> Result<Source, Failure> {
-        let file = File::open(path).map_err(|error| unreadable(&path.display().to_string(), &error))?;
-        let bytes = file.metadata().ok().map(|about| about.len());
-        Ok((bucket.to_owned(), Box::new(BufReader::new(file)), bytes))
+        let name = path.display().to_string();
+        let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
+        Ok(Source {
+            bucket: bucket.to_owned(),
+            name,
+            bytes: file.metadata().ok().map(|about| about.len()),
+            reader: Box::new(BufReader::new(file)),
+        })
     };
     if let Some(dir) = &args.all {
         let buckets = session.buckets()?;
@@ -149,34 +162,41 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
     let bucket = args.bucket.as_deref().unwrap_or_default();
     Ok(vec![match &args.file {
         Some(path) => open(bucket, path)?,
-        None => (bucket.to_owned(), Box::new(BufReader::new(std::io::stdin())), None),
+        None => Source {
+            bucket: bucket.to_owned(),
+            name: "standard input".into(),
+            reader: Box::new(BufReader::new(std::io::stdin())),
+            bytes: None,
+        },
     }])
 }
 
 /// A restore must not look whole if it has left a bucket out.
 fn check_all_have_buckets(dir: &Path, buckets: &[String]) -> Result<(), Failure> {
     let entries = std::fs::read_dir(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
+    let mut missing = Vec::new();
     for path in entries.flatten().map(|entry| entry.path()) {
         let bucket = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         if path == file_of(dir, &bucket) && !buckets.contains(&bucket) {
-            let text = format!(
-                "there is no bucket '{bucket}' for {}, so nothing was imported; create the bucket, or move the file away",
-                path.display()
-            );
-            return Err(Failure::local("no_such_bucket", text));
+            missing.push(format!("no bucket '{bucket}' for {}", path.display()));
         }
     }
-    Ok(())
+    if missing.is_empty() {
+        return Ok(());
+    }
+    missing.sort();
+    let text = format!(
+        "there is {}, so nothing was imported; create each bucket, or move its file away",
+        missing.join(", and ")
+    );
+    Err(Failure::local("no_such_bucket", text))
 }
 
 /// The next lines for one connection; `None` at the end.
-fn next_lines(
-    reader: &mut impl BufRead,
-    (bucket, w): (&str, &str),
-    number: &mut u64,
-) -> Result<Option<Lines>, Failure> {
+fn next_lines(source: &mut Source, w: &str, number: &mut u64) -> Result<Option<Lines>, Failure> {
     let mut lines = Lines {
-        bucket: bucket.to_owned(),
+        bucket: percent::encode(source.bucket.as_bytes()),
+        origin: format!("{}, for bucket '{}'", source.name, source.bucket),
         w: w.to_owned(),
         text: Vec::new(),
         numbers: Vec::new(),
@@ -184,8 +204,8 @@ fn next_lines(
     };
     while lines.numbers.len() < LINES_MAX && lines.text.len() < BYTES_MAX {
         let from = lines.text.len();
-        let length = reader.read_until(b'\n', &mut lines.text);
-        let length = length.map_err(|error| unreadable("the export", &error))?;
+        let length = source.reader.read_until(b'\n', &mut lines.text);
+        let length = length.map_err(|error| unreadable(&source.name, &error))?;
         if length == 0 {
             break;
         }
@@ -206,7 +226,7 @@ fn merge(session: &mut Session, lines: Lines, mut large: Option<&mut Large>) -> 
     let texts = texts.filter(|text| !text.trim_ascii().is_empty());
     for (text, number) in texts.zip(&lines.numbers) {
         let is_used = merge_line(session, &lines, text, large.as_deref_mut());
-        records += u64::from(is_used.map_err(|failure| at_line(failure, *number))?);
+        records += u64::from(is_used.map_err(|failure| at_line(failure, *number, &lines.origin))?);
     }
     Ok(Merged {
         records,
@@ -252,10 +272,10 @@ fn merge_line(session: &mut Session, lines: &Lines, text: &[u8], large: Option<&
 }
 
 /// Which line it was. Some after it may be merged, and some before it not.
-fn at_line(mut failure: Failure, number: u64) -> Failure {
+fn at_line(mut failure: Failure, number: u64, origin: &str) -> Failure {
     let message = failure.error["message"].as_str().unwrap_or_default();
     let text = format!(
-        "line {number}: {message}; when that is mended import all again: what is merged already stays as it is"
+        "line {number} of {origin}: {message}; when that is mended import all again: what is merged already stays as it is"
     );
     failure.error["message"] = text.into();
     failure

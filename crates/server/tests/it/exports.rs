@@ -299,3 +299,57 @@ fn a_second_copy_brings_what_was_changed_since_the_first() {
     assert_eq!(resp.call("TTL lasting"), Reply::Integer(-1));
     assert_eq!(resp.call("HGET other f"), Reply::bulk("new"));
 }
+
+/// One bucket that could not be read left the directory empty, and the error did not say which it was.
+#[test]
+fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
+    let mut cluster = Cluster::start(&Settings {
+        buckets: &[("cache", r#"{"n":1}"#), ("later", "{}"), ("pair", r#"{"n":2}"#)],
+        ..Settings::default()
+    });
+    cluster[0].ask("PUT", "/v1/kv/later/k?w=3", &[], b"v").expect(204);
+    let folder = folder();
+    let dir = folder.path().to_str().expect("text");
+    // These two can never give three answers, so the export does not wait for them.
+    let told = torc(&cluster, &["export", "--all", dir, "--r", "3"]);
+    let is_named = |bucket: &str| err(&told).lines().last().is_some_and(|line| line.contains(bucket));
+    assert!(
+        told.status.code() == Some(1) && is_named("'cache'") && is_named("'pair'"),
+        "{told:?}"
+    );
+    assert_eq!(
+        files(folder.path()),
+        ["default.jsonl", "later.jsonl", "redis.jsonl", "strong.jsonl"]
+    );
+    let whole = fs::read_to_string(folder.path().join("later.jsonl")).expect("a file");
+    assert_eq!(whole.lines().count(), 1);
+
+    cluster[1].kill();
+    cluster[2].kill();
+    let of_survivor = done(&torc(&cluster, &["export", "later", "--r", "1"]));
+    assert_eq!(of_survivor, whole);
+}
+
+/// It said "line 1" of no file in particular, and named one missing bucket in each run.
+#[test]
+fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let folder = folder();
+    let import_with = |names: &[&str]| {
+        for name in names {
+            fs::write(folder.path().join(name), "nonsense\n").expect("writable");
+        }
+        let dir = folder.path().to_str().expect("text");
+        err(&torc(&cluster, &["import", "--all", dir]))
+    };
+    let told = import_with(&["redis.jsonl"]);
+    assert!(
+        told.contains("redis.jsonl") && told.contains("bucket 'redis'"),
+        "{told}"
+    );
+    let told = import_with(&["carts.jsonl", "jobs.jsonl"]);
+    assert!(told.contains("'carts'") && told.contains("'jobs'"), "{told}");
+}
