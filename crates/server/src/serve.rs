@@ -126,11 +126,12 @@ impl ServeArgs {
 pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let config = Config::load(args.config.as_deref(), |layers| args.lay_over(layers));
     if args.check {
-        let problems = match config {
-            Ok(config) => config.directory_problem().into_iter().collect(),
-            Err(Problems(problems)) => problems,
+        let (problems, warning) = match config {
+            Ok(config) => (Vec::from_iter(config.directory_problem()), config.directory_warning()),
+            Err(Problems(problems)) => (problems, None),
         };
-        return Ok(report(&problems, as_json));
+        let warnings = Vec::from_iter(ignored_variables().into_iter().chain(warning));
+        return Ok(report(&problems, &warnings, as_json));
     }
     let config = config?;
     std::fs::create_dir_all(&config.dir)
@@ -143,9 +144,8 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
 }
 
 /// What `--check` found: all of it at once.
-fn report(problems: &[Problem], as_json: bool) -> ExitCode {
+fn report(problems: &[Problem], warnings: &[String], as_json: bool) -> ExitCode {
     let told: Vec<String> = problems.iter().map(ToString::to_string).collect();
-    let warnings: Vec<String> = ignored_variables().into_iter().collect();
     match (told.is_empty(), as_json) {
         (_, false) => {
             warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));

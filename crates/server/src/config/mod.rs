@@ -1,5 +1,6 @@
 //! One node's configuration: `torc.toml`, the environment and flags, read into one struct and judged as a whole.
 
+mod alone;
 mod cluster;
 mod directory;
 mod fields;
@@ -21,6 +22,7 @@ use torc_core::admission::AdmissionLimits;
 use torc_core::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
 use torc_core::seal::Seals;
 
+pub use alone::PEERS_FILE;
 pub use cluster::peer_address;
 pub use directory::why_not_opened;
 pub use layers::{Layers, list};

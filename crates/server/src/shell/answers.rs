@@ -335,6 +335,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
         }
     }
     let ring = shell.common.ring();
+    warnings.extend(shell.join_warning.clone().filter(|_| ring.members().len() == 1));
     let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));
     if let Some((copies, effective)) = copies.filter(|(wanted, copies)| copies < wanted).max() {
         warnings.push(format!(

@@ -83,6 +83,8 @@ struct Shell {
     engine: RefCell<Engine>,
     faults: RefCell<FaultSet>,
     scaling: RefCell<scaling::Scaling>,
+    /// If the node was alone at its start, and `join` names others.
+    join_warning: Option<String>,
 }
 
 impl Shell {
@@ -152,6 +154,10 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
         "the node starts"
     );
     warn_about_copies(&ring);
+    let join_warning = (ring.members().len() == 1).then(|| config.join_warning()).flatten();
+    if let Some(warning) = &join_warning {
+        tracing::warn!("{warning}");
+    }
     if config.secret.is_empty() {
         tracing::info!(
             "`secret` is not set: clients can make their own contexts, which are judged by their bounds alone"
@@ -169,6 +175,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
         engine: RefCell::new(engine),
         faults: RefCell::default(),
         scaling: RefCell::default(),
+        join_warning,
     }))
 }
 

@@ -11,7 +11,7 @@ use torc_core::id::NodeId;
 use torc_core::seal::Seals;
 use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
-use crate::harness::{Cluster, Node, Reply, Settings, done, eventually, torc, torc_with};
+use crate::harness::{Cluster, Node, Reply, Settings, done, err, eventually, torc, torc_with};
 
 const WAIT: Duration = Duration::from_secs(60);
 const KEYS: usize = 40;
@@ -94,6 +94,41 @@ fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
     cluster[0].start_with(&["--join="]);
     cluster[0].await_ready();
     has_all(&cluster[0], "3");
+}
+
+/// It stayed a cluster of its own without a word, and took writes that the others never saw.
+#[test]
+fn a_node_that_has_founded_alone_says_that_its_join_has_no_effect() {
+    let mut cluster = Cluster::configure(&small(2));
+    let (own, other) = (cluster[0].peer_address(), cluster[1].peer_address());
+    // What the log, the status and the check say of `join`.
+    let mut told_with = |join: &str| {
+        let (join, node) = (format!("--join={join}"), &mut cluster[0]);
+        let logged = node.log().len();
+        node.start_with(&[&join]);
+        node.await_ready();
+        let status = node.json("/v1/status")["warnings"].to_string();
+        node.stop();
+        let (log, config) = (node.log().split_off(logged), node.config.display().to_string());
+        let check = torc(&cluster, &["serve", "--check", "--config", &config, &join]);
+        done(&check);
+        [log, status, err(&check)]
+    };
+    for alone in [String::new(), own.replace("127.0.0.1", "localhost")] {
+        for told in told_with(&alone) {
+            assert!(!told.contains("`join`"), "{told}");
+        }
+    }
+    for told in told_with(&other) {
+        assert!(told.contains(&other) && told.contains("empty its directory"), "{told}");
+    }
+    // The others have the same list, and will come to this node.
+    for told in told_with(&format!("{own},{other}")) {
+        assert!(told.contains("yet to join") && !told.contains("empty"), "{told}");
+    }
+    cluster.start_all();
+    let warnings = cluster[0].json("/v1/status")["warnings"].to_string();
+    assert!(!warnings.contains("`join`"), "{warnings}");
 }
 
 #[test]

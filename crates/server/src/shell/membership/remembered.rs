@@ -6,10 +6,9 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::rc::Rc;
 
-use crate::config::{Config, PEER_PORT, peer_address};
+use crate::config::{Config, PEER_PORT, PEERS_FILE, peer_address};
 use crate::shell::Shell;
 
-const FILE: &str = "peers";
 /// One member that answers is enough, and all of these are called at once.
 const ADDRESSES_MAX: usize = 16;
 
@@ -18,7 +17,7 @@ const ADDRESSES_MAX: usize = 16;
 /// # Errors
 /// The file can't be read.
 pub fn read(dir: &Path) -> io::Result<Vec<String>> {
-    match std::fs::read(dir.join(FILE)) {
+    match std::fs::read(dir.join(PEERS_FILE)) {
         Ok(bytes) => {
             let text = String::from_utf8_lossy(&bytes);
             Ok(text.lines().take(ADDRESSES_MAX).map(str::to_owned).collect())
@@ -38,7 +37,8 @@ pub fn knows_others(config: &Config) -> bool {
 pub async fn keep(shell: Rc<Shell>) {
     let common = &shell.common;
     let mut rings = common.rings();
-    let mut written = read(&common.config.dir).ok();
+    // An empty file is written too: it tells `torc serve --check` that this node is alone.
+    let mut written = read(&common.config.dir).ok().filter(|peers| !peers.is_empty());
     loop {
         let ring = common.ring();
         let others = ring
@@ -51,7 +51,7 @@ pub async fn keep(shell: Rc<Shell>) {
             .collect();
         if written.as_ref() != Some(&addresses) {
             let (dir, text) = (common.config.dir.clone(), addresses.join("\n"));
-            let result = tokio::task::spawn_blocking(move || replace_file(&dir, FILE, &text)).await;
+            let result = tokio::task::spawn_blocking(move || replace_file(&dir, PEERS_FILE, &text)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => written = Some(addresses),
                 Err(error) => tracing::warn!(%error, "cannot note the peers' addresses: --rebuild may need --join"),
