@@ -37,7 +37,7 @@ pub struct DevArgs {
     #[arg(long, value_name = "P", default_value_t = 7000)]
     pub base_port: u16,
 
-    /// Keep nothing on disk: the buckets `default` and `redis` live in memory
+    /// A new cluster keeps the buckets `default` and `redis` in memory; `strong` is always on disk
     #[arg(long)]
     pub memory: bool,
 

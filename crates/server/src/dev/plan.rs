@@ -116,6 +116,7 @@ impl Plan {
         for number in numbers {
             plan.nodes.push(plan.node(number)?);
         }
+        plan.keep_storage();
         plan.end_what_still_runs();
         Self::check_ports(&plan.nodes)?;
         plan.write_configs()?;
@@ -162,6 +163,32 @@ impl Plan {
         })
     }
 
+    /// The storage of a bucket can't change, so a directory keeps what its cluster was founded with.
+    fn keep_storage(&mut self) {
+        let Some(held) = self.held_configs().next() else { return };
+        let is_in_memory = held.get("storage").and_then(Value::as_str) == Some("memory");
+        let dir = self.dir.display();
+        match (is_in_memory, self.is_in_memory) {
+            (true, false) => eprintln!(
+                "torc dev: {dir} was made with --memory, so `default` and `redis` stay in memory; name a new --dir to keep them on disk"
+            ),
+            (false, true) => {
+                eprintln!(
+                    "torc dev: --memory is ignored: {dir} holds a cluster on disk; name a new --dir for one in memory"
+                );
+            }
+            (true, true) | (false, false) => {}
+        }
+        self.is_in_memory = is_in_memory;
+    }
+
+    /// The files that the nodes have already.
+    fn held_configs(&self) -> impl Iterator<Item = Table> {
+        self.nodes
+            .iter()
+            .filter_map(|node| fs::read_to_string(node.config()).ok()?.parse().ok())
+    }
+
     /// This cluster's own nodes, left over from a `torc dev` that was killed or started by hand.
     fn end_what_still_runs(&self) {
         for node in &self.nodes {
@@ -193,11 +220,7 @@ impl Plan {
 
     /// The secret that a file of the cluster has, or a new one.
     fn secret(&self) -> anyhow::Result<Value> {
-        let held = self.nodes.iter().find_map(|node| {
-            let table: Table = fs::read_to_string(node.config()).ok()?.parse().ok()?;
-            table.get("secret").cloned()
-        });
-        if let Some(held) = held {
+        if let Some(held) = self.held_configs().find_map(|mut table| table.remove("secret")) {
             return Ok(held);
         }
         let mut bytes = [0_u8; 16];

@@ -65,6 +65,22 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
     assert_eq!(dev.end(Signal::TERM), Some(0));
 }
 
+/// A directory kept its storage without a word, and so lost data that were thought to be on disk.
+#[test]
+fn a_directory_keeps_its_storage_and_says_so() {
+    let (turn, parent) = (Turn::take(), folder());
+    let told = |name: &str, flags: &[&str]| {
+        let dir = parent.path().join(name);
+        Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat()).end(Signal::TERM);
+        std::fs::read_to_string(dir.with_extension("stderr")).expect("a file")
+    };
+    assert!(!told("m", &["--memory"]).contains("--memory"));
+    assert!(!told("m", &["--memory"]).contains("--memory"));
+    assert!(told("m", &[]).contains("was made with --memory"));
+    assert!(!told("d", &[]).contains("--memory"));
+    assert!(told("d", &["--memory"]).contains("--memory is ignored"));
+}
+
 /// Clients that write on and on, each as soon as it has its answer; ended when dropped.
 struct Load(Child);
 
