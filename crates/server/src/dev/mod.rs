@@ -72,5 +72,5 @@ pub fn run(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         return runtime.block_on(control::add(args, as_json));
     }
     let plan = Plan::make(args)?;
-    runtime.block_on(Supervisor::new(plan, args.restart).run(&args.database))
+    runtime.block_on(Supervisor::new(plan, args.restart).run(&args.database, as_json))
 }

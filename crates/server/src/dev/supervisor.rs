@@ -42,11 +42,11 @@ impl Supervisor {
     }
 
     /// Runs until SIGINT or SIGTERM.
-    pub async fn run(mut self, databases: &[Database]) -> anyhow::Result<ExitCode> {
+    pub async fn run(mut self, databases: &[Database], as_json: bool) -> anyhow::Result<ExitCode> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
         let started = tokio::select! {
-            started = self.start(databases) => started.map(Some),
+            started = self.start(databases, as_json) => started.map(Some),
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
@@ -70,7 +70,7 @@ impl Supervisor {
     }
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
-    async fn start(&mut self, databases: &[Database]) -> anyhow::Result<UnixListener> {
+    async fn start(&mut self, databases: &[Database], as_json: bool) -> anyhow::Result<UnixListener> {
         let wishes = control::listen(self.plan.base_port)?;
         for node in self.plan.nodes.clone() {
             self.processes.push(Process::start(node)?);
@@ -98,9 +98,13 @@ impl Supervisor {
         if let Some(first) = entries.first().filter(|_| !databases.is_empty()) {
             databases::set(databases, first).await?;
         }
-        cluster_file::print(&entries);
-        if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
-            println!("torc finds it after: export TORC_ADDR={}", first.http);
+        if as_json {
+            println!("{}", serde_json::json!({ "nodes": entries }));
+        } else {
+            cluster_file::print(&entries);
+            if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {
+                println!("torc finds it after: export TORC_ADDR={}", first.http);
+            }
         }
         println!("ready");
         Ok(wishes)

@@ -116,6 +116,7 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
     run(&cluster, "bucket create other");
     wait(&cluster);
     assert_eq!(cluster[ASKED].json("/v1/cluster")["state"], "aborted");
+    assert!(run(&cluster, "cluster wait --json").contains(r#""state":"aborted""#));
     assert_eq!(cluster[ASKED].members("holds"), [12, 16, 16, 4]);
 
     run(&cluster, "cluster apply --yes");

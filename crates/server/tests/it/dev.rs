@@ -81,6 +81,15 @@ fn a_directory_keeps_its_storage_and_says_so() {
     assert!(told("d", &["--memory"]).contains("--memory is ignored"));
 }
 
+/// It printed its table for people all the same.
+#[test]
+fn in_json_it_prints_its_nodes_and_then_ready() {
+    let (turn, parent) = (Turn::take(), folder());
+    let dev = Dev::start(&parent.path().join("c"), turn.base_port(), &["--nodes", "1", "--json"]);
+    let nodes = serde_json::from_str::<Value>(&dev.lines[0]).expect("JSON")["nodes"].take();
+    assert_eq!((nodes.as_array(), dev.lines.len()), (Some(&dev.nodes), 2));
+}
+
 /// Clients that write on and on, each as soon as it has its answer; ended when dropped.
 struct Load(Child);
 

@@ -74,7 +74,7 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
             drop(progress);
             let state = shown(&cluster["state"]);
             let text = format!("{state}: all nodes are ready, and every hint is delivered");
-            session.tell(&json!({ "pending": 0 }), &text);
+            session.tell(&json!({ "pending": 0, "state": state }), &text);
             return Ok(());
         }
         let what = left.words.join("; ");
