@@ -248,10 +248,17 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a Head
     Ok(first)
 }
 
-/// Exactly `application/json`: a browser's or a library's list of everything it knows is no wish.
+/// `application/json` alone, with or without a character set: a browser's or a library's list of everything it knows is no wish.
 pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
-    let is_json = |value: &HeaderValue| value.as_bytes().trim_ascii().eq_ignore_ascii_case(b"application/json");
+    let is_json = |value: &HeaderValue| {
+        let mut parts = value.as_bytes().split(|&byte| byte == b';').map(<[u8]>::trim_ascii);
+        let is_charset = |part: &[u8]| part.to_ascii_lowercase().starts_with(b"charset=") && !part.contains(&b',');
+        parts
+            .next()
+            .is_some_and(|kind| kind.eq_ignore_ascii_case(b"application/json"))
+            && parts.all(is_charset)
+    };
     values.next().is_some_and(is_json) && values.next().is_none()
 }
 

@@ -212,7 +212,10 @@ fn request_header(header: RequestHeader) -> (&'static str, &'static str) {
             "1 to 64 of A-Z a-z 0-9 _ -; a repeat within ten minutes answers the first result. Answered back.",
         ),
         RequestHeader::ContentType => ("Content-Type", "Kept and returned; at most 256 bytes."),
-        RequestHeader::Accept => ("Accept", "Exactly application/json for the JSON form."),
+        RequestHeader::Accept => (
+            "Accept",
+            "application/json alone for the JSON form; a charset may follow.",
+        ),
         RequestHeader::IfExists => ("If-Match", "`*`: change the bucket, and never create it."),
         RequestHeader::IfNew => ("If-None-Match", "`*`: create the bucket, and never change it."),
         RequestHeader::IfMatch => (

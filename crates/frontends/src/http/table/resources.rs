@@ -81,7 +81,7 @@ pub static RESOURCES: &[Resource] = &[
                 body: Content::Nothing,
                 answers: &[
                     ok(
-                        "One value: raw, or as JSON if Accept is exactly application/json (then also for several).",
+                        "One value: raw, or as JSON if Accept is application/json alone (then also for several).",
                         FOUND_HEADERS,
                         Content::RawOr("Siblings"),
                     ),

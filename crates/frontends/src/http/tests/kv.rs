@@ -70,6 +70,22 @@ fn the_story_of_d1_to_d5_holds_through_http() {
     assert_eq!(context(&resolved), d5);
 }
 
+/// Some libraries add the character set, and got the raw value.
+#[test]
+fn json_is_given_if_accept_names_a_character_set_too() {
+    let mut server = Server::new();
+    server.ask("PUT", "/v1/kv/default/k", &[], b"v");
+    for (accept, is_json) in [
+        ("application/json; charset=utf-8", true),
+        ("Application/JSON;Charset=\"UTF-8\"", true),
+        ("application/json; charset=utf-8, */*", false),
+        ("application/json; charset=utf-8; q=0", false),
+    ] {
+        let got = server.ask("GET", "/v1/kv/default/k", &[("accept", accept)], b"");
+        assert_eq!(got.body.starts_with(b"{"), is_json, "{accept}");
+    }
+}
+
 #[test]
 fn json_is_given_only_if_accept_is_exactly_that() {
     let mut server = Server::new();
