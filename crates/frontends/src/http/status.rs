@@ -220,6 +220,8 @@ pub struct PeerQueue {
     pub reads_max: u64,
     /// It says of itself that its syncs are slow.
     pub says_slow: bool,
+    /// The last that was heard of it is that it is ready.
+    pub says_ready: bool,
 }
 
 /// The store.

@@ -208,6 +208,10 @@ fn status(shell: &Shell) -> StatusView {
         },
         reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
         says_slow: circuits.get(&peer).is_some_and(|circuit| circuit.says_slow),
+        says_ready: node
+            .load_of(peer)
+            .and_then(|load| load.usage)
+            .is_some_and(|usage| usage.is_ready),
     });
     let admission = node.admission();
     StatusView {

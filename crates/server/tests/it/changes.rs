@@ -178,6 +178,31 @@ fn a_wait_gives_its_node_time_to_start() {
     assert!(began.elapsed() >= Duration::from_secs(1));
 }
 
+/// The wait asked each node whether it was ready. The others heard of that a second later, and `may-stop` goes by what they hear.
+#[test]
+fn the_next_node_may_stop_as_soon_as_the_wait_for_a_restart_is_over() {
+    let mut cluster = start(3);
+    for (at, next) in [(0, "n3"), (2, "n1")] {
+        cluster[at].stop();
+        cluster[at].start();
+        assert!(run(&cluster, "cluster wait --json").contains("\"pending\":0"));
+        run(&cluster, &format!("cluster may-stop {next}"));
+    }
+}
+
+/// It waited for all of its timeout, though nothing could change the answer.
+#[test]
+fn may_stop_does_not_wait_for_a_bucket_of_two_copies_or_a_node_that_is_down() {
+    let mut cluster = start(3);
+    run(&cluster, "bucket create pair --n 2");
+    wait(&cluster);
+    cluster[2].kill();
+    let began = Instant::now();
+    refused(&cluster, "cluster may-stop n1 --timeout 20", "give it more copies");
+    refused(&cluster, "cluster may-stop n3 --timeout 20", "n3 is down");
+    assert!(began.elapsed() < Duration::from_secs(20));
+}
+
 #[test]
 fn a_dead_node_is_replaced_by_an_empty_one() {
     let mut cluster = start(3);

@@ -2,7 +2,9 @@
 
 use http::StatusCode;
 use torc_core::bucket::Mode;
-use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Refusal, Survey};
+use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
+use torc_core::consistent::GroupView;
+use torc_core::gossip::member::Usage;
 use torc_core::node::Node;
 
 use crate::http::cluster::{name_of, names_of, partitions};
@@ -131,17 +133,24 @@ fn bring_back(name: &str) -> String {
     format!("start {name}, or if it is lost: torc cluster replace {name} (or remove {name})")
 }
 
-/// `GET /v1/cluster/may_stop`.
+/// `GET /v1/cluster/may_stop`: 409 if waiting does not help, 503 if it may.
 #[must_use]
 pub fn may_stop(node: &Node) -> HttpReply {
-    let (survey, id, ring) = (node.survey(), node.id(), node.ring());
-    let verdict = survey
-        .may_stop(id, ring)
-        .and_then(|()| survey.groups_may_lose(id, &node.groups(), ring));
-    let Err(Needed { bucket, unfit }) = verdict else {
+    let (survey, id, ring, groups) = (node.survey(), node.id(), node.ring(), node.groups());
+    let needed = |survey: &Survey| {
+        let verdict = survey.may_stop(id, ring);
+        verdict.and_then(|()| survey.groups_may_lose(id, &groups, ring)).err()
+    };
+    let cluster = ring.cluster();
+    let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
+    let code = if lasting.is_some() {
+        Code::ChangeRefused
+    } else {
+        Code::Unavailable
+    };
+    let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&survey)) else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
     };
-    let cluster = node.ring().cluster();
     let why = if unfit.is_empty() && bucket.mode == Mode::Consistent {
         "its majority needs this copy even while all other nodes run; give it three copies".into()
     } else if unfit.is_empty() {
@@ -154,8 +163,28 @@ pub fn may_stop(node: &Node) -> HttpReply {
     };
     let (bucket, name) = (&bucket.name, name_of(cluster, node.id()));
     Problem::new(
-        Code::Unavailable,
+        code,
         format!("requests to bucket '{bucket}' would fail without {name}: {why}"),
     )
     .reply()
+}
+
+/// The best that waiting for other nodes can bring.
+fn all_ready(cluster: &Cluster) -> Survey {
+    let ready = Usage {
+        is_ready: true,
+        ..Usage::default()
+    };
+    Survey {
+        usage: cluster.members().map(|(id, _)| (id, ready)).collect(),
+        ..Survey::default()
+    }
+}
+
+/// True if no bucket is about to get more homes or voters.
+fn will_stay(cluster: &Cluster, groups: &[GroupView]) -> bool {
+    let has_its_voters = |group: &GroupView| group.electorate().len() >= group.homes.len();
+    matches!(cluster.phase(), Phase::Settled | Phase::Aborted)
+        && cluster.is_at_rest()
+        && groups.iter().all(has_its_voters)
 }

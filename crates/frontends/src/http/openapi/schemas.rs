@@ -340,6 +340,7 @@ fn status() -> Value {
         ("up", truth()),
         ("circuit", text()),
         ("says_slow", truth()),
+        ("says_ready", truth()),
     ]);
     let peer = object(&peer, &[]);
     let mut queues = wholes(&[

@@ -159,6 +159,6 @@ pub(super) const MAY_STOP: Resource = Resource {
         Endpoint::MayStop,
         "Whether the other nodes make every bucket's quorums without this one.",
         &[ok("They do.", &[], Content::Json("State"))],
-        &[Code::BadRequest, Code::Unavailable],
+        &[Code::BadRequest, Code::ChangeRefused, Code::Unavailable],
     )],
 };

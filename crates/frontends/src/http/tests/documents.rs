@@ -130,6 +130,7 @@ fn the_shells_documents_are_as_documented() {
         circuit: "closed",
         reads_max: 256,
         says_slow: false,
+        says_ready: true,
     });
     held(&status, "Status");
     assert_eq!(HttpReply::healthy().status.as_u16(), 200);

@@ -126,7 +126,14 @@ pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Resul
     };
     let answer = loop {
         match ask(node, "/v1/cluster/may_stop") {
-            Err(why) if started.elapsed() < Duration::from_secs(timeout) => {
+            Err(why) if why.error["error"] == "unreachable" => {
+                let why = shown(&why.error["message"]);
+                let message =
+                    format!("{name} is down, or out of reach from here ({why}); start it before you stop another node");
+                return Err(Failure::local("unreachable", message));
+            }
+            // Waiting does not cure `change_refused`.
+            Err(why) if why.error["error"] != "change_refused" && started.elapsed() < Duration::from_secs(timeout) => {
                 progress.show(1, shown(&why.error["message"]))
             }
             answer => break answer?,
@@ -167,7 +174,7 @@ fn left_to_move(cluster: &Value) -> Left {
 }
 
 fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
-    let mut left = Left::default();
+    let (mut left, mut unheard) = (Left::default(), None);
     for node in members(cluster) {
         let name = shown(&node["name"]);
         let status = match ask(node, "/readyz").and_then(|_| ask(node, "/v1/status")) {
@@ -180,6 +187,10 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
         // The node that says that all is settled may not have heard of the newest change.
         if !args.hints && status["group"]["ring_epoch"] != cluster["ring_epoch"] {
             left.words.push(format!("{name} acts on another ring"));
+        }
+        // `may-stop` goes by what a node has heard of the others, which lags.
+        if let Some(peer) = items(&status["queues"]["peers"]).find(|peer| peer["says_ready"] == false) {
+            unheard.get_or_insert(format!("{name} has yet to hear that {} is ready", shown(&peer["node"])));
         }
         let is_settled = |group: &&Value| args.hints || group["state"] == "serving" || group["state"] == "unused";
         for line in items(&status["groups"])
@@ -198,6 +209,9 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
             left.count += records;
             left.words.push(format!("{name} keeps {records} records for {home}"));
         }
+    }
+    if left.words.is_empty() {
+        left.words.extend(unheard);
     }
     left
 }
