@@ -220,6 +220,8 @@ pub struct PeerQueue {
     pub reads_max: u64,
     /// It says of itself that its syncs are slow.
     pub says_slow: bool,
+    /// It answers this node, which therefore asks it.
+    pub reachable: bool,
     /// The last that was heard of it is that it is ready.
     pub says_ready: bool,
 }
@@ -237,6 +239,8 @@ pub struct StoreView {
     pub full: bool,
     /// Syncs are slow: writes are forwarded where they can be.
     pub slow: bool,
+    /// It has failed, and writes nothing until the node is restarted.
+    pub out_of_service: bool,
     /// Group commits since the start.
     pub commits: u64,
     /// Syncs since the start.

@@ -208,6 +208,7 @@ fn status(shell: &Shell) -> StatusView {
         },
         reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
         says_slow: circuits.get(&peer).is_some_and(|circuit| circuit.says_slow),
+        reachable: node.is_reachable(peer),
         says_ready: node
             .load_of(peer)
             .and_then(|load| load.usage)
@@ -245,6 +246,7 @@ fn status(shell: &Shell) -> StatusView {
             free_bytes_min: store.free_bytes_min,
             full: health.room != DiskRoom::Enough,
             slow: health.slow,
+            out_of_service: store.out_of_service,
             commits: store.commits,
             syncs: store.syncs,
             cache: CacheView {

@@ -99,6 +99,7 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
     await_status(&cluster, "n4 leaving: 4 partitions to give");
     await_status(&cluster, "BLOCKED transfers are paused at n1");
     refused(&cluster, "cluster wait --timeout 0", "n1 serving: has 12 of 16");
+    refused(&cluster, "cluster wait --timeout 0", "transfers are paused at n1");
     refused(
         &cluster,
         &format!("cluster apply --epoch {epoch} --yes"),
@@ -147,6 +148,10 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
         .for_each(|node| node.admin("transfers", r#"{"bytes_per_second":20000}"#));
     run(&cluster, "cluster leave n4 --yes --no-wait");
     await_status(&cluster, "/s, about");
+    // It went on to tell of the hours that were left at the last rate.
+    cluster.nodes.iter().for_each(|node| node.admin("transfers", PAUSE));
+    let told = run(&cluster, "cluster status");
+    assert!(told.contains("paused") && !told.contains("/s, about"), "{told}");
 }
 
 #[test]
@@ -343,4 +348,41 @@ fn redis_clients_outlast_a_drop_of_their_bucket() {
     for client in [&mut before, &mut between] {
         assert_eq!(client.call("GET k"), Reply::bulk("new"));
     }
+}
+
+/// The node that was asked reached both, so it said `moving` for ever.
+#[test]
+fn a_move_says_that_its_taker_cannot_reach_its_giver() {
+    let cluster = start(4);
+    cluster[0].admin("transfers", PAUSE);
+    run(&cluster, "cluster leave n4 --yes --no-wait");
+    cluster[0].faults(r#"{"cut":["n4"]}"#);
+    cluster[0].admin("transfers", RESUME);
+    await_status(&cluster, "BLOCKED n1 can't reach n4");
+    refused(&cluster, "cluster wait --timeout 0", "n1 can't reach n4");
+}
+
+/// It stayed at "2 partitions to clear out", and gave no reason.
+#[test]
+fn a_leaver_says_for_whom_it_keeps_records() {
+    let mut cluster = start(5);
+    cluster[2].kill();
+    let mut keys = 0..;
+    eventually("n5 keeps many records for n3", SOON, || {
+        for key in keys.by_ref().take(50) {
+            cluster[4].ask("PUT", &format!("/v1/kv/redis/{key}"), &[], b"v");
+        }
+        cluster[4].json("/v1/status")["hints"]["pending"].as_u64() > Some(20)
+    });
+    run(&cluster, "cluster leave n5 --yes --no-wait");
+    await_status(&cluster, "records for n3, which is away: start n3");
+}
+
+/// It never gave, could not be removed while it ran, and nothing said how to go on.
+#[test]
+fn a_giver_whose_store_has_failed_is_to_be_stopped_and_replaced() {
+    let cluster = start(4);
+    cluster[3].faults(r#"{"fsync":"fail"}"#);
+    run(&cluster, "cluster leave n4 --yes --no-wait");
+    await_status(&cluster, "stop it, then replace it");
 }

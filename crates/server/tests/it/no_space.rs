@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, Settings, SmallDisk, eventually};
+use crate::harness::{Cluster, Settings, SmallDisk, done, eventually, torc};
 
 #[test]
 fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
@@ -22,6 +22,9 @@ fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
 
     fill(1);
     fill(2);
+    // It said `settled`, and no more.
+    let told = done(&torc(&cluster, &["cluster", "status"]));
+    assert!(told.contains("FULL n1, n2, n3"), "{told}");
     let refused = cluster[1]
         .ask("PUT", "/v1/kv/default/none", &[], b"v")
         .expect(507)

@@ -340,6 +340,7 @@ fn status() -> Value {
         ("up", truth()),
         ("circuit", text()),
         ("says_slow", truth()),
+        ("reachable", truth()),
         ("says_ready", truth()),
     ]);
     let peer = object(&peer, &[]);
@@ -360,6 +361,7 @@ fn status() -> Value {
         ("free_bytes", whole_or_null()),
         ("full", truth()),
         ("slow", truth()),
+        ("out_of_service", truth()),
         ("cache", object(&wholes(&["bytes", "bytes_max", "hits", "misses"]), &[])),
     ]);
     let mut hints = wholes(&["pending", "bytes", "bytes_max", "delivered"]);

@@ -130,6 +130,7 @@ fn the_shells_documents_are_as_documented() {
         circuit: "closed",
         reads_max: 256,
         says_slow: false,
+        reachable: true,
         says_ready: true,
     });
     held(&status, "Status");

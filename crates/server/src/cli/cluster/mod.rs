@@ -1,6 +1,7 @@
 //! `torc cluster`: the members, and changes of them.
 
 mod change;
+mod reports;
 mod status;
 mod wait;
 

@@ -6,6 +6,7 @@ use comfy_table::{Table, TableStyle};
 use indicatif::{HumanBytes, HumanDuration};
 use serde_json::Value;
 
+use super::reports::Reports;
 use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::client::{CallError, Client};
@@ -30,7 +31,8 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     for group in items(&cluster["groups"]).filter(|group| group["state"] != "unused") {
         print_line(&group_line(group));
     }
-    for line in work(&cluster) {
+    let reports = Reports::gather(&cluster);
+    for line in work(&cluster, &reports) {
         print_line(&line);
     }
     let buckets = session.json_of("/v1/buckets")?;
@@ -47,16 +49,8 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if state == "aborted" {
         print_line("Shares may be uneven, and lost copies are not replaced. `torc cluster apply` goes on.");
     }
-    for node in items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive") {
-        if let Err(why) = ask(node, "/readyz") {
-            print_line(&not_ready(node, &why));
-        }
-        if node["to_take"] != 0 && ask(node, "/v1/admin/transfers").is_ok_and(|pace| pace["paused"] == true) {
-            let name = shown(&node["name"]);
-            print_line(&format!(
-                "BLOCKED transfers are paused at {name}: run `torc admin transfers --resume` there"
-            ));
-        }
+    for line in reports.troubles() {
+        print_line(&line);
     }
     Ok(())
 }
@@ -102,8 +96,8 @@ fn table(cluster: &Value) -> String {
 }
 
 /// A line for each node that has something left to do, and for each thing that is in the way.
-pub(super) fn work(cluster: &Value) -> Vec<String> {
-    let mut lines: Vec<String> = items(&cluster["nodes"]).filter_map(progress).collect();
+pub(super) fn work(cluster: &Value, reports: &Reports<'_>) -> Vec<String> {
+    let mut lines = Vec::from_iter(items(&cluster["nodes"]).filter_map(|node| progress(node, reports.is_paused(node))));
     if let awaited @ 1.. = number(&cluster["nodes_awaited"]) {
         lines.push(format!(
             "the plan waits up to five minutes for nodes to join ({awaited} more): `torc cluster apply` goes on without them"
@@ -116,10 +110,11 @@ pub(super) fn work(cluster: &Value) -> Vec<String> {
             shown(&block["advice"])
         ));
     }
+    lines.extend(reports.blocks());
     lines
 }
 
-fn progress(node: &Value) -> Option<String> {
+fn progress(node: &Value, is_paused: bool) -> Option<String> {
     let [holds, to_take, to_give, to_clear] =
         ["holds", "to_take", "to_give", "to_clear"].map(|field| number(&node[field]));
     let partitions = |count| format!("{count} partition{}", if count == 1 { "" } else { "s" });
@@ -128,7 +123,7 @@ fn progress(node: &Value) -> Option<String> {
         let keeps = holds.saturating_sub(to_give);
         parts.push(format!("has {keeps} of {} partitions", keeps + to_take));
     }
-    if let Some(seconds) = node["eta_seconds"].as_u64() {
+    if let Some(seconds) = node["eta_seconds"].as_u64().filter(|_| !is_paused) {
         let (rate, left) = (
             HumanBytes(number(&node["bytes_per_second"])),
             HumanDuration(Duration::from_secs(seconds)),

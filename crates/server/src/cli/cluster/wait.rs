@@ -7,6 +7,7 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
+use super::reports::Reports;
 use super::status::{ask, group_line, not_ready, work};
 use super::{items, number};
 use crate::cli::bucket::shown;
@@ -15,8 +16,9 @@ use crate::cli::{Session, print_line};
 
 /// How often the nodes are asked.
 const POLL: Duration = Duration::from_millis(250);
-/// How often what is still waited for is said.
+/// How often what is still waited for is said: in a plain line, and beside a bar.
 const LINE_EVERY: Duration = Duration::from_secs(5);
+const MESSAGE_EVERY: Duration = Duration::from_secs(1);
 
 /// `torc cluster wait`.
 #[derive(Debug, Args)]
@@ -58,34 +60,37 @@ pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure>
         let cluster = match watch.look(session) {
             // The node may be starting.
             Err(why) if (why.error["error"] == "unreachable" || why.is_temporary()) && !is_late() => {
-                progress.show(1, shown(&why.error["message"]));
+                progress.show(0, || shown(&why.error["message"]));
                 std::thread::sleep(POLL);
                 continue;
             }
             seen => seen?,
         };
         let is_still = cluster["state"] == "settled" || (cluster["state"] == "aborted" && cluster["at_rest"] == true);
-        let left = if is_still || args.hints {
-            left_at_nodes(cluster, args)
-        } else {
-            left_to_move(cluster)
-        };
-        if left.words.is_empty() {
+        let left = (is_still || args.hints).then(|| left_at_nodes(cluster, args));
+        if left.as_ref().is_some_and(|left| left.words.is_empty()) {
             drop(progress);
             let state = shown(&cluster["state"]);
             let text = format!("{state}: all nodes are ready, and every hint is delivered");
             session.tell(&json!({ "pending": 0, "state": state }), &text);
             return Ok(());
         }
-        let what = left.words.join("; ");
+        let what = || {
+            left.as_ref()
+                .map_or_else(|| what_moves(cluster), |left| left.words.join("; "))
+        };
         if is_late() {
             let message = format!(
-                "after {} s: {what}. The cluster goes on; see `torc cluster status`",
-                args.timeout
+                "after {} s: {}. The cluster goes on; see `torc cluster status`",
+                args.timeout,
+                what()
             );
             return Err(Failure::local("timeout", message));
         }
-        progress.show(left.count, what);
+        progress.show(
+            left.as_ref().map_or_else(|| copies_left(cluster), |left| left.count),
+            what,
+        );
         std::thread::sleep(POLL);
     }
 }
@@ -106,8 +111,7 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
             let message = format!("{} stays: somebody has called the change off", shown(&node["name"]));
             return Err(Failure::local("aborted", message));
         }
-        let left = left_to_move(cluster);
-        progress.show(left.count, left.words.join("; "));
+        progress.show(copies_left(cluster), || what_moves(cluster));
         std::thread::sleep(POLL);
     }
     drop(progress);
@@ -134,7 +138,7 @@ pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Resul
             }
             // Waiting does not cure `change_refused`.
             Err(why) if why.error["error"] != "change_refused" && started.elapsed() < Duration::from_secs(timeout) => {
-                progress.show(1, shown(&why.error["message"]))
+                progress.show(0, || shown(&why.error["message"]))
             }
             answer => break answer?,
         }
@@ -155,8 +159,9 @@ struct Left {
     words: Vec<String>,
 }
 
-fn left_to_move(cluster: &Value) -> Left {
-    let mut words = work(cluster);
+/// Asks every member.
+fn what_moves(cluster: &Value) -> String {
+    let mut words = work(cluster, &Reports::gather(cluster));
     // Its partition moves only with a leader.
     words.extend(
         items(&cluster["groups"])
@@ -166,11 +171,12 @@ fn left_to_move(cluster: &Value) -> Left {
     if words.is_empty() {
         words.push("the leader has yet to finish planning".into());
     }
+    words.join("; ")
+}
+
+fn copies_left(cluster: &Value) -> u64 {
     let copies = items(&cluster["nodes"]).map(|node| number(&node["to_take"]) + number(&node["to_give"]));
-    Left {
-        count: copies.sum(),
-        words,
-    }
+    copies.sum()
 }
 
 fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
@@ -219,7 +225,10 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
 /// How far the waiting has come, on stderr: a bar on a terminal, a plain line every few seconds elsewhere.
 struct Progress {
     bar: Option<ProgressBar>,
-    said_at: Instant,
+    /// The most that ever was left.
+    most: u64,
+    /// When to say next what is waited for.
+    due: Instant,
 }
 
 impl Progress {
@@ -227,24 +236,31 @@ impl Progress {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("[{bar:30}] {percent:>3} % {wide_msg}");
             let style = style.expect("the template is constant");
-            ProgressBar::new(0).with_style(style.progress_chars("=> "))
+            ProgressBar::new(1).with_style(style.progress_chars("=> "))
         });
-        Self {
-            bar,
-            said_at: Instant::now(),
-        }
+        let due = Instant::now() + if bar.is_some() { Duration::ZERO } else { LINE_EVERY };
+        Self { bar, most: 0, due }
     }
 
-    /// So many copies or records are left; the most that ever were is the whole.
-    fn show(&mut self, count: u64, what: String) {
+    /// So many copies or records are left. `what` may ask the members, so it is called only when its words are due.
+    fn show(&mut self, count: u64, what: impl FnOnce() -> String) {
+        self.most = self.most.max(count);
+        let what = (Instant::now() >= self.due).then(what);
         if let Some(bar) = &self.bar {
-            let most = bar.length().unwrap_or(0).max(count);
-            bar.set_length(most);
-            bar.set_position(most - count);
-            bar.set_message(what);
-        } else if self.said_at.elapsed() >= LINE_EVERY {
-            self.said_at = Instant::now();
-            eprintln!("waiting: {what}");
+            // One more for the end of the wait, so that the bar is never full before.
+            bar.set_length(self.most + 1);
+            bar.set_position(self.most - count);
+        }
+        match (what, &self.bar) {
+            (Some(what), Some(bar)) => {
+                bar.set_message(what);
+                self.due = Instant::now() + MESSAGE_EVERY;
+            }
+            (Some(what), None) => {
+                eprintln!("waiting: {what}");
+                self.due = Instant::now() + LINE_EVERY;
+            }
+            (None, _) => {}
         }
     }
 }

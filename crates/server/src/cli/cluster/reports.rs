@@ -1,0 +1,128 @@
+//! What members say of themselves. The node that tells of the cluster knows only whom it reaches itself, so some reasons why a
+//! change waits are found only here.
+
+use serde_json::Value;
+
+use super::status::{ask, not_ready};
+use super::{items, number};
+use crate::cli::bucket::shown;
+
+/// What the members said that are alive.
+pub(super) struct Reports<'a> {
+    all: Vec<Report<'a>>,
+}
+
+struct Report<'a> {
+    /// Its row in the cluster's list.
+    node: &'a Value,
+    /// Null if it gave none.
+    status: Value,
+    not_ready: Option<String>,
+    /// It has partitions to take, and its transfers are paused.
+    is_paused: bool,
+}
+
+impl<'a> Reports<'a> {
+    /// Asks all at once, so that silent ones cost their time only once.
+    pub(super) fn gather(cluster: &'a Value) -> Self {
+        let all = std::thread::scope(|scope| {
+            let alive = items(&cluster["nodes"]).filter(|node| node["liveness"] == "alive");
+            let asked = Vec::from_iter(alive.map(|node| scope.spawn(|| Report::of(node))));
+            asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
+        });
+        Self { all }
+    }
+
+    pub(super) fn is_paused(&self, node: &Value) -> bool {
+        self.of(&node["name"]).is_some_and(|report| report.is_paused)
+    }
+
+    /// A line for each thing that holds a change up.
+    pub(super) fn blocks(&self) -> Vec<String> {
+        let all = self.all.iter().flat_map(|report| self.blocks_at(report));
+        all.map(|block| format!("BLOCKED {block}")).collect()
+    }
+
+    /// Lines for nodes that need somebody, whether anything moves or not.
+    pub(super) fn troubles(&self) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.all.iter().filter_map(|report| report.not_ready.clone()));
+        let full = self.all.iter().filter(|report| report.status["store"]["full"] == true);
+        let full = Vec::from_iter(full.map(|report| shown(&report.node["name"]))).join(", ");
+        if !full.is_empty() {
+            lines.push(format!(
+                "FULL {full}: no values are stored there; free space or add nodes (`torc status` there says what is lacking)"
+            ));
+        }
+        // A cluster of one may be so by mistake.
+        if let [only] = &self.all[..] {
+            let warnings = items(&only.status["warnings"]).map(shown);
+            lines.extend(warnings.filter(|warning| warning.contains("`join`")));
+        }
+        lines
+    }
+
+    fn blocks_at(&self, report: &Report<'_>) -> Vec<String> {
+        let Report { node, status, .. } = report;
+        let name = shown(&node["name"]);
+        let [takes, gives, clears] = ["to_take", "to_give", "to_clear"].map(|field| number(&node[field]) > 0);
+        let mut blocks = Vec::new();
+        if report.is_paused {
+            blocks.push(format!(
+                "transfers are paused at {name}: run `torc admin transfers --resume` there"
+            ));
+        }
+        if report.has_failed() {
+            blocks.extend((takes || gives || clears).then(|| format!(
+                "{name} moves nothing while its store is out of service: restart it, or if its disk is broken, stop it, then \
+                 replace it: torc cluster replace {name} (or remove {name})"
+            )));
+            return blocks;
+        }
+        for peer in items(&status["queues"]["peers"]).filter(|peer| peer["reachable"] == false) {
+            let other = shown(&peer["node"]);
+            let its = self.of(&peer["node"]).filter(|its| !its.status.is_null());
+            let kept = items(&status["hints"]["homes"]).find(|home| clears && home["home"] == peer["node"]);
+            // A node whose store has failed greets no new peer, however good the network is.
+            if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some()) {
+                blocks.push(format!(
+                    "{name} can't reach {other}, though both run: mend the network between them"
+                ));
+            } else if let Some(kept) = kept {
+                blocks.push(format!(
+                    "{name} keeps {} records for {other}, which is away: start {other}, or if it is lost: torc cluster replace \
+                     {other} (or remove {other})",
+                    kept["records"]
+                ));
+            }
+        }
+        blocks
+    }
+
+    fn of(&self, name: &Value) -> Option<&Report<'a>> {
+        self.all.iter().find(|report| report.node["name"] == *name)
+    }
+}
+
+impl<'a> Report<'a> {
+    fn of(node: &'a Value) -> Self {
+        let why = ask(node, "/readyz").err();
+        let is_silent = why.as_ref().is_some_and(|why| why.error["error"] == "connection_lost");
+        let told = |target| {
+            if is_silent {
+                Value::Null
+            } else {
+                ask(node, target).unwrap_or_default()
+            }
+        };
+        Self {
+            node,
+            status: told("/v1/status"),
+            not_ready: why.map(|why| not_ready(node, &why)),
+            is_paused: node["to_take"] != 0 && told("/v1/admin/transfers")["paused"] == true,
+        }
+    }
+
+    fn has_failed(&self) -> bool {
+        self.status["store"]["out_of_service"] == true
+    }
+}
