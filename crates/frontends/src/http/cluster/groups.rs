@@ -111,9 +111,49 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
     } else if group.homes.contains(&own) && !group.is_sound_here() {
         ("changing", format!("{who}; {} is copying it", name_of(cluster, own)))
     } else if group.voters != group.homes {
-        let homes = Vec::from_iter(group.homes.iter().copied().filter(|node| !cluster.was_removed(*node)));
-        ("changing", format!("{who}; they will be {}", names(&homes)))
+        let (removed, homes): (Vec<NodeId>, _) = group.homes.iter().partition(|node| cluster.was_removed(**node));
+        if homes == group.voters {
+            (
+                "changing",
+                format!("{who}; no node has taken the place of {} yet", names(&removed)),
+            )
+        } else {
+            ("changing", format!("{who}; they will be {}", names(&homes)))
+        }
     } else {
         ("serving", who)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use torc_core::bucket::Bucket;
+    use torc_core::cluster::{Member, Survey, Wish};
+    use torc_core::id::BucketId;
+
+    use super::*;
+
+    /// It said "voters n1, n2; they will be n1, n2".
+    #[test]
+    fn a_group_says_that_a_removed_home_has_no_successor_yet() {
+        let members = ["n1", "n2", "n3"].map(Member::named);
+        let (mut wish, mut survey) = (Wish::default(), Survey::default());
+        wish.remove.push("n3".into());
+        survey.away.insert(NodeId(3));
+        survey.dead.insert(NodeId(3));
+        let preview = wish.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &survey);
+        let group = GroupView {
+            bucket: BucketId(3),
+            is_founded: true,
+            homes: [1, 2, 3].map(NodeId).into(),
+            leader: Some(NodeId(1)),
+            voters: [1, 2].map(NodeId).into(),
+            copy: None,
+            calls: 0,
+            waiters: 0,
+            proposals: 0,
+        };
+        let (_, words) = state_of(&group, &[], NodeId(4), &preview.expect("n3 is dead").after);
+        assert_eq!(words, "n1 leads; voters n1, n2; no node has taken the place of n3 yet");
     }
 }
