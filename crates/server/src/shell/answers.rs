@@ -172,7 +172,7 @@ fn hot_keys(shell: &Shell, engine: &Engine) -> Vec<HotKey> {
 }
 
 /// Whether this node can be relied on; what it waits for if not.
-fn readiness(shell: &Shell) -> Result<(), String> {
+pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.common.is_draining() {
         return Err("the node is stopping".into());
     }

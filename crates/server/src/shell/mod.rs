@@ -39,6 +39,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::Context;
 use tokio::net::TcpListener;
@@ -69,6 +70,9 @@ const BACKLOG: i32 = 4_096;
 
 /// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds' work.
 const TURN_INPUTS_MAX: usize = 256;
+
+/// How often a node that has not been ready yet looks whether it is.
+const READY_LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Where a node listens.
 struct Ports {
@@ -200,6 +204,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         shards = config.shards,
         "the node serves"
     );
+    tokio::task::spawn_local(log_when_ready(Rc::clone(shell)));
     let (reason, time_max) = tokio::select! {
         asked = stop.asked() => asked,
         () = membership.ended() => ("it is no member any more", stop::DRAIN_TIME_MAX),
@@ -211,6 +216,14 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     membership
         .departure()
         .map_or(Ok(code), |departure| departure.tell(config))
+}
+
+/// Says once that the node can be relied on, which is later than that it serves.
+async fn log_when_ready(shell: Rc<Shell>) {
+    while answers::readiness(&shell).is_err() {
+        tokio::time::sleep(READY_LOOK_EVERY).await;
+    }
+    tracing::info!("the node is ready");
 }
 
 fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {

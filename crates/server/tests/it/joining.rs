@@ -72,6 +72,9 @@ fn founders_wait_for_one_another_and_say_for_whom() {
     cluster.await_ready();
     assert!(cluster[0].log().contains("members=3"), "it has founded with all three");
     cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);
+    eventually("the log says that it is ready", WAIT, || {
+        cluster[0].log().contains("the node is ready")
+    });
 }
 
 #[test]
