@@ -69,6 +69,8 @@ pub const IMPORT_BYTES_MAX: usize = 24 << 20;
 /// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their homes. What is
 /// larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
+/// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
+pub const FIELDS_BYTES_MAX: usize = 4 << 20;
 /// Bytes that a home answers to a read for which no room was taken: as many as a client's connection may hold whatever the others
 /// do.
 pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;

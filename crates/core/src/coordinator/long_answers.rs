@@ -3,6 +3,7 @@
 use crate::coordinator::{Meta, Origin};
 use crate::limits::{ROOM_WAIT_MS, ROOM_WAIT_MS_MAX};
 use crate::message::ReadWant;
+use crate::outcome::Cause;
 use crate::room::{Share, Turn};
 use crate::site::Site;
 use crate::time::Time;
@@ -14,8 +15,8 @@ pub enum LongAnswers {
     Welcome(Option<Share>),
     /// Each home has so many bytes to send, and there may be room for them until then. It looks by itself at the second time.
     Awaited(usize, Time, Time, Turn),
-    /// They have left none.
-    GivenUp,
+    /// They have left none, or the answers are longer than a part may be.
+    GivenUp(Cause),
 }
 
 impl LongAnswers {
@@ -62,7 +63,7 @@ impl LongAnswers {
             return None;
         }
         site.stats.without_room += u64::from(found.is_none());
-        *self = share.map_or(Self::GivenUp, |share| Self::Welcome(Some(share)));
+        *self = share.map_or(Self::GivenUp(Cause::NoRoom), |share| Self::Welcome(Some(share)));
         found
     }
 
@@ -78,9 +79,9 @@ impl LongAnswers {
         matches!(self, Self::Awaited(..))
     }
 
-    /// True if there was no room for too long.
+    /// True if they are not asked for any more.
     #[must_use]
     pub fn are_given_up(&self) -> bool {
-        matches!(self, Self::GivenUp)
+        matches!(self, Self::GivenUp(_))
     }
 }

@@ -67,6 +67,8 @@ pub struct ReadRound {
     may_ask_stand_ins: bool,
     other_ring: OtherRing,
     long_answers: LongAnswers,
+    /// The read fails if a home has more to send. Its client then asks for less.
+    pub bytes_max: usize,
     write_back: Option<Box<WriteBack>>,
     /// What was not asked of slow homes yet.
     held_back: Option<Box<HeldBack>>,
@@ -132,6 +134,7 @@ impl ReadRound {
             want,
             other_ring: OtherRing::default(),
             long_answers,
+            bytes_max: usize::MAX,
             write_back: None,
             held_back: None,
         };
@@ -271,8 +274,8 @@ impl ReadRound {
 
     /// Where the round stands; starts the write-back when a strict answer needs one.
     pub fn state(&mut self, site: &mut Site) -> RoundState {
-        if self.long_answers.are_given_up() {
-            return RoundState::Failed(Cause::NoRoom);
+        if let LongAnswers::GivenUp(cause) = &self.long_answers {
+            return RoundState::Failed(cause.clone());
         }
         match self.verdict() {
             Verdict::Pending => return RoundState::Pending,
@@ -426,7 +429,12 @@ impl ReadRound {
             if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
-            self.long_answers.want(answer.withheld_bytes, self.meta, site);
+            if answer.withheld_bytes > self.bytes_max {
+                let limit = self.bytes_max as u64;
+                self.long_answers = LongAnswers::GivenUp(Cause::ResultTooLarge { limit });
+            } else {
+                self.long_answers.want(answer.withheld_bytes, self.meta, site);
+            }
             self.begin_anew(site);
             return self.go_on_with_room(site);
         }

@@ -12,7 +12,7 @@ use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
 use crate::key::RecordKey;
 use crate::keyspace::{Gathered, Want, decides, records_wanted, view};
-use crate::limits::{GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
+use crate::limits::{FIELDS_BYTES_MAX, GATHER_BYTES_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::message::ReadWant;
 use crate::outcome::{Cause, Failure, Outcome};
 use crate::quorum::QuorumSize;
@@ -122,7 +122,12 @@ impl Gathering {
     ) -> Self {
         let ask = records_wanted(&plan.key, want);
         let range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
-        let round = ReadRound::start_at(sources, meta, &plan.homes, r, ask, site);
+        // The head and one field are read however long they are.
+        let has_many_fields = matches!(&ask, ReadWant::Records { keys, .. } if keys.len() > 2);
+        let mut round = ReadRound::start_at(sources, meta, &plan.homes, r, ask, site);
+        if has_many_fields {
+            round.bytes_max = FIELDS_BYTES_MAX;
+        }
         let gathered = Gathered::begin(want);
         Self {
             meta,

@@ -57,13 +57,17 @@ impl Gathering {
         }
     }
 
-    /// Where the part that begins at a word ends.
-    fn end_of_part(self, args: Args<'_>, start: usize) -> usize {
-        let items_max = if self.is_of_fields() {
+    /// Most keys or fields of a part.
+    fn items_max(self) -> usize {
+        if self.is_of_fields() {
             STEP_RECORDS_MAX as usize
         } else {
             BATCH_ITEMS_MAX
-        };
+        }
+    }
+
+    /// Where the part that begins at a word ends.
+    fn end_of_part(self, args: Args<'_>, start: usize, items_max: usize) -> usize {
         let (mut end, mut bytes) = (start, 0);
         for _ in 0..items_max {
             if end >= args.len() || bytes >= PAGE_BYTES_MAX {
@@ -75,11 +79,6 @@ impl Gathering {
         }
         end
     }
-
-    /// True if a command is no longer than a part.
-    pub fn is_one_part(self, args: Args<'_>) -> bool {
-        self.end_of_part(args, self.first()) >= args.len()
-    }
 }
 
 /// A command of many words, under way.
@@ -90,6 +89,10 @@ pub struct Gather {
     words: OwnedArgs,
     /// The words of the part that was asked last.
     part: Range<usize>,
+    /// Fields before this word were found to have long values.
+    long_until: usize,
+    /// Most of those fields that a part has.
+    long_items_max: usize,
     /// What that part has found, which is to be deleted before the next one is asked.
     found: Vec<Command>,
     reply: Items,
@@ -106,6 +109,8 @@ impl Gather {
             scope,
             words: args.shared(),
             part: what.first()..what.first(),
+            long_until: 0,
+            long_items_max: 0,
             found: Vec::new(),
             reply: Items::default(),
             sum: 0,
@@ -119,7 +124,12 @@ impl Gather {
     fn ask_next(&mut self) -> Command {
         let args = self.words.args();
         let start = self.part.end;
-        self.part = start..self.what.end_of_part(args, start);
+        let items_max = if start < self.long_until {
+            self.long_items_max
+        } else {
+            self.what.items_max()
+        };
+        self.part = start..self.what.end_of_part(args, start, items_max);
         let word = |index| args.bytes(index);
         let words = || self.part.clone();
         let pairs = || words().step_by(2).map(|index| (word(index), word(index + 1)));
@@ -154,7 +164,17 @@ impl Gather {
 
     /// Takes the outcome of a part.
     pub fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let items = self.part.len() / self.what.words();
         match outcome {
+            // The fields hold more than homes send at once, and nothing was done.
+            Outcome::Failed(Failure {
+                cause: Cause::ResultTooLarge { .. },
+                certainty: Certainty::NotApplied,
+            }) if self.what.is_of_fields() && items > 1 => {
+                self.long_until = self.long_until.max(self.part.end);
+                self.long_items_max = items / 2;
+                self.part.end = self.part.start;
+            }
             Outcome::Batch(outcomes) => {
                 for (index, outcome) in outcomes.into_iter().enumerate() {
                     self.item(index, outcome, turn)?;

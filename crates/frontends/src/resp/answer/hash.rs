@@ -21,7 +21,7 @@ pub fn weight((name, value): &Field) -> usize {
     size_of::<Field>() + name.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
-/// The reply of an answer about the fields that its command names. None: no such key.
+/// The reply of an answer about the field that its command names. None: no such key.
 pub fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
     let reply = &mut turn.reply;
     let value = || fields.first().and_then(|field| field.1.as_deref());
@@ -29,12 +29,6 @@ pub fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<N
         Answer::Field => reply.bulk_or_nil(value()),
         Answer::FieldExists => reply.integer(i64::from(value().is_some())),
         Answer::FieldLength => reply.integer(value().map_or(0, |value| value.len() as i64)),
-        Answer::Fields(count) => {
-            reply.array(*count);
-            for index in 0..*count {
-                reply.bulk_or_nil(fields.get(index).and_then(|field| field.1.as_deref()));
-            }
-        }
         other => return Err(super::misfit(other)),
     }
     Ok(Next::Done)

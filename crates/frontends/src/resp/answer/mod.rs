@@ -96,8 +96,6 @@ pub enum Answer {
     DeleteFound(Target),
     /// HGET.
     Field,
-    /// HMGET, with how many fields.
-    Fields(usize),
     /// HEXISTS.
     FieldExists,
     /// HSTRLEN.
@@ -106,7 +104,7 @@ pub enum Answer {
     AllFields(Box<AllFields>),
     /// SCAN, KEYS, DBSIZE, RANDOMKEY, INFO keyspace.
     Walk(Box<Walk>),
-    /// MGET, MSET, DEL, EXISTS; HMGET, HSET, HDEL of many fields.
+    /// MGET, MSET, DEL, EXISTS; HMGET; HSET and HDEL of several fields.
     Gather(Box<Gather>),
     /// TORC.GET, with the seal of the context.
     Siblings(Box<Seal>),

@@ -21,18 +21,15 @@ pub fn hset(call: &mut Call<'_>) -> Result<Plan, Refused> {
     } else {
         (Gathering::SetFields, Answer::Integer)
     };
-    if !what.is_one_part(call.args) {
+    if call.args.len() > 4 {
         check_sizes(call)?;
         return in_parts(call, what);
     }
-    let pairs = (2..call.args.len()).step_by(2);
-    let fields = pairs
-        .map(|index| (call.args.bytes(index), call.args.bytes(index + 1)))
-        .collect();
-    call.update(Update::HashSet(fields), answer)
+    let field = (call.args.bytes(2), call.args.bytes(3));
+    call.update(Update::HashSet(vec![field]), answer)
 }
 
-/// Fields that are too many for one step: part after part, as one command on the key.
+/// Several fields may be too many or too long for one step. They go part after part, as one command on the key.
 fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<Plan, Refused> {
     let (command, answer) = call.gather(what)?;
     Ok(Plan::Key(command, answer))
@@ -59,7 +56,7 @@ fn check_sizes(call: &mut Call<'_>) -> Result<(), Refused> {
 
 /// `HDEL key field …`
 pub fn hdel(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    if !Gathering::DeleteFields.is_one_part(call.args) {
+    if call.args.len() > 3 {
         return in_parts(call, Gathering::DeleteFields);
     }
     call.update(Update::HashDel(call.words_from(2)), Answer::Integer)
@@ -72,12 +69,7 @@ pub fn hget(call: &mut Call<'_>) -> Result<Plan, Refused> {
 
 /// `HMGET key field …`
 pub fn hmget(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    if !Gathering::GetFields.is_one_part(call.args) {
-        return in_parts(call, Gathering::GetFields);
-    }
-    let fields = call.words_from(2);
-    let count = fields.len();
-    call.view(Want::Fields(fields), Answer::Fields(count))
+    in_parts(call, Gathering::GetFields)
 }
 
 /// `HEXISTS key field`

@@ -164,3 +164,32 @@ fn a_hash_that_expires_between_two_parts_is_answered_as_none() {
         assert_eq!(client.taken(), none);
     }
 }
+
+/// A part had 512 fields however long their values were. Homes could not send so much, so these commands failed for good.
+#[test]
+fn fields_with_long_values_are_read_and_written_a_few_at_a_time() {
+    const FIELDS: usize = 70;
+    let mut client = Client::new();
+    let long = "x".repeat(VALUE_BYTES_MAX as usize);
+    let fill = |client: &mut Client| {
+        for at in 0..FIELDS {
+            let name = format!("n{at}");
+            ask(client, &command(&[b"HSET", b"h", name.as_bytes(), long.as_bytes()]));
+        }
+    };
+    fill(&mut client);
+    let answer = client.ask("HMGET h n0 none n1 n2 n3 n4 n5");
+    let value = format!("${}\r\n{long}\r\n", long.len());
+    assert!(answer == format!("*7\r\n{value}$-1\r\n{}", value.repeat(5)));
+    let pairs: String = (0..=FIELDS).map(|at| format!(" n{at} v")).collect();
+    assert_eq!(client.ask(&format!("HSET h{pairs}")), ":1\r\n");
+    assert_eq!(client.ask("HMGET h n0 n69"), "*2\r\n$1\r\nv\r\n$1\r\nv\r\n");
+
+    fill(&mut client);
+    client.world.submitted.clear();
+    assert_eq!(ask(&mut client, &many(&["HDEL", "h"], None)), ":71\r\n");
+    let asked = client.world.submitted.iter().map(|(_, command)| names(command));
+    let full_parts = asked.filter(|&names| names == STEP_RECORDS_MAX as usize);
+    assert_eq!(full_parts.count(), 2, "behind the long values, parts are full again");
+    client.story("EXISTS h => :0");
+}
