@@ -4,6 +4,8 @@
 pub const JOB_BYTES_MAX: usize = 16 << 20;
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub const WORDS_MAX: usize = 1 << 20;
+/// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
+pub const WAITED_KEYS_MAX: usize = 1024;
 /// A key is part of the names of its records, and the store limits names.
 pub const KEY_BYTES_MAX: usize = 2048;
 /// A field of a hash and its value together. An import must carry both in one job.

@@ -17,6 +17,9 @@ use crate::time::Time;
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
 const OVERHEAD_BYTES: usize = 256;
 
+/// A waiter that weighs more is large: it has more than about a dozen keys. Large ones leave half of the room to the others.
+const USUAL_WAITER_BYTES_MAX: usize = 4 << 10;
+
 /// Time for a woken client to come back with room for a long element, in milliseconds.
 const FETCH_MS: u64 = 20;
 
@@ -128,7 +131,12 @@ impl Queue {
             return;
         }
         let bytes = weight(&task, &signals);
-        if self.waiting_bytes + bytes > QUEUED_JOBS_BYTES_MAX {
+        let bytes_max = if bytes > USUAL_WAITER_BYTES_MAX {
+            QUEUED_JOBS_BYTES_MAX / 2
+        } else {
+            QUEUED_JOBS_BYTES_MAX
+        };
+        if self.waiting_bytes + bytes > bytes_max {
             // It looks for an element each time that its asker sends it again.
             return self.close(task.call);
         }

@@ -259,3 +259,51 @@ fn a_pop_takes_room_for_a_long_element_and_never_waits_with_it() {
     assert_eq!(client.taken(), "*-1\r\n");
     assert!(pipeline(&mut client, &format!("{push}; BLPOP q 0")).starts_with(":1|*2|$1|q|$100000|"));
 }
+
+/// One idle BLPOP of 260,000 keys took all the memory that a leader has for waiters.
+#[test]
+fn a_blocking_command_names_a_limited_number_of_keys() {
+    let mut client = client();
+    for (count, expected) in [
+        (1_024, "*-1\r\n"),
+        (1_025, "-TOOLARGE a blocking command may name 1024 keys"),
+    ] {
+        let (keys, ids) = (" z".repeat(count), " $".repeat(count));
+        for line in [
+            format!("BLPOP{keys} 0.01"),
+            format!("BZMPOP 0.01 {count}{keys} MIN"),
+            format!("XREAD BLOCK 10 STREAMS{keys}{ids}"),
+        ] {
+            let answer = client.ask(&line);
+            assert!(answer.starts_with(expected), "{line:.20}: {answer}");
+        }
+    }
+}
+
+/// Large waiters filled the leader's memory. All others then got their elements only when their nodes asked again.
+#[test]
+fn large_waiters_leave_room_for_usual_ones() {
+    let mut client = client();
+    client.story("LLEN q => :0");
+    let bucket = calls(&client)[0].bucket;
+    let mut wait = |key: &str, count: usize| {
+        let mut job = torc_redis::JobBuilder::pipeline();
+        job.push([&["BLPOP"][..], &vec![key; count], &["0"]].concat());
+        let id = client.world.begin(Command::Call(Call {
+            bucket,
+            job: job.finish(),
+            wait_ms: u64::MAX,
+            options: Default::default(),
+        }));
+        client.world.pass_ms(20);
+        id
+    };
+    let long = "z".repeat(2_000);
+    for count in [1_024; 30].into_iter().chain([512, 256, 128, 64, 32, 16, 8, 4, 4]) {
+        wait(&long, count);
+    }
+    let usual: Vec<_> = (0..30).map(|_| wait("q", 1)).collect();
+    client.ask(&format!("RPUSH q{}", " x".repeat(usual.len())));
+    client.world.pass_ms(20);
+    assert!(usual.into_iter().all(|id| client.world.has_answered(id)));
+}

@@ -158,9 +158,7 @@ impl World {
     /// Runs one of the commands that wait, whatever came before it.
     pub fn run_nth(&mut self, nth: usize) -> Option<(Ticket, Outcome)> {
         let (ticket, command) = self.waiting.remove(nth)?;
-        self.next_request += 1;
-        let id = RequestId(self.next_request);
-        self.step(Input::Request(Box::new(Request { id, command })));
+        let id = self.begin(command);
         for _ in 0..1_000 {
             if let Some(outcome) = self.outcomes.remove(&id) {
                 return Some((ticket, outcome));
@@ -168,6 +166,19 @@ impl World {
             self.pass_ms(20);
         }
         panic!("no outcome within twenty seconds");
+    }
+
+    /// Gives the node a command of another client.
+    pub fn begin(&mut self, command: Command) -> RequestId {
+        self.next_request += 1;
+        let id = RequestId(self.next_request);
+        self.step(Input::Request(Box::new(Request { id, command })));
+        id
+    }
+
+    /// True if such a command has its outcome.
+    pub fn has_answered(&self, id: RequestId) -> bool {
+        self.outcomes.contains_key(&id)
     }
 
     /// How many commands wait.

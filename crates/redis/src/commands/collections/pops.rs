@@ -12,6 +12,7 @@ use crate::commands::collections::ranges::with_scores;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, WRITE};
 use crate::head::Kind::{self, List, SortedSet};
+use crate::limits::WAITED_KEYS_MAX;
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{NONE, ONE, Spec, TWO, spec};
@@ -85,6 +86,7 @@ async fn bpop(tx: &Tx, words: &[Bytes], kind: Kind, end: End) -> Result<Reply> {
     let last = words.len() - 1;
     timeout(&words[last])?;
     let keys = &words[1..last];
+    check_waited(keys)?;
     let Some((key, taken)) = (Pop {
         keys,
         kind,
@@ -115,6 +117,7 @@ async fn mpop(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
 async fn bmpop(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     let keys = Pop::of_many_keys(&words[2..], kind)?.keys;
     timeout(&words[1])?;
+    check_waited(keys)?;
     match mpop(tx, &words[1..], kind).await? {
         Reply::NilArray => wait(tx, kind, keys).await,
         reply => Ok(reply),
@@ -146,6 +149,17 @@ async fn blmove(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         Reply::Nil if tx.can_wait() => wait(tx, List, &words[1..2]).await,
         reply => Ok(reply),
     }
+}
+
+/// Refuses too many keys, whether or not they have elements now.
+pub fn check_waited(keys: &[Bytes]) -> Result<()> {
+    if keys.len() <= WAITED_KEYS_MAX {
+        return Ok(());
+    }
+    Err(Error::new(format!(
+        "TOOLARGE a blocking command may name {WAITED_KEYS_MAX} keys, and this one names {}; wait on several connections",
+        keys.len()
+    )))
 }
 
 /// Lets the job wait for elements at the keys. Returns the reply for a timeout.

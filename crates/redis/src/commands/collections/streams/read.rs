@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::commands::collections::arguments::{End, unless_zero, wait_ms};
-use crate::commands::collections::pops::wait;
+use crate::commands::collections::pops::{check_waited, wait};
 use crate::commands::collections::streams::id::Id;
 use crate::error::{Error, Result};
 use crate::head::Kind::Stream;
@@ -48,6 +48,9 @@ pub async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
 
 pub async fn xread(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let request = Request::parse(words)?;
+    if request.wait_ms.is_some() {
+        check_waited(request.keys)?;
+    }
     let mut found = Vec::new();
     for (key, id) in request.keys.iter().zip(request.ids) {
         let mut stream = Collection::open(tx, key, Stream).await?;
