@@ -71,6 +71,7 @@ async fn add_library(tx: &Tx, piece: &Piece) -> Result<Reply> {
     let is_new = Library::record(tx, &library.name).await.is_none();
     if is_new {
         library.store(tx).await?;
+        Library::check_total(tx).await?;
     }
     Ok(Reply::flag(is_new))
 }

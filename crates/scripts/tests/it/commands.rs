@@ -172,3 +172,28 @@ fn errors_keep_their_bytes() {
         assert_eq!(eval(&mut bucket(), &script), r"'\xff'", "{call}");
     }
 }
+
+/// Five libraries of 20,000 functions were loaded. Then they could not be listed, dumped or flushed.
+#[test]
+fn a_bucket_takes_no_more_libraries_than_it_can_list_and_flush() {
+    let mut bucket = bucket();
+    let mut load = |number: usize| {
+        let text = format!(
+            "#!lua name=l{number}
+             local name, f = 'f{number}_{:0240}', function() end
+             for i = 1, 5000 do redis.register_function(name .. i, f) end",
+            0
+        );
+        run(&mut bucket, &["FUNCTION", "LOAD", "REPLACE", &text])
+    };
+    assert_eq!([0, 1, 1].map(&mut load), ["'l0'", "'l1'", "'l1'"]);
+    let refused = load(2);
+    assert!(refused.starts_with("-TOOLARGE the libraries"), "{refused}");
+    assert!(matches!(bucket.run(&["FUNCTION", "LIST"]), Reply::Array(listed) if listed.len() == 2));
+    let Reply::Bulk(dump) = bucket.run(&["FUNCTION", "DUMP"]) else {
+        panic!("no dump")
+    };
+    let restored = bucket.run(&[b"FUNCTION".as_slice(), b"RESTORE", &dump, b"FLUSH"]);
+    assert_eq!(shown(&restored), "+OK");
+    assert_eq!(run(&mut bucket, &["FUNCTION", "FLUSH"]), "+OK");
+}

@@ -75,6 +75,7 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
         )));
     }
     library.store(tx).await?;
+    Library::check_total(tx).await?;
     Ok(Reply::Bulk(library.name))
 }
 
@@ -174,6 +175,7 @@ async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
     for library in libraries {
         library.store(tx).await?;
     }
+    Library::check_total(tx).await?;
     Ok(Reply::OK)
 }
 

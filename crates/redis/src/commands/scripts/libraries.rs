@@ -12,12 +12,15 @@ use super::{split_shebang, value_of};
 use crate::codec::{Reader, put_bytes};
 use crate::error::{Error, Result};
 use crate::interpreter::{Flags, Function, Goal, check_name};
+use crate::limits::LIBRARIES_BYTES_MAX;
 use crate::names::{Name, end_of, lasting};
 use crate::tx::{Tx, Walk};
 use crate::word::Word;
 
 const LIBRARIES: u8 = b'l';
 const FUNCTIONS: u8 = b'f';
+/// What FUNCTION LIST makes of a function, beside its name and description.
+const LISTED_BYTES: usize = 512;
 
 pub struct Library {
     pub name: Bytes,
@@ -70,6 +73,18 @@ impl Library {
             );
         }
         Ok(all)
+    }
+
+    /// Fails the command that has stored libraries if the bucket has too many now.
+    pub async fn check_total(tx: &Tx) -> Result<()> {
+        let bytes: usize = Self::all(tx).await?.iter().map(Self::weight).sum();
+        if bytes <= LIBRARIES_BYTES_MAX {
+            return Ok(());
+        }
+        Err(Error::new(format!(
+            "TOOLARGE the libraries of this bucket would have {bytes} bytes, and may have {LIBRARIES_BYTES_MAX}; each \
+             function counts {LISTED_BYTES} and its name. Make room with FUNCTION DELETE"
+        )))
     }
 
     /// The first library whose name is above this one.
@@ -145,14 +160,16 @@ impl Library {
 
     /// Counts it as memory of the command.
     async fn held(self, tx: &Tx) -> Result<Self> {
-        /// What FUNCTION LIST makes of a function.
-        const LISTED_BYTES: usize = 512;
-        tx.hold(self.text.len())?;
-        for function in &self.functions {
-            tx.hold(LISTED_BYTES + function.name.len() + function.description.as_ref().map_or(0, Bytes::len))?;
-            tx.work(1).await;
-        }
+        tx.hold(self.weight())?;
+        tx.work(self.functions.len()).await;
         Ok(self)
+    }
+
+    fn weight(&self) -> usize {
+        let listed = |function: &Function| {
+            LISTED_BYTES + function.name.len() + function.description.as_ref().map_or(0, Bytes::len)
+        };
+        self.text.len() + self.functions.iter().map(listed).sum::<usize>()
     }
 
     fn decode(name: Bytes, record: &Bytes) -> Option<Self> {
