@@ -307,7 +307,7 @@ impl Connection {
 
     /// A command had its outcome before it took a place.
     fn answered(&mut self, order: Order, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
-        let protocol = self.session.protocol;
+        let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
         let is_front = self.slots.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
         let before = out.len();
@@ -315,6 +315,8 @@ impl Connection {
             reply: Writer { out, protocol },
             session: &mut self.session,
             host: &mut *host,
+            room,
+            without_room: &mut self.without_room,
         };
         match answer.on(outcome, &mut turn) {
             Next::Done => {
@@ -358,6 +360,7 @@ impl Connection {
             return self.settle_job(run, outcome, host);
         }
         let (protocol, reply_length, mut held) = (slot.protocol, slot.length, answer.held_bytes());
+        let room = self.room_for_reply(held);
         let out = if index == 0 {
             &mut self.output
         } else {
@@ -370,6 +373,8 @@ impl Connection {
             reply: Writer { out, protocol },
             session: &mut self.session,
             host: &mut *host,
+            room,
+            without_room: &mut self.without_room,
         };
         if let Next::Ask(command, answer) = answer.on(outcome, &mut turn) {
             let before_part = std::mem::replace(&mut held, answer.held_bytes());

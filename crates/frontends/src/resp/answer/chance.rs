@@ -50,7 +50,7 @@ impl FieldsByChance {
     /// Chooses.
     ///
     /// # Errors
-    /// TOOLARGE.
+    /// TOOLARGE, BUSY.
     pub fn write(self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         let Self { fields, count, .. } = &self;
         let Some(count) = *count else {
@@ -81,7 +81,11 @@ impl FieldsByChance {
             order.truncate(count);
             order
         };
-        fits(chosen.iter().map(|&index| weight(&fields[index])).sum())?;
+        let shown_bytes = |&index: &usize| match &fields[index] {
+            (name, Some(value)) if self.with_values => name.len() + value.len(),
+            (name, _) => name.len(),
+        };
+        turn.check_length(chosen.iter().map(shown_bytes).sum())?;
         let in_pairs = self.with_values && turn.reply.protocol == Protocol::Resp3;
         let flat = if self.with_values && !in_pairs { 2 } else { 1 };
         turn.reply.array(chosen.len() * flat);

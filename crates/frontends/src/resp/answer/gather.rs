@@ -176,6 +176,10 @@ impl Gather {
                 self.part.end = self.part.start;
             }
             Outcome::Batch(outcomes) => {
+                if self.what == Gathering::Get {
+                    let found: usize = outcomes.iter().map(Outcome::found_bytes).sum();
+                    turn.check_length(self.held_bytes() + found)?;
+                }
                 for (index, outcome) in outcomes.into_iter().enumerate() {
                     self.item(index, outcome, turn)?;
                 }
@@ -281,6 +285,8 @@ impl Gather {
             KeyView::Absent => Vec::new(),
             KeyView::Hash { fields, .. } => fields,
         };
+        let values = fields.iter().filter_map(|field| field.1.as_deref());
+        turn.check_length(self.held_bytes() + values.map(<[u8]>::len).sum::<usize>())?;
         for index in 0..self.part.len() {
             let value = fields.get(index).and_then(|field| field.1.as_deref());
             self.reply

@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use torc_core::causality::{ClientContext, token};
 use torc_core::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
 use torc_core::keyspace::{KeyKind, KeyView, UpdateReply, Want};
-use torc_core::outcome::{Answered, Failure, Found, Outcome};
+use torc_core::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::seal::Seal;
 
 use crate::resp::host::Host;
@@ -41,6 +41,25 @@ pub struct Turn<'a> {
     pub session: &'a mut Session,
     /// The node.
     pub host: &'a mut dyn Host,
+    /// The longest reply for which there is room.
+    pub room: usize,
+    /// Replies that found no room.
+    pub without_room: &'a mut u64,
+}
+
+impl Turn<'_> {
+    /// Asked before a reply of so many bytes is written, where it may repeat a value and so be far longer than what was read.
+    ///
+    /// # Errors
+    /// TOOLARGE, BUSY.
+    fn check_length(&mut self, bytes: usize) -> Result<(), Cow<'static, str>> {
+        items::fits(bytes)?;
+        if bytes > self.room {
+            *self.without_room += 1;
+            return Err(line_of(&Failure::refused(Cause::NoRoom)));
+        }
+        Ok(())
+    }
 }
 
 /// What an outcome led to.

@@ -63,6 +63,12 @@ impl Connection {
         }
     }
 
+    /// How long a reply may be that takes the place of so many bytes which were gathered for it.
+    pub(super) fn room_for_reply(&self, gathered: usize) -> usize {
+        let others = self.held_bytes().saturating_sub(gathered);
+        self.held_bytes_max.saturating_sub(others).max(SHORT_REPLY_BYTES)
+    }
+
     /// True if a reply of so many bytes, which the connection holds already, may stay.
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
         bytes <= SHORT_REPLY_BYTES || self.held_bytes() + self.scratch.len() <= self.held_bytes_max

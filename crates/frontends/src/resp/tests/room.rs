@@ -147,3 +147,37 @@ fn what_follows_a_line_of_http_is_not_run() {
         );
     }
 }
+
+/// HMGET named one field of a mebibyte 511 times, and got it as often.
+#[test]
+fn a_reply_that_repeats_a_value_is_as_limited_as_any() {
+    let mut client = Client::new();
+    let long = vec![b'x'; 1 << 20];
+    client.give(&[command(&[b"HSET", b"h", b"f", &long]), command(&[b"SET", b"f", &long])].concat());
+    client.settle();
+    client.taken();
+    for answers_now in [false, true] {
+        client.world.answers_now = answers_now;
+        for (count, room, expected) in [
+            (65, usize::MAX, "-TOOLARGE "),
+            (9, 8 << 20, "-BUSY "),
+            (7, 8 << 20, "*"),
+        ] {
+            client.connection.may_hold(room);
+            let names = " f".repeat(count);
+            for line in [
+                format!("HMGET h{names}"),
+                format!("MGET{names}"),
+                format!("HRANDFIELD h -{count} WITHVALUES"),
+            ] {
+                let answer = client.ask(&line);
+                assert!(answer.starts_with(expected), "{line:.20}: {answer:.80}");
+            }
+        }
+    }
+    assert_eq!(client.connection.take_without_room(), 6);
+    assert!(
+        client.ask("HRANDFIELD h -100").starts_with("*100\r\n"),
+        "names alone are short"
+    );
+}

@@ -7,6 +7,7 @@
 //! ```
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
@@ -14,11 +15,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use torc_core::keyspace::KeyView;
 use torc_core::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use super::Clients;
-use super::room::Share;
+use super::room::{OWN_BYTES, Share};
 
 /// A client that has taken so much of its answers is still reading.
 const PROGRESS_BYTES: usize = 64 << 10;
@@ -113,7 +115,7 @@ impl Client {
     pub fn put(&self, ticket: Ticket, outcome: Outcome) {
         // Nothing else is under way beside a blocking command.
         self.blocked.set(None);
-        self.share.holds_more(outcome.found_bytes());
+        self.share.holds_more(read_bytes(&outcome));
         self.outcomes.borrow_mut().push((ticket, outcome));
         self.wake();
     }
@@ -263,6 +265,22 @@ impl Client {
     }
 }
 
+/// What was read for an outcome. A field that a command names many times was read once.
+fn read_bytes(outcome: &Outcome) -> usize {
+    let found = outcome.found_bytes();
+    if found > OWN_BYTES
+        && let Outcome::View(view, _) = outcome
+        && let KeyView::Hash { fields, .. } = &**view
+    {
+        let distinct: BTreeMap<_, _> = fields
+            .iter()
+            .filter_map(|(name, value)| Some((name, value.as_ref()?)))
+            .collect();
+        return distinct.iter().map(|(name, value)| name.len() + value.len()).sum();
+    }
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -317,6 +335,21 @@ mod tests {
         small.enter(State::Sending);
         small.holds(1_000);
         assert_eq!(rounds(&small, &clients, true), Some(20));
+    }
+
+    /// HMGET named one field of a mebibyte 511 times, and its client could then hold twice as much as all together.
+    #[test]
+    fn a_field_that_is_named_many_times_takes_room_once() {
+        let clients = clients();
+        let client = connected(&clients);
+        let before = client.may_hold();
+        let view = KeyView::Hash {
+            fields: vec![("f".into(), Some(vec![0; 1 << 20].into())); 511],
+            next: None,
+            expires_at: None,
+        };
+        client.put(Ticket(0), Outcome::View(Box::new(view), Default::default()));
+        assert_eq!((clients.room.taken() >> 20, client.may_hold()), (1, before));
     }
 
     /// Eight of them kept all that clients share for most of an hour.

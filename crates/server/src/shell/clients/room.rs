@@ -69,6 +69,8 @@ impl Room {
 pub struct Share {
     clients: Arc<Clients>,
     taken: Cell<usize>,
+    /// What it had taken when an outcome came. A read had room for that outcome, and may not have given it back yet.
+    granted: Cell<usize>,
 }
 
 impl Share {
@@ -77,18 +79,23 @@ impl Share {
         Self {
             clients,
             taken: Cell::new(0),
+            granted: Cell::new(0),
         }
     }
 
-    /// How much the connection may hold in all. It has to ask before it reads, and before it keeps a long answer.
+    /// How much the connection may hold in all. It has to ask before it reads, and before it keeps a long answer. What it has
+    /// taken beyond the room is no permission.
     pub fn may_hold(&self) -> usize {
-        OWN_BYTES + self.taken.get() + self.clients.room.left()
+        let room = &self.clients.room;
+        let of_others = room.taken().saturating_sub(self.taken.get());
+        OWN_BYTES + room.max.saturating_sub(of_others).max(self.granted.get())
     }
 
     /// The connection holds so much in all.
     pub fn holds(&self, bytes: usize) {
         let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);
         let taken = self.taken.replace(due);
+        self.granted.set(0);
         let room = &self.clients.room.taken;
         if due > taken {
             room.fetch_add(due - taken, Ordering::Relaxed);
@@ -97,11 +104,12 @@ impl Share {
         }
     }
 
-    /// The connection holds so much more, until it says anew what it holds in all.
+    /// A read hands over so much, for which it had room. The connection holds it until it says anew what it holds in all.
     pub fn holds_more(&self, bytes: usize) {
         if bytes > OWN_BYTES {
             let more = bytes.next_multiple_of(STEP_BYTES);
             self.taken.update(|taken| taken + more);
+            self.granted.set(self.taken.get());
             self.clients.room.taken.fetch_add(more, Ordering::Relaxed);
         }
     }
@@ -164,6 +172,17 @@ mod tests {
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
         share.holds(0);
         assert_eq!(clients.room.taken(), 0);
+    }
+
+    /// A connection that had taken more than there is was told that it may hold all of that.
+    #[test]
+    fn what_is_taken_beyond_the_room_is_no_permission() {
+        let clients = clients();
+        let share = Share::new(Arc::clone(&clients));
+        share.holds_more(6 * MIB);
+        assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had room for it");
+        share.holds(9 * MIB);
+        assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
     }
 
     #[test]
