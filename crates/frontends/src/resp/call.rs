@@ -12,13 +12,17 @@ use torc_core::time::Wall;
 
 use crate::resp::answer::{Answer, Gather, Gathering, Run, StringPart};
 use crate::resp::args::{Args, OwnedArgs};
-use crate::resp::host::Host;
+use crate::resp::host::{Host, ServerFacts};
 use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
 use crate::resp::session::{Session, target};
 use crate::resp::slots::{Order, Slots};
 use crate::resp::table::CommandSpec;
 use crate::resp::writer::Writer;
+
+/// The steps of work that the node's facts count, and that each client in them adds.
+const FACTS_STEPS: usize = 8_192;
+const CLIENT_STEPS: usize = 64;
 
 /// A command at the front of the connection's input.
 pub struct Call<'a> {
@@ -67,6 +71,13 @@ impl Call<'_> {
     /// The connection's bucket, if it is consistent.
     pub fn consistent_bucket(&mut self) -> Option<BucketId> {
         self.session.consistent_bucket(self.host.catalog())
+    }
+
+    /// What the node says about itself.
+    pub fn facts(&mut self) -> ServerFacts {
+        let facts = self.host.facts();
+        self.session.steps += FACTS_STEPS + CLIENT_STEPS * facts.clients.len();
+        facts
     }
 
     /// The refusal of what only a consistent bucket can do.

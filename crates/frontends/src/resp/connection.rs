@@ -102,7 +102,7 @@ impl Connection {
     /// Takes every whole command from the front of `input` and starts what may start. Leaves the rest in `input` once
     /// [`Self::wants_input`] says no: call again with it when it says yes.
     pub fn receive(&mut self, input: &mut BytesMut, host: &mut impl Host) {
-        self.session.match_steps = 0;
+        self.session.steps = 0;
         self.run_backlog(host);
         self.read_commands(input, host);
         self.end_turn(host);

@@ -44,8 +44,8 @@ pub struct Session {
     pub channels: Arc<Channels>,
     /// Its subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
-    /// The most steps that matching channels can have taken in this turn.
-    pub match_steps: usize,
+    /// The work of this turn. A step takes some nanoseconds, like matching one byte of a pattern.
+    pub steps: usize,
     choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
@@ -129,7 +129,7 @@ impl Session {
             watches: Watches::default(),
             channels,
             subscriber: None,
-            match_steps: 0,
+            steps: 0,
             choice: Choice::Database(0),
             bucket: None,
         }
@@ -139,7 +139,7 @@ impl Session {
     pub fn reset(&mut self) {
         let fresh = Self::new(self.id, std::mem::take(&mut self.address), Arc::clone(&self.channels));
         *self = Self {
-            match_steps: self.match_steps,
+            steps: self.steps,
             ..fresh
         };
     }

@@ -78,6 +78,11 @@ impl CommandSpec {
         if self.arity < 0 { words >= arity } else { words == arity }
     }
 
+    /// True if it is about the connection or the node, and not about data.
+    pub fn is_own(&self) -> bool {
+        !self.has(DATA) && self.keys == NONE
+    }
+
     /// True if all the flags are set.
     pub fn has(&self, flags: u16) -> bool {
         self.flags & flags == flags

@@ -78,7 +78,7 @@ impl HashScan {
                 &mut self.found,
                 |(_, (name, _))| name,
                 &[pattern],
-                &mut turn.session.match_steps,
+                &mut turn.session.steps,
             )?;
         }
         let reply = &mut turn.reply;

@@ -91,12 +91,7 @@ impl Walk {
         )
         | Keys::Matching(pattern, _) = &self.keys
         {
-            keep_matching(
-                &mut page.items,
-                |item| &item.key,
-                &[pattern],
-                &mut turn.session.match_steps,
-            )?;
+            keep_matching(&mut page.items, |item| &item.key, &[pattern], &mut turn.session.steps)?;
         }
         match &mut self.keys {
             Keys::Scanned(scan, items) => {

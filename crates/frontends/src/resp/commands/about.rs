@@ -154,7 +154,7 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             .iter()
             .any(|name| matches!(&name[..], b"all" | b"default" | b"everything"));
     let wants = |name: &str| is_all || asked.iter().any(|asked| asked == name.as_bytes());
-    let facts = call.host.facts();
+    let facts = call.facts();
     let seconds = facts.uptime_seconds;
     let sections = [
         (

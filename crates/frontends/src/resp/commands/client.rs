@@ -1,5 +1,7 @@
 //! The connection itself: protocol, name, bucket.
 
+use std::collections::BTreeSet;
+
 use torc_redis::number;
 
 use crate::resp::call::{Call, Plan};
@@ -224,15 +226,16 @@ fn own_line(call: &Call<'_>) -> String {
 }
 
 /// This connection in full; of others the shell knows number, address and name.
-fn list(call: &Call<'_>) -> Result<String, Refused> {
-    let mut only: Option<Vec<i64>> = None;
+fn list(call: &mut Call<'_>) -> Result<String, Refused> {
+    let mut only: Option<BTreeSet<i64>> = None;
     if call.args.len() > 2 {
         if call.args.is(2, "id") && call.args.len() > 3 {
-            let ids: Result<Vec<i64>, Refused> = (3..call.args.len()).map(|index| call.args.integer(index)).collect();
+            let ids: Result<BTreeSet<i64>, Refused> =
+                (3..call.args.len()).map(|index| call.args.integer(index)).collect();
             only = Some(ids.map_err(|_| Refused::of("ERR Invalid client ID"))?);
         } else if call.args.is(2, "type") && call.args.len() == 4 {
             if !call.args.is(3, "normal") {
-                only = Some(Vec::new());
+                only = Some(BTreeSet::new());
             }
         } else {
             return Err(Refused::SYNTAX);
@@ -241,7 +244,7 @@ fn list(call: &Call<'_>) -> Result<String, Refused> {
     let is_shown = |id: u64| only.as_ref().is_none_or(|ids| ids.contains(&(id as i64)));
     let own = call.session.id;
     let mut text = String::new();
-    let mut others = call.host.facts().clients;
+    let mut others = call.facts().clients;
     if !others.iter().any(|client| client.0 == own) {
         others.push((own, call.session.address.clone(), String::new()));
     }

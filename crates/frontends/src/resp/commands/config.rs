@@ -33,6 +33,9 @@ const PARAMETERS: &[(&str, &str)] = &[
 const APPENDFSYNC: &str = "appendfsync";
 const APPENDONLY: &str = "appendonly";
 
+/// No parameter has a longer name. Matching one would take long.
+const NAME_BYTES_MAX: usize = 64;
+
 /// What CONFIG SET takes without effect: how Redis lays its memory out, which is not how Torc does.
 const WITHOUT_EFFECT: &[&str] = &[
     "*-max-listpack-*",
@@ -79,7 +82,7 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
         &mut found,
         |parameter| parameter.0.as_bytes(),
         &patterns,
-        &mut call.session.match_steps,
+        &mut call.session.steps,
     )
     .map_err(Refused::of)?;
     call.reply.map(found.len());
@@ -106,9 +109,10 @@ fn write(call: &mut Call<'_>) -> Result<(), Refused> {
     for index in (2..call.args.len()).step_by(2) {
         let name = call.args.at(index).to_ascii_lowercase();
         let value = call.args.at(index + 1);
-        let has_no_effect = WITHOUT_EFFECT
-            .iter()
-            .any(|pattern| glob::matches(pattern.as_bytes(), &name));
+        let has_no_effect = name.len() <= NAME_BYTES_MAX
+            && WITHOUT_EFFECT
+                .iter()
+                .any(|pattern| glob::matches(pattern.as_bytes(), &name));
         let known = PARAMETERS.iter().find(|parameter| parameter.0.as_bytes() == name);
         let shown = call.args.shown(index);
         match known {

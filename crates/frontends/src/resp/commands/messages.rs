@@ -99,7 +99,7 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
         ));
     }
     let count = call.session.channels.deliver(&channel, call.args.at(2));
-    call.session.match_steps += call.session.channels.delivery_steps(count);
+    call.session.steps += call.session.channels.delivery_steps(count);
     call.reply.integer(count as i64);
     Ok(Plan::Replied)
 }
@@ -116,8 +116,8 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
             let (mut names, pattern) = (channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"));
-            call.session.match_steps += names.len() * VISIT_STEPS;
-            keep_matching(&mut names, |name| name, &[pattern], &mut call.session.match_steps).map_err(Refused::of)?;
+            call.session.steps += names.len() * VISIT_STEPS;
+            keep_matching(&mut names, |name| name, &[pattern], &mut call.session.steps).map_err(Refused::of)?;
             call.reply.array(names.len());
             for name in &names {
                 call.reply.bulk(name);

@@ -11,12 +11,28 @@ use crate::resp::refused::Refused;
 use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::writer::Writer;
 
+/// After so many steps of work, a pipeline pauses until it is asked to go on, so that other clients have their turn.
+const TURN_STEPS_MAX: usize = 1 << 20;
+/// The steps that every command counts. The most GETs that one read brings are less than a turn.
+const COMMAND_STEPS: usize = 32;
+/// The steps that each of its words counts.
+const WORD_STEPS: usize = 16;
+/// Most words of a command that the connection answers itself, which it does without a pause.
+const OWN_WORDS_MAX: usize = 1 << 14;
+
 impl Connection {
+    /// True if other clients should have their turn before [`Self::receive`] is called again.
+    #[must_use]
+    pub fn must_pause(&self) -> bool {
+        self.session.steps > TURN_STEPS_MAX
+    }
+
     /// Takes a command that came in so many bytes.
     pub(super) fn dispatch(&mut self, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
         if self.must_pause() {
             return self.backlog.push_front(Step::Command(args.to_owned()));
         }
+        self.session.steps += COMMAND_STEPS + WORD_STEPS * args.len();
         let spec = match self.look_up(args) {
             Ok(spec) => spec,
             Err(refused) => return self.refuse_before_start(&refused),
@@ -47,6 +63,12 @@ impl Connection {
         if !spec.takes(args.len()) {
             return Err(Refused::arity(spec.name));
         }
+        if args.len() > OWN_WORDS_MAX && spec.is_own() {
+            return Err(Refused::of(format!(
+                "TOOLARGE '{}' may have {OWN_WORDS_MAX} words; split it into several commands",
+                spec.name
+            )));
+        }
         if self.session.only_listens() && !spec.has(SUBSCRIBED) {
             return Err(Refused::of(format!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
@@ -73,7 +95,11 @@ impl Connection {
             slots: &self.slots,
             reply: Writer { out, protocol },
         };
-        match handler(&mut call) {
+        let handled = handler(&mut call);
+        if spec.is_own() {
+            call.session.steps += bytes + call.reply.out.len() - length;
+        }
+        match handled {
             Ok(plan) => {
                 // Subscriptions have changed, and the client must learn it.
                 if !spec.has(NO_MULTI) {

@@ -5,16 +5,7 @@ use std::task::Waker;
 use super::Connection;
 use crate::resp::writer::Writer;
 
-/// After so many steps of matching, a pipeline pauses until it is asked to go on, so that other clients have their turn.
-const TURN_MATCH_STEPS_MAX: usize = 1 << 20;
-
 impl Connection {
-    /// True if other clients should have their turn before [`Self::receive`] is called again.
-    #[must_use]
-    pub fn must_pause(&self) -> bool {
-        self.session.match_steps > TURN_MATCH_STEPS_MAX
-    }
-
     /// True if it has subscriptions.
     #[must_use]
     pub fn is_subscribed(&self) -> bool {

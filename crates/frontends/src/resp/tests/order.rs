@@ -226,3 +226,56 @@ fn nothing_is_read_after_quit_and_what_came_before_is_answered() {
     assert!(client.connection.is_closing());
     assert_eq!(client.world.submitted.len(), 1);
 }
+
+/// A transaction of half a million INFOs ran without a pause, and all other clients of the node waited five seconds.
+#[test]
+fn commands_that_the_port_answers_itself_leave_others_their_turn() {
+    for (line, count) in [
+        ("INFO x", 1_000),
+        ("CLIENT LIST", 1_000),
+        ("COMMAND", 200),
+        ("PING", 50_000),
+        ("NONE", 50_000),
+    ] {
+        let mut client = Client::new();
+        client.give(format!("{line}\r\n").repeat(count).as_bytes());
+        assert!(
+            client.connection.must_pause() && client.connection.can_go_on(),
+            "{line}"
+        );
+    }
+    let mut client = Client::new();
+    client.give(format!("MULTI\r\n{}", "INFO x\r\n".repeat(1_000)).as_bytes());
+    client.taken();
+    client.give(b"EXEC\r\nPING\r\n");
+    assert!(client.connection.must_pause());
+    while client.connection.can_go_on() {
+        client.give(b"");
+    }
+    assert_eq!(
+        client.taken(),
+        format!("*1000\r\n{}+PONG\r\n", "$0\r\n\r\n".repeat(1_000))
+    );
+
+    client.world.answers_now = true;
+    client.give(&b"GET k\r\n".repeat(10_000));
+    assert!(!client.connection.must_pause(), "a usual pipeline is one turn");
+}
+
+/// COMMAND DOCS with a million names made a reply of 128 MB, and CONFIG SET matched names of a mebibyte.
+#[test]
+fn commands_that_the_port_answers_itself_have_few_words() {
+    let mut client = Client::new();
+    for name in ["COMMAND", "CONFIG", "INFO", "PUBSUB", "SUBSCRIBE", "UNSUBSCRIBE"] {
+        client.give(&command(
+            &[&[name.as_bytes()][..], &vec![&b"info"[..]; 16_384]].concat(),
+        ));
+        let answer = client.taken();
+        assert!(
+            answer.starts_with("-TOOLARGE ") && answer.contains("16384"),
+            "{name}: {answer:.80}"
+        );
+    }
+    let answer = client.ask(&format!("CONFIG SET active{:01000} yes", 0));
+    assert!(answer.starts_with("-ERR Unknown option"), "{answer}");
+}
