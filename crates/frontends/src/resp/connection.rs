@@ -51,6 +51,7 @@ pub struct Connection {
     /// Taken for the replies of the job under way.
     reserved_bytes: usize,
     has_given_up: bool,
+    has_more_messages: bool,
     backlog: Backlog,
     output: BytesMut,
     /// Replies on their way into a slot.
@@ -86,6 +87,7 @@ impl Connection {
             job_size: ReplySize::NOTHING,
             reserved_bytes: 0,
             has_given_up: false,
+            has_more_messages: false,
             backlog: Backlog::default(),
             output: BytesMut::new(),
             scratch: BytesMut::new(),

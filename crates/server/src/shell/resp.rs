@@ -159,6 +159,9 @@ impl Talk {
             if is_unsent {
                 return Poll::Pending;
             }
+            if self.connection.has_more_messages() {
+                continue;
+            }
             if self.connection.can_go_on() {
                 self.receive();
                 continue;

@@ -1,6 +1,6 @@
 //! One connection's subscriptions, and the messages that wait for it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
@@ -23,16 +23,41 @@ pub(super) struct Message {
     pub text: Bytes,
 }
 
-/// Where publishers of any thread leave messages for one connection.
+impl Message {
+    fn weight(&self) -> usize {
+        size_of::<Self>() + self.name.len() + self.channel.len() + self.text.len()
+    }
+}
+
+/// Where publishers of any thread leave messages for one connection. They stay shared until the client is about to read them.
 #[derive(Debug, Default)]
 pub(super) struct Inbox(Mutex<Mail>);
 
 #[derive(Debug, Default)]
 struct Mail {
-    messages: Vec<Arc<Message>>,
+    messages: VecDeque<Arc<Message>>,
     bytes: usize,
     has_lost: bool,
     waker: Option<Waker>,
+}
+
+impl Mail {
+    /// Takes the first messages until they weigh so much.
+    fn take(&mut self, bytes: usize) -> VecDeque<Arc<Message>> {
+        let left = self.bytes.saturating_sub(bytes);
+        if left == 0 {
+            self.bytes = 0;
+            return std::mem::take(&mut self.messages);
+        }
+        let mut taken = VecDeque::new();
+        while self.bytes > left
+            && let Some(message) = self.messages.pop_front()
+        {
+            self.bytes -= message.weight();
+            taken.push_back(message);
+        }
+        taken
+    }
 }
 
 impl Inbox {
@@ -40,8 +65,8 @@ impl Inbox {
         let mut waiting = self.waiting();
         waiting.has_lost |= waiting.bytes > UNREAD_BYTES_MAX;
         if !waiting.has_lost {
-            waiting.bytes += size_of::<Message>() + message.name.len() + message.channel.len() + message.text.len();
-            waiting.messages.push(Arc::clone(message));
+            waiting.bytes += message.weight();
+            waiting.messages.push_back(Arc::clone(message));
         }
         if let Some(waker) = waiting.waker.take() {
             waker.wake();
@@ -86,6 +111,11 @@ impl Subscriber {
         self.bytes
     }
 
+    /// What waits in its inbox. That counts in full: the others who share it may have read it.
+    pub fn waiting_bytes(&self) -> usize {
+        self.inbox.waiting().bytes
+    }
+
     /// True if it has no subscription left, and no loss that must close the connection.
     pub fn is_over(&self) -> bool {
         self.bytes == 0 && !self.inbox.waiting().has_lost
@@ -117,16 +147,15 @@ impl Subscriber {
     pub fn listen(&self, waker: &Waker, unsent_bytes: usize) -> bool {
         let mut waiting = self.inbox.waiting();
         waiting.waker.get_or_insert_with(|| waker.clone());
-        let is_behind = waiting.bytes > 0 && unsent_bytes > UNREAD_BYTES_MAX;
+        let is_behind = waiting.bytes > 0 && unsent_bytes > 0 && waiting.bytes + unsent_bytes > UNREAD_BYTES_MAX;
         !waiting.has_lost && !is_behind
     }
 
-    /// Writes the messages that have come.
-    pub fn write_messages(&self, writer: &mut Writer<'_>) {
-        let messages = {
+    /// Writes messages that have come, until about so many bytes are written. True if some are left.
+    pub fn write_messages(&self, writer: &mut Writer<'_>, bytes: usize) -> bool {
+        let (messages, has_more) = {
             let mut waiting = self.inbox.waiting();
-            waiting.bytes = 0;
-            std::mem::take(&mut waiting.messages)
+            (waiting.take(bytes), waiting.bytes > 0)
         };
         for message in messages {
             let Message {
@@ -145,6 +174,7 @@ impl Subscriber {
                 writer.bulk(word);
             }
         }
+        has_more
     }
 }
 

@@ -42,7 +42,7 @@ pub fn unsubscribe(call: &mut Call<'_>) -> Result<Plan, Refused> {
         for name in &names {
             subscriber.remove(kind, name);
             // After the confirmation a client takes a message for the reply to its next command.
-            subscriber.write_messages(&mut call.reply);
+            subscriber.write_messages(&mut call.reply, usize::MAX);
             confirm(call, subscriber, kind, Some(name));
         }
         Ok(Plan::Replied)

@@ -40,14 +40,24 @@ impl Connection {
         of_bytes.min(of_awaited).min(SLOTS_MAX.saturating_sub(self.slots.len()))
     }
 
-    /// What it holds: commands without a reply, replies that are not sent, and subscriptions. The input is the caller's.
+    /// What it holds: commands without a reply, replies and messages that are not sent, and subscriptions. The input is the caller's.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let commands = self.slots.bytes() + self.gathered_bytes() + self.queued_bytes() + self.parser.held_bytes();
-        commands
-            + self.reserved_bytes
-            + self.output.len()
-            + self.session.subscriber.as_ref().map_or(0, Subscriber::bytes)
+        // Messages count once they wait for the client.
+        let waiting = |subscriber: &Subscriber| {
+            if self.output.is_empty() {
+                0
+            } else {
+                subscriber.waiting_bytes()
+            }
+        };
+        let subscribed = self
+            .session
+            .subscriber
+            .as_ref()
+            .map_or(0, |subscriber| subscriber.bytes() + waiting(subscriber));
+        commands + self.reserved_bytes + self.output.len() + subscribed
     }
 
     /// How many replies have found no room since this was asked last.

@@ -5,6 +5,9 @@ use std::task::Waker;
 use super::Connection;
 use crate::resp::writer::Writer;
 
+/// No message is copied into an output that has so many bytes. Many subscribers of one message would hold up the node.
+const COPIED_BYTES_MAX: usize = 512 << 10;
+
 impl Connection {
     /// True if it has subscriptions.
     #[must_use]
@@ -12,16 +15,24 @@ impl Connection {
         self.session.subscriber.is_some()
     }
 
-    /// Writes the messages that have come; the next one calls `waker`. False if the client reads too slowly and must be closed.
+    /// True if [`Self::take_messages`] has left some. They come before the replies to further commands.
+    #[must_use]
+    pub fn has_more_messages(&self) -> bool {
+        self.has_more_messages
+    }
+
+    /// Writes the first messages that have come; the next one calls `waker`. False if the client reads too slowly and must be closed.
     #[must_use]
     pub fn take_messages(&mut self, waker: &Waker) -> bool {
+        self.has_more_messages = false;
         let Some(subscriber) = self.session.subscriber.as_ref().filter(|_| !self.is_closing) else {
             return true;
         };
         let keeps_up = subscriber.listen(waker, self.output.len());
         if keeps_up && !self.backlog.is_in_transaction() {
             let (out, protocol) = (&mut self.output, self.session.protocol);
-            subscriber.write_messages(&mut Writer { out, protocol });
+            let bytes = COPIED_BYTES_MAX.saturating_sub(out.len());
+            self.has_more_messages = subscriber.write_messages(&mut Writer { out, protocol }, bytes);
         }
         keeps_up
     }

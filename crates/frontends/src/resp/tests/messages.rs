@@ -109,7 +109,7 @@ fn a_subscriber_that_does_not_read_is_closed() {
         channels.deliver(b"c", &message);
         !listener.connection.take_messages(Waker::noop())
     });
-    assert_eq!(closed_at, Some(32));
+    assert_eq!(closed_at, Some(31), "the 32nd message is too much");
 }
 
 /// One KEYS with a long class held the thread for minutes.
@@ -126,4 +126,21 @@ fn no_command_matches_a_pattern_for_longer_than_its_steps() {
         client.give(b"");
         assert!(client.ask(&format!("{command} *a*")).contains("\r\na"), "{command:.20}");
     }
+}
+
+/// One message of a mebibyte was copied for each of 32 patterns of 200 subscribers before anybody looked for room.
+#[test]
+fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not() {
+    let (channels, [mut listener, _]) = two_clients(usize::MAX);
+    listener.ask("PSUBSCRIBE c c* c** c***");
+    channels.deliver(b"c", &vec![b'x'; 1 << 20]);
+    for left in (1..=4).rev() {
+        for _ in 0..2 {
+            assert!(listener.connection.take_messages(Waker::noop()));
+        }
+        assert_eq!(listener.connection.output().len() >> 20, 1);
+        assert_eq!(listener.connection.held_bytes() >> 20, left);
+        listener.connection.output().clear();
+    }
+    assert_eq!(heard(&mut listener), "");
 }
