@@ -1,5 +1,6 @@
 //! Messages from jobs and other nodes, on their way to this node's subscribers. Matching them against patterns may take long,
-//! and the node's thread must go on. So what exceeds a turn's work waits here, in order.
+//! and the node's thread must go on. So what exceeds a turn's work waits here, in order. A message that has waited for too
+//! much matching is not matched itself, so that subscribers of its channel need not wait for patterns without end.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,6 +13,10 @@ use torc_frontends::resp::Channels;
 
 /// Steps of matching in one turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
+/// Steps of matching that a message waits for: about a second.
+const WAITED_STEPS_MAX: usize = 1 << 28;
+/// The steps that a message counts for itself, and for each subscriber who gets it.
+const DELIVERY_STEPS: usize = 64;
 /// A message that waits counts as so many bytes more.
 const OVERHEAD: usize = 64;
 /// All that one job may publish fits. Further messages are dropped, as on a full link.
@@ -21,9 +26,18 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 pub struct Published {
     channels: Arc<Channels>,
     steps: Cell<usize>,
-    waiting: RefCell<VecDeque<[Box<[u8]>; 2]>>,
+    /// All steps of matching so far.
+    matched: Cell<u64>,
+    waiting: RefCell<VecDeque<Waiting>>,
     waiting_bytes: Cell<usize>,
     wake: Notify,
+}
+
+struct Waiting {
+    channel: Box<[u8]>,
+    message: Box<[u8]>,
+    /// The steps of matching when it came.
+    since: u64,
 }
 
 impl Published {
@@ -32,6 +46,7 @@ impl Published {
         Self {
             channels,
             steps: Cell::new(0),
+            matched: Cell::new(0),
             waiting: RefCell::default(),
             waiting_bytes: Cell::new(0),
             wake: Notify::new(),
@@ -46,13 +61,15 @@ impl Published {
     /// Delivers a message now or later.
     pub fn put(&self, channel: &Bytes, message: &Bytes) {
         if self.waiting_bytes.get() == 0 && self.steps.get() < TURN_STEPS_MAX {
-            self.deliver(channel, message);
+            self.deliver(channel, message, WAITED_STEPS_MAX);
         } else if self.waiting_bytes.get() < WAITING_BYTES_MAX {
             self.waiting_bytes
                 .update(|bytes| bytes + OVERHEAD + channel.len() + message.len());
-            self.waiting
-                .borrow_mut()
-                .push_back([channel[..].into(), message[..].into()]);
+            self.waiting.borrow_mut().push_back(Waiting {
+                channel: channel[..].into(),
+                message: message[..].into(),
+                since: self.matched.get(),
+            });
             self.wake.notify_one();
         }
     }
@@ -71,16 +88,25 @@ impl Published {
     fn turn(&self) {
         self.begin_turn();
         while self.steps.get() < TURN_STEPS_MAX
-            && let Some([channel, message]) = self.waiting.borrow_mut().pop_front()
+            && let Some(Waiting {
+                channel,
+                message,
+                since,
+            }) = self.waiting.borrow_mut().pop_front()
         {
             self.waiting_bytes
                 .update(|bytes| bytes - OVERHEAD - channel.len() - message.len());
-            self.deliver(&channel, &message);
+            let waited = (self.matched.get() - since) as usize;
+            self.deliver(&channel, &message, WAITED_STEPS_MAX.saturating_sub(waited));
         }
     }
 
-    fn deliver(&self, channel: &[u8], message: &[u8]) {
-        let steps = self.channels.delivery_steps(self.channels.deliver(channel, message));
-        self.steps.update(|before| before + steps);
+    fn deliver(&self, channel: &[u8], message: &[u8], steps_max: usize) {
+        let mut left = steps_max;
+        let subscribers = self.channels.deliver_within(channel, message, &mut left);
+        let matched = steps_max - left;
+        self.matched.update(|before| before + matched as u64);
+        self.steps
+            .update(|before| before + matched + DELIVERY_STEPS * (1 + subscribers));
     }
 }

@@ -137,3 +137,30 @@ fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order
         );
     }
 }
+
+/// A script's messages were slow to match. A subscriber of another channel waited eleven seconds behind them.
+#[test]
+fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
+    const COUNT: usize = 15_000;
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let (mut of_patterns, mut of_channel) = (cluster[0].resp(), cluster[0].resp());
+    let slow = "a".repeat(900);
+    for pattern in [format!("*{slow}b*"), format!("*{slow}c*"), "a*".to_owned()] {
+        of_patterns.call(&format!("PSUBSCRIBE {pattern}"));
+    }
+    for listener in [&mut of_patterns, &mut of_channel] {
+        listener.call("SUBSCRIBE news");
+    }
+    let script =
+        format!("for i = 1, {COUNT} do redis.call('publish', ARGV[1], '') end redis.call('publish', 'news', 'hi')");
+    let published = strong(&cluster[0]).try_call(&[b"EVAL", script.as_bytes(), b"0", &[b'a'; 1_024]]);
+    assert_eq!(published.expect("a reply"), Reply::Nil);
+    let news = words("message news hi");
+    assert_eq!(of_channel.reply().expect("a message"), news);
+    let heard = std::iter::repeat_with(|| of_patterns.reply().expect("a message"));
+    let matched = heard.take_while(|message| *message != news).count();
+    assert!((1..COUNT / 10).contains(&matched), "{matched}");
+}

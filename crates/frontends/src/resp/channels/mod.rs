@@ -18,6 +18,8 @@ use subscriber::{Inbox, Message};
 pub const NAME_BYTES_MAX: usize = 1_024;
 /// Coming to a pattern, a channel or a subscriber counts as so many steps of matching.
 pub const VISIT_STEPS: usize = 64;
+/// The steps that trying a pattern takes beside its bytes.
+const PATTERN_STEPS: usize = 16;
 /// What a subscription holds in memory beside its name: mostly a node of a map.
 const SUBSCRIPTION_BYTES: usize = 384;
 
@@ -59,6 +61,11 @@ impl Channels {
 
     /// Gives a message to this node's subscribers, and counts them.
     pub fn deliver(&self, channel: &[u8], text: &[u8]) -> usize {
+        self.deliver_within(channel, text, &mut { usize::MAX })
+    }
+
+    /// The same, but patterns are tried only while there are steps, which it counts off.
+    pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> usize {
         let (kind, channel) = channel
             .strip_prefix(SHARD_CHANNEL_PREFIX)
             .map_or((Kind::Channel, channel), |name| (Kind::Shard, name));
@@ -70,7 +77,11 @@ impl Channels {
             .get_key_value(channel)
             .map(|found| (kind, found));
         let patterns = table.listeners[Kind::Pattern as usize].iter();
-        let matching = patterns.filter(|(pattern, _)| kind == Kind::Channel && glob::matches(pattern, channel));
+        let tried = patterns.take_while(|_| kind == Kind::Channel).map_while(|found| {
+            *steps = steps.saturating_sub(PATTERN_STEPS);
+            Some((found, glob::matches_within(found.0, channel, steps)?))
+        });
+        let matching = tried.filter_map(|(found, is_match)| is_match.then_some(found));
         // One copy for all: a slice would keep the whole buffer that the message came in.
         let mut copy = None;
         let mut count = 0;
