@@ -63,8 +63,14 @@ pub struct ServerFacts {
     pub port: u16,
     /// Since the process began to serve.
     pub uptime_seconds: u64,
-    /// Memory in use, in bytes.
+    /// Forty hexadecimal digits that differ with each start of a process.
+    pub run_id: String,
+    /// Resident memory, in bytes.
     pub used_memory_bytes: u64,
+    /// The most that this has been.
+    pub peak_memory_bytes: u64,
+    /// Most connections of clients, HTTP and Redis together.
+    pub connections_max: usize,
     /// The memory budget, in bytes.
     pub memory_bytes_max: u64,
     /// Commands since the start.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use torc_core::bucket::{Bucket, Catalog, Mode};
 use torc_core::command::{Options, Target};
 use torc_core::id::BucketId;
+use torc_core::limits::DATABASES_MAX;
 
 use bytes::Bytes;
 
@@ -72,6 +73,16 @@ impl Choice {
         number.map(Self::Database).map_err(|_| Refused::of(Self::OUT_OF_RANGE))
     }
 
+    fn no_database(number: u64) -> Refused {
+        if number >= u64::from(DATABASES_MAX) {
+            return Refused::of(Self::OUT_OF_RANGE);
+        }
+        Refused::of(format!(
+            "{}; give database {number} a bucket with `torc cluster set-database {number} BUCKET`",
+            Self::OUT_OF_RANGE
+        ))
+    }
+
     /// Of `TORC.USE bucket`.
     pub fn named(args: Args<'_>) -> Self {
         Self::Named(args.shown(1))
@@ -83,9 +94,7 @@ impl Choice {
     /// There is none.
     pub fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
-            Self::Database(number) => catalog
-                .database(*number)
-                .ok_or_else(|| Refused::of(Self::OUT_OF_RANGE))?,
+            Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
             Self::Named(name) => name,
         };
         catalog.named(name).ok_or_else(|| Refused::no_bucket(name))

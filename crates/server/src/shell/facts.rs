@@ -10,6 +10,14 @@ pub fn resident_bytes() -> u64 {
     pages.unwrap_or(0) * rustix::param::page_size() as u64
 }
 
+/// The most resident memory so far, in bytes; 0 if the system does not say.
+pub fn peak_resident_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
+    kib.unwrap_or(0) << 10
+}
+
 /// CPU time of all threads so far, in seconds.
 pub fn cpu_seconds() -> f64 {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
@@ -58,7 +66,7 @@ mod tests {
 
     #[test]
     fn memory_and_cpu_time_are_known() {
-        assert!(resident_bytes() > 100_000);
+        assert!(resident_bytes() > 100_000 && peak_resident_bytes() > 100_000);
         let before = cpu_seconds();
         let mut sum = 0_u64;
         while cpu_seconds() <= before {

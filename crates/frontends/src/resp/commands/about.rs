@@ -103,11 +103,23 @@ fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refuse
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }
     let mut keys = fixed_keys(spec, words);
-    if let Some(at) = count_at(spec.name) {
+    let invalid = || Refused::of("ERR Invalid arguments specified for command");
+    let is = |index: usize, name: &str| call.args.is(2 + index, name);
+    if spec.name == "xread" {
+        // Each option before STREAMS has one value. After it come as many ids as keys.
+        let at = (1..words).step_by(2).find(|index| is(*index, "streams"));
+        let first = at
+            .map(|at| at + 1)
+            .filter(|first| *first < words && (words - first).is_multiple_of(2))
+            .ok_or_else(invalid)?;
+        keys = (first..first + (words - first) / 2).collect();
+    } else if spec.name == "sort" {
+        keys.extend(sort_target(words, is));
+    } else if let Some(at) = count_at(spec.name) {
         let count = usize::try_from(call.args.integer(2 + at)?)
             .ok()
             .filter(|count| *count < words - at);
-        let count = count.ok_or_else(|| Refused::of("ERR Invalid arguments specified for command"))?;
+        let count = count.ok_or_else(invalid)?;
         keys.retain(|index| *index < at);
         keys.extend(at + 1..=at + count);
     } else if keys.is_empty() {
@@ -132,6 +144,18 @@ fn fixed_keys(spec: &CommandSpec, words: usize) -> Vec<usize> {
         last.min(words - 1)
     };
     (first..=last).step_by(step).collect()
+}
+
+/// The place of the key after the last STORE. A pattern of BY or GET may be that word too.
+fn sort_target(words: usize, is: impl Fn(usize, &str) -> bool) -> Option<usize> {
+    let (mut target, mut index) = (None, 2);
+    while index + 1 < words {
+        if is(index, "store") {
+            target = Some(index + 1);
+        }
+        index += 1 + usize::from(["store", "by", "get"].iter().any(|name| is(index, name)));
+    }
+    target
 }
 
 /// The place of the word that says how many keys follow it.
@@ -166,6 +190,7 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 ("torc_version", facts.version.clone()),
                 ("torc_node", facts.node.clone()),
                 ("process_id", facts.process_id.to_string()),
+                ("run_id", facts.run_id.clone()),
                 ("tcp_port", facts.port.to_string()),
                 ("uptime_in_seconds", seconds.to_string()),
                 ("uptime_in_days", (seconds / 86_400).to_string()),
@@ -175,6 +200,7 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "Clients",
             vec![
                 ("connected_clients", facts.clients.len().to_string()),
+                ("maxclients", facts.connections_max.to_string()),
                 ("blocked_clients", facts.blocked_clients.to_string()),
             ],
         ),
@@ -182,10 +208,10 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "Memory",
             vec![
                 ("used_memory", facts.used_memory_bytes.to_string()),
-                (
-                    "used_memory_human",
-                    format!("{:.2}M", facts.used_memory_bytes as f64 / f64::from(1 << 20)),
-                ),
+                ("used_memory_human", human(facts.used_memory_bytes)),
+                ("used_memory_rss", facts.used_memory_bytes.to_string()),
+                ("used_memory_peak", facts.peak_memory_bytes.to_string()),
+                ("used_memory_peak_human", human(facts.peak_memory_bytes)),
                 // Data may be larger than memory.
                 ("maxmemory", "0".to_owned()),
                 ("torc_memory_max", facts.memory_bytes_max.to_string()),
@@ -234,6 +260,10 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     call.reply.verbatim(&text);
     Ok(Plan::Replied)
+}
+
+fn human(bytes: u64) -> String {
+    format!("{:.2}M", bytes as f64 / f64::from(1 << 20))
 }
 
 fn head(text: &mut String, name: &str) {

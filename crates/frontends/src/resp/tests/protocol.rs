@@ -274,3 +274,28 @@ fn config_says_how_durable_the_connections_own_bucket_is() {
          CONFIG GET appendfsync => *2|$11|appendfsync|$6|always",
     );
 }
+
+/// XREAD had no keys, and SORT lacked the one that it writes.
+#[test]
+fn keys_that_follow_a_word_are_found() {
+    Client::new().story(
+        "COMMAND GETKEYS XREAD COUNT 1 STREAMS a b 0 0 => *2|$1|a|$1|b
+         COMMAND GETKEYS XREAD STREAMS a b 0 => -ERR Invalid arguments specified for command
+         COMMAND GETKEYS SORT a BY store LIMIT 0 1 STORE b STORE c ALPHA => *2|$1|a|$1|c
+         COMMAND GETKEYS SORT a GET store DESC => *1|$1|a",
+    );
+}
+
+#[test]
+fn info_has_what_monitors_read() {
+    let info = Client::new().ask("INFO");
+    for name in [
+        "run_id",
+        "maxclients",
+        "used_memory_rss",
+        "used_memory_peak",
+        "used_memory_peak_human",
+    ] {
+        assert!(info.contains(&format!("\n{name}:")), "{name}");
+    }
+}

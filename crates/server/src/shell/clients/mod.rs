@@ -9,6 +9,7 @@ mod room;
 mod stream;
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -35,6 +36,8 @@ pub struct Clients {
     pub channels: Arc<Channels>,
     /// How many wait in a blocking command.
     pub blocked: AtomicU64,
+    /// By this, Redis clients tell one start of a node from another.
+    pub run_id: String,
     next_id: AtomicU64,
     accepted: AtomicU64,
     refused: AtomicU64,
@@ -72,6 +75,9 @@ impl Clients {
             patience: Patience::new(limits),
             channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize / 4)),
             blocked: AtomicU64::new(0),
+            run_id: (0..5)
+                .map(|part| format!("{:08x}", RandomState::new().hash_one(part) as u32))
+                .collect(),
             next_id: AtomicU64::new(1),
             accepted: AtomicU64::new(0),
             refused: AtomicU64::new(0),
@@ -81,6 +87,11 @@ impl Clients {
         }
     }
 
+    /// How many there may be.
+    pub fn max(&self) -> usize {
+        self.max.load(Ordering::Relaxed)
+    }
+
     /// Changes how many there may be. Connections that are open stay.
     pub fn set_max(&self, max: usize) {
         self.max.store(max, Ordering::Relaxed);
@@ -88,7 +99,7 @@ impl Clients {
 
     /// Numbers a new connection and says who serves it; `None` if there are too many. One thread alone lets clients in.
     pub fn admit(self: &Arc<Self>) -> Option<Admitted> {
-        if self.open() >= self.max.load(Ordering::Relaxed) {
+        if self.open() >= self.max() {
             self.refused.fetch_add(1, Ordering::Relaxed);
             return None;
         }
