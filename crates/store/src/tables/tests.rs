@@ -27,9 +27,11 @@ use crate::shared::tests::{directory, new_log};
 
 const CACHE_BYTES: u64 = 1 << 20;
 
+/// The path is relative, as a node's is by default. With such a path all tables once counted as unfinished, and the disk filled up.
 fn new() -> (TempDir, Tables) {
     let dir = directory();
-    let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
+    let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
+    let tables = Tables::open(Path::new(&format!("{up}{}", dir.path().display())), CACHE_BYTES).expect("opened");
     (dir, tables)
 }
 

@@ -36,6 +36,7 @@ const BEFORE: &str = "before";
 
 /// See the module.
 pub(super) struct Tree {
+    /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
     open: Box<dyn Fn() -> Result<AnyTree, TablesError> + Send + Sync>,
     /// Each flush takes a number: of two states of a name, the one with the higher number counts.
@@ -83,7 +84,7 @@ impl Tree {
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         brake.runs.store(tree.l0_run_count(), Relaxed);
         Ok(Self {
-            dir: dir.to_owned(),
+            dir: tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
             brake,
