@@ -10,7 +10,7 @@ use lsm_tree::compaction::MoveDown;
 use torc_core::key::RecordKey;
 use torc_core::storage::Spoiled;
 
-use super::error::{guarded, is_lost};
+use super::error::guard;
 use super::runs::Among;
 use super::{Tables, TablesError, flush, merge};
 use crate::meta;
@@ -55,7 +55,7 @@ impl Tables {
             let item = all.next()?.and_then(|name| self.rescue(name));
             Some(item.inspect(|item| (saved, room) = (item.0.clone(), room.saturating_sub(weight(item)))))
         });
-        let mut items = guarded(items).map(|item| item.map_err(io::Error::other)).peekable();
+        let mut items = items.map(|item| item.map_err(io::Error::other)).peekable();
         // No record has this name. A table that reaches up to it does not lie between the two, and stays.
         let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
         while items.peek().is_some() {
@@ -75,7 +75,9 @@ impl Tables {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
         let names = current.runs.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
-        let items = guarded(distinct(names).map(|name| self.rescue(name?))).filter_ok(|item| item.1.is_some());
+        let items = distinct(names)
+            .map(|name| self.rescue(name?))
+            .filter_ok(|item| item.1.is_some());
         flush(&to.records, items.map(|item| item.map_err(io::Error::other)))?;
         // In the last level no merge has to take them all at once.
         merge(&to.records, MoveDown(0, 6))?;
@@ -83,9 +85,9 @@ impl Tables {
     }
 
     /// The name with its record; without one if it was removed or is lost.
-    fn rescue(&self, name: Bytes) -> lsm_tree::Result<(Bytes, Option<Bytes>)> {
-        match self.records.get(&name) {
-            Err(error) if is_lost(&error) => {
+    fn rescue(&self, name: Bytes) -> Result<(Bytes, Option<Bytes>), TablesError> {
+        match guard(|| self.records.get(&name)) {
+            Err(error) if error.is_lost() => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
                 tracing::warn!(key, "a record can't be read and is removed from this node's tables");
                 Ok((name, None))

@@ -10,6 +10,9 @@ use torc_core::storage::StoreError;
 
 use crate::error::OpenError;
 
+/// What `lsm-tree` panics with if a record points to a file of values that the manifest does not have.
+const VALUE_IS_GONE: &str = "did not match any blob";
+
 /// Tables were not read, written or merged. What they held is still there, and the next try may succeed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TablesError {
@@ -27,35 +30,27 @@ pub(crate) enum TablesError {
 impl From<Error> for TablesError {
     fn from(error: Error) -> Self {
         match error {
-            error if is_damage(&error) => Self::Damaged(error.to_string()),
-            Error::Io(error) => Self::System(error),
+            // A file that ends before what its index says is in it is damaged.
+            Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => Self::System(error),
+            Error::Io(_)
+            | Error::ChecksumMismatch { .. }
+            | Error::Decompress(_)
+            | Error::InvalidVersion(_)
+            | Error::InvalidTag(_)
+            | Error::InvalidTrailer
+            | Error::InvalidHeader(_)
+            | Error::Utf8(_) => Self::Damaged(error.to_string()),
             error => Self::Unusable(error.to_string()),
         }
     }
 }
 
-/// True if no later try can read it either.
-pub(super) fn is_lost(error: &Error) -> bool {
-    is_damage(error) || matches!(error, Error::Io(error) if error.kind() == ErrorKind::NotFound)
-}
-
-/// True if a file was read and is wrong.
-fn is_damage(error: &Error) -> bool {
-    match error {
-        // A file that ends before what its index says is in it.
-        Error::Io(error) => error.kind() == ErrorKind::UnexpectedEof,
-        Error::ChecksumMismatch { .. }
-        | Error::Decompress(_)
-        | Error::InvalidVersion(_)
-        | Error::InvalidTag(_)
-        | Error::InvalidTrailer
-        | Error::InvalidHeader(_)
-        | Error::Utf8(_) => true,
-        _ => false,
-    }
-}
-
 impl TablesError {
+    /// True if no later try can read it either.
+    pub(super) fn is_lost(&self) -> bool {
+        matches!(self, Self::Damaged(_)) || matches!(self, Self::System(error) if error.kind() == ErrorKind::NotFound)
+    }
+
     /// A record that can't be read is unknown, whatever the cause. Only a damaged one may be overwritten unseen:
     /// after any other failure the next read may succeed.
     pub(super) fn of_read(self) -> StoreError {
@@ -101,7 +96,11 @@ pub(super) fn guard<T>(work: impl FnOnce() -> lsm_tree::Result<T>) -> Result<T, 
         Err(panic) => {
             let text = panic.downcast_ref::<String>().map(String::as_str);
             let text = text.or_else(|| panic.downcast_ref().copied());
-            Err(TablesError::Unusable(text.unwrap_or("a panic").to_owned()))
+            let text = text.unwrap_or("a panic").to_owned();
+            if text.contains(VALUE_IS_GONE) {
+                return Err(TablesError::Damaged(text));
+            }
+            Err(TablesError::Unusable(text))
         }
     }
 }

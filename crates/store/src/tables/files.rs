@@ -16,7 +16,7 @@ const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
 
 /// A file that a table rests on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TableFile {
     pub path: PathBuf,
     /// XXH3-128 of the whole file, as the manifest has it.
@@ -79,8 +79,10 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
         let names = (Bytes::copy_from_slice(range.min()), Bytes::copy_from_slice(range.max()));
         let linked = guard(|| table.list_blob_file_references()).ok().flatten();
         for linked in linked.unwrap_or_default() {
-            let blobs = files.entry(BLOBS | linked.blob_file_id);
-            blobs.and_modify(|blobs| blobs.names.push(names.clone()));
+            // One that the manifest lacks is listed too, so a scrub finds it damaged.
+            let blobs = files.entry(BLOBS | (linked.blob_file_id % BLOBS)).or_default();
+            blobs.path = tree.dir.join(format!("blobs/{}", linked.blob_file_id % BLOBS));
+            blobs.names.push(names.clone());
         }
         let file = TableFile {
             path: table.path.to_path_buf(),

@@ -2,12 +2,14 @@
 //! manifest to the disk: for a tenth of a second and more under load, in which every read would wait.
 
 use bytes::Bytes;
-use lsm_tree::merge::Merger;
+use itertools::Itertools;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Result, Table};
+use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Table};
 
 use super::NEWEST;
-use super::error::is_lost;
+use super::error::{TablesError, guarded};
+
+type NameRead = Result<Bytes, TablesError>;
 
 /// In which tables names are looked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,7 +30,7 @@ impl Runs {
     }
 
     /// The newest state of a name, which may be that it was removed.
-    pub fn get(&self, name: &[u8]) -> Result<Option<InternalValue>> {
+    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
         let hash = Builder::get_hash(name);
         for run in &self.0 {
             let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
@@ -43,7 +45,7 @@ impl Runs {
     }
 
     /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost files.
-    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = Result<Bytes>> + use<> {
+    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = NameRead> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
         let items = self.0.iter().flatten().filter(is_among).map(|table| {
@@ -51,8 +53,10 @@ impl Runs {
             // A damaged index fails again and again, and the table would never end.
             let mut errors = 0..table.metadata.data_block_count;
             let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
-            items.filter(|item| !item.as_ref().is_err_and(is_lost))
+            let names = guarded(items).map_ok(|item| Bytes::copy_from_slice(&item.key.user_key));
+            names.filter(|name| !name.as_ref().is_err_and(TablesError::is_lost))
         });
-        Merger::new(items.collect()).map(|item| Ok(Bytes::copy_from_slice(&item?.key.user_key)))
+        // An error comes first, so nothing is written behind a hole.
+        items.kmerge_by(|a, b| a.as_ref().ok() < b.as_ref().ok())
     }
 }

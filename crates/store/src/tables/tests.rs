@@ -13,15 +13,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use lsm_tree::compaction::{MoveDown, PullDown};
-use lsm_tree::{AbstractTree, CompressionType, Error};
+use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
-use torc_core::storage::Spoiled;
+use torc_core::storage::{Spoiled, StoreError};
 
 use super::brake::PAUSE;
 use super::error::guard;
 use super::{Item, RUNS_MAX, Tables, TablesError, is_guarded, merge};
 use crate::flusher;
+use crate::scrub::Scrubber;
 use crate::shared::lock;
 use crate::shared::tests::{directory, new_log};
 
@@ -168,6 +169,39 @@ fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     tables.discard(&spoiled("b", "d")).expect("given up");
     tables.discard(&spoiled("c", "y")).expect("given up");
     assert_eq!(all(&tables), "a 1, d 1, z 1");
+}
+
+/// The manifest still counted the garbage of a file that was given up. A new file got its number, seemed dead, and was deleted.
+#[test]
+fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
+    let (dir, tables) = new();
+    let long = format!("a {}", "long".repeat(2_000));
+    flush(&tables, &long);
+    damage(&dir.path().join("records/blobs/0"));
+    tables.discard(&spoiled("a", "a")).expect("given up");
+    drop(tables);
+    let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
+    flush(&tables, &long);
+    assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+    assert_eq!(all(&tables), long);
+}
+
+/// Such a record was merely unreadable. Nobody mended it, no scrub got past it, and no merge succeeded any more.
+#[test]
+fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
+    let (_dir, tables) = new();
+    let items = [("a", 9_000), ("b", 1)];
+    let items = items.map(|(name, bytes)| InternalValue::from_components(name, "1".repeat(bytes), 0, ValueType::Value));
+    let without_values = tables.records.write(|tree| {
+        let (written, _) = tree.flush_to_tables(items.into_iter().map(Ok))?.expect("some");
+        tree.register_tables(&written, None, None, &[], 0)
+    });
+    without_values.expect("written");
+    assert_eq!(tables.get(b"a"), Err(StoreError::Damaged));
+    let found = Scrubber::default().first_spoiled(&tables, || false);
+    tables.discard(&found[0]).expect("given up");
+    assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+    assert_eq!(all(&tables), "b 1");
 }
 
 /// While a damaged table was given up, a merge carried older names that lay beside it into a table that stayed.

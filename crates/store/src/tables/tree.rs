@@ -150,7 +150,7 @@ impl Tree {
         self.forget_before();
         // A flush or merge beside this one may have made the link already.
         let _ = std::fs::hard_link(self.dir.join(CURRENT), self.dir.join(BEFORE));
-        let done = guard(|| work(&tree));
+        let done = guard(|| forget_gone_blobs(&tree).and_then(|()| work(&tree)));
         if done.is_ok() {
             self.forget_before();
             self.changed(tree);
@@ -192,6 +192,19 @@ impl Tree {
         // If the link stays, it is used only when the current manifest is broken.
         let _ = std::fs::remove_file(self.dir.join(BEFORE));
     }
+}
+
+/// When tables are dropped, the manifest goes on counting the garbage of their files of values. A tree that is opened anew gives
+/// these numbers to new files, which would seem dead and be deleted. So the counts go before any file is written.
+fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
+    let version = tree.current_version();
+    let mut gone = version.gc_stats().clone();
+    gone.retain(|number, _| !version.blob_files.contains_key(*number));
+    if gone.is_empty() {
+        return Ok(());
+    }
+    // Whenever `lsm-tree` is told of garbage, it forgets that of files which it does not have.
+    tree.register_tables(&[], None, Some(gone), &[], NEWEST)
 }
 
 /// True if a tree was made in `dir`, completely.
