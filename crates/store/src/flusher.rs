@@ -12,6 +12,7 @@ use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::tables::TablesError;
 use crate::unflushed::Part;
+use crate::watch::room_for_merges;
 
 /// How long after a failure it is tried again.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
@@ -76,18 +77,12 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
 
 /// Merges tables that are due, until there will be no more flushes.
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
-    let merge = || -> Result<(), TablesError> {
-        while !shared.queue.is_closed() && shared.tables.merge()? {
-            lock(&shared.stats).merges += 1;
-        }
-        Ok(())
-    };
     // What kind of failure the last merge has ended with.
     let mut told = None;
     while flushed.recv_timeout(told.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
         != Err(RecvTimeoutError::Disconnected)
     {
-        let failure = merge().err();
+        let failure = merge_due(shared).err();
         let kind = failure.as_ref().map(std::mem::discriminant);
         let before = std::mem::replace(&mut told, kind);
         if let Some(error) = failure
@@ -100,6 +95,17 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             }
         }
     }
+}
+
+fn merge_due(shared: &Shared) -> Result<(), TablesError> {
+    while !shared.queue.is_closed() {
+        shared.tables.fit_into(room_for_merges(shared));
+        if !shared.tables.merge()? {
+            break;
+        }
+        lock(&shared.stats).merges += 1;
+    }
+    Ok(())
 }
 
 /// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one.

@@ -78,25 +78,30 @@ impl Watch {
     /// Free bytes, and how many of them flushes and merges may need; `None` if the file system does not say.
     fn free_and_needed(&self) -> Option<(u64, u64)> {
         loop {
-            let free = self.free()?;
-            let unflushed = self.shared.log.bytes_of(|segment| !segment.is_flushed());
-            let needed = SPARE_BYTES + unflushed + self.shared.tables.merge_bytes_max();
+            let free = self.shared.tables.free_bytes()?;
+            let needed = needed_by_log(&self.shared) + self.shared.tables.merge_bytes_max();
             if room(free, needed, self.options.free_space_bytes_min, DiskRoom::Scarce) == DiskRoom::Enough {
                 return Some((free, needed));
             }
             // A merge that is under way has taken a part of it already.
             let needed = needed.saturating_sub(self.shared.tables.unfinished_bytes());
             // If it ended meanwhile, these numbers don't belong together.
-            if self.free()?.abs_diff(free) < SPARE_BYTES {
+            if self.shared.tables.free_bytes()?.abs_diff(free) < SPARE_BYTES {
                 return Some((free, needed));
             }
         }
     }
+}
 
-    fn free(&self) -> Option<u64> {
-        let stat = rustix::fs::statvfs(&self.options.dir).ok()?;
-        Some(stat.f_bavail.saturating_mul(stat.f_frsize))
-    }
+/// What the log and its flushes may need.
+fn needed_by_log(shared: &Shared) -> u64 {
+    SPARE_BYTES + shared.log.bytes_of(|segment| !segment.is_flushed())
+}
+
+/// What merges may fill now, in bytes.
+pub(crate) fn room_for_merges(shared: &Shared) -> u64 {
+    let free = shared.tables.free_bytes().unwrap_or(u64::MAX);
+    free.saturating_sub(needed_by_log(shared))
 }
 
 /// What there is room for, if before there was room for `before`. A merge that finds no space can't free any, and then nothing does:

@@ -9,8 +9,6 @@ use lsm_tree::AbstractTree;
 use super::error::guard;
 use super::{Tables, Tree};
 
-/// Of merged tables, which have 64 MiB each, a merge reads one and the ten or so of the next level that overlap it.
-const MERGED_BYTES_MAX: u64 = 16 * (64 << 20);
 /// Files with separated values come after tables, and those of facts after all others.
 const BLOBS: u64 = 1 << 62;
 const FACTS: u64 = 1 << 63;
@@ -41,19 +39,6 @@ impl Tables {
     /// What the tables take on disk.
     pub fn disk_bytes(&self) -> u64 {
         self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
-    }
-
-    /// What the next merge may write at most, before it removes what it has read: all tables that were never merged and, of the
-    /// others, all or about a dozen.
-    pub fn merge_bytes_max(&self) -> u64 {
-        let of_one = |tree: &Tree| {
-            let tree = &tree.read().tree;
-            let version = tree.current_version();
-            let merged: u64 = version.iter_levels().skip(1).map(|level| level.size()).sum();
-            // Separated values are written anew from files of which a part is not needed any more.
-            version.l0().size() + merged.min(MERGED_BYTES_MAX) + tree.stale_blob_bytes()
-        };
-        of_one(&self.records) + of_one(&self.facts)
     }
 
     /// What flushes and merges that are under way have written: files that belong to no table yet.

@@ -5,6 +5,7 @@ mod brake;
 mod damage;
 mod error;
 mod files;
+mod room;
 mod runs;
 #[cfg(test)]
 mod tests;

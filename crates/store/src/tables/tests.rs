@@ -102,6 +102,22 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
     }
 }
 
+/// Large values were deleted. Their bytes counted as what a merge would write, so a half-full node refused all writes for good.
+#[test]
+fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room() {
+    let (_dir, tables) = new();
+    (0..8).for_each(|round| tables.flush(documents(round, 5_000)).expect("flushed"));
+    let reserve = tables.merge_bytes_max();
+    assert!(tables.merge().expect("merged"));
+    assert!(tables.merge_bytes_max() <= reserve);
+    let before = tables.disk_bytes();
+    for (room, are_moved) in [(reserve, false), (1 << 30, true)] {
+        tables.fit_into(room);
+        assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+        assert_eq!(tables.disk_bytes() < before * 9 / 10, are_moved);
+    }
+}
+
 /// Removed names slow reads and scans down until merges drop them.
 #[test]
 fn what_was_written_and_removed_a_hundred_times_leaves_little() {

@@ -52,6 +52,8 @@ pub(super) struct Tree {
     must_reopen: AtomicBool,
     /// The highest number of a file with separated values that was ever there when the tree was opened anew.
     last_blobs: AtomicU64,
+    /// Of the files of values that are worth writing anew, a merge takes one in so many.
+    pub parts: Arc<AtomicU64>,
 }
 
 /// What is read.
@@ -76,8 +78,10 @@ impl Tree {
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
         let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
+        let parts = Arc::new(AtomicU64::new(1));
+        let in_parts = Arc::clone(&parts);
         let open = move || {
-            let config = config(&path, &counter, open_files_max).use_cache(Arc::clone(&cache));
+            let config = config(&path, &counter, open_files_max, in_parts.load(Relaxed)).use_cache(Arc::clone(&cache));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
         let tree = open()?;
@@ -94,6 +98,7 @@ impl Tree {
             writing: RwLock::default(),
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
+            parts,
         })
     }
 
@@ -111,6 +116,15 @@ impl Tree {
             found => found.filter(|found| !found.is_tombstone()).map(|found| found.value),
         };
         Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
+    }
+
+    /// Values are moved in at least so many parts from now on. The tree is opened anew for that, so small changes don't count.
+    pub fn move_values_in(&self, parts: f64) {
+        let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
+        if now > before || now < before && parts < before as f64 / 4.0 {
+            self.parts.store(now, Relaxed);
+            self.must_reopen.store(true, Relaxed);
+        }
     }
 
     fn changed(&self, tree: AnyTree) {
@@ -212,12 +226,12 @@ pub(super) fn exists(dir: &Path) -> std::io::Result<bool> {
     dir.join(CURRENT).try_exists()
 }
 
-fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize) -> Config {
+fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, parts: u64) -> Config {
     let separation = KvSeparationOptions::default()
         .separation_threshold(SEPARATED_BYTES_MIN)
         .compression(CompressionType::Lz4)
-        // Every file of which a quarter is old is written anew, not only the oldest of them.
-        .age_cutoff(1.0);
+        // A file is worth writing anew once a quarter of it is garbage. The oldest ones come first.
+        .age_cutoff(1.0 / parts as f32);
     let first = FilterPolicyEntry::Bloom(BloomConstructionPolicy::FalsePositiveRate(0.0001));
     let others = FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(10.0));
     Config::new(dir, numbers.clone(), SequenceNumberCounter::default())
