@@ -1,17 +1,19 @@
 //! Two threads that carry what the log holds into tables. One writes a table of every segment that is full; one merges tables.
-//! What fails is tried again: until it succeeds the log holds everything.
+//! What fails is tried again: until it succeeds the log holds everything. While room is short, the merger gets it back sooner.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use torc_core::storage::StoreReply;
 
 use crate::meta;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::tables::TablesError;
-use crate::unflushed::Part;
+use crate::unflushed::{Part, ROOM_IS_SHORT};
 use crate::watch::room_for_merges;
 
 /// How long after a failure it is tried again.
@@ -22,6 +24,9 @@ const RELEASE_PERIOD: Duration = Duration::from_secs(1);
 const MERGE_PERIOD: Duration = Duration::from_millis(500);
 /// The same after a failure.
 const FAILED_MERGE_PERIOD: Duration = Duration::from_secs(10);
+/// After it has reclaimed space, the merger pauses four times as long as that took, within these bounds.
+const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(1);
+const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Whoever looks for a damaged file waits so long before each read of 64 KiB.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 
@@ -79,10 +84,16 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     // What kind of failure the last merge has ended with.
     let mut told = None;
+    let mut reclaim_at = Instant::now();
     while flushed.recv_timeout(told.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
         != Err(RecvTimeoutError::Disconnected)
     {
-        let failure = merge_due(shared).err();
+        let mut failure = merge_due(shared).err();
+        let begun = Instant::now();
+        if shared.is_room_short.load(Relaxed) && begun >= reclaim_at && !shared.queue.is_closed() {
+            failure = failure.or(reclaim(shared).err());
+            reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
+        }
         let kind = failure.as_ref().map(std::mem::discriminant);
         let before = std::mem::replace(&mut told, kind);
         if let Some(error) = failure
@@ -105,6 +116,18 @@ fn merge_due(shared: &Shared) -> Result<(), TablesError> {
         }
         lock(&shared.stats).merges += 1;
     }
+    Ok(())
+}
+
+/// Without writes no segment gets full and no merge is due. So a store that refuses writes must not wait for either.
+fn reclaim(shared: &Shared) -> Result<(), TablesError> {
+    shared.log.remove_spare();
+    let room = room_for_merges(shared);
+    if room > 0 {
+        shared.completions.stored(&mut vec![(ROOM_IS_SHORT, StoreReply::Done)]);
+    }
+    let is_merged = shared.tables.reclaim(room)?;
+    lock(&shared.stats).merges += u64::from(is_merged);
     Ok(())
 }
 

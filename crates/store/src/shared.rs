@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub stats: Mutex<StoreStats>,
     /// When the batch that is being written was begun.
     pub batch_since: Mutex<Option<Instant>>,
+    /// The disk has too little room for all writes.
+    pub is_room_short: AtomicBool,
     out_of_service: AtomicBool,
 }
 
@@ -50,6 +52,7 @@ impl Shared {
             faults: Mutex::default(),
             stats: Mutex::default(),
             batch_since: Mutex::default(),
+            is_room_short: AtomicBool::new(false),
             out_of_service: AtomicBool::new(false),
         }
     }

@@ -174,8 +174,7 @@ impl Store {
         if self.shared.is_out_of_service() && !is_in_memory {
             return Some(StoreReply::Failed(StoreError::OutOfService));
         }
-        self.unflushed.forget_flushed();
-        self.unflushed.copy_forward();
+        self.unflushed.tidy();
         match op {
             StoreOp::Get { key, .. } if is_in_memory => Some(StoreReply::Record(self.memory.get(&key).cloned())),
             StoreOp::Get { key, .. } => self.read(token, key),

@@ -18,6 +18,8 @@ use crate::shared::Shared;
 
 /// The token of the store's own commits. The core never uses it.
 const NOBODY: Token = Token(0);
+/// An answer that nobody has asked for. It wakes the node's thread, which alone can hand a segment to the flusher.
+pub(crate) const ROOM_IS_SHORT: Token = Token(u64::MAX);
 
 /// The names of one segment.
 #[derive(Debug)]
@@ -137,6 +139,26 @@ impl Unflushed {
                 self.insert(written.name, written.place);
             }
         }
+        if token == ROOM_IS_SHORT {
+            self.tidy();
+            self.end_early();
+            self.shared.queue.write_out();
+        }
+    }
+
+    /// Ends a segment that holds names, though it is not full. That takes two calls: the first one's commit ends it, and the second
+    /// one's is answered in the next segment, which hands it to the flusher. They remove a name that no group has.
+    fn end_early(&mut self) {
+        if self.active.names.bytes() > 0 && self.sealed.is_empty() && !self.is_committing() {
+            self.shared.queue.end_segment(self.active.segment.number);
+            let place = self.shared.queue.push(NOBODY, true, |batch| batch.remove(&PREFIX));
+            self.committing(NOBODY, (Name::from_slice(&PREFIX), place));
+        }
+    }
+
+    /// True while a commit of the store's own is on its way. There is one at a time, since they have the same token.
+    fn is_committing(&self) -> bool {
+        self.written.iter().any(|written| written.commit == NOBODY)
     }
 
     /// Notes what is stored.
@@ -169,16 +191,12 @@ impl Unflushed {
         self.flusher = None;
     }
 
-    /// Forgets what is in tables by now.
-    pub fn forget_flushed(&mut self) {
+    /// Forgets what is in tables by now. Writes again what groups need of flushed segments, so that these can go.
+    pub fn tidy(&mut self) {
         while self.sealed.pop_front_if(|part| part.segment.is_flushed()).is_some() {
             self.groups.look_for_left();
         }
-    }
-
-    /// Writes again what groups need of flushed segments, so that these can go. One such commit is on its way at a time.
-    pub fn copy_forward(&mut self) {
-        if !self.groups.has_left() || self.written.iter().any(|written| written.commit == NOBODY) {
+        if !self.groups.has_left() || self.is_committing() {
             return;
         }
         let is_on_its_way = |name: &Name| self.written.iter().any(|written| written.name == *name);

@@ -2,6 +2,7 @@
 //! thread of its own, because a writer that hangs in a sync can't tell anybody.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -68,6 +69,7 @@ impl Watch {
             (stats.free_bytes, stats.free_bytes_min) = (free, needed + self.options.free_space_bytes_min);
             now = room(free, needed, self.options.free_space_bytes_min, before);
         }
+        self.shared.is_room_short.store(now != DiskRoom::Enough, Relaxed);
         let memory_is_full = stats.memory_bytes > Budget::split(self.options.memory_bytes_max).record_cache;
         match now {
             DiskRoom::Enough if memory_is_full => DiskRoom::Scarce,

@@ -85,7 +85,8 @@ fn a_small_disk_that_is_full_refuses_writes_and_takes_them_again_and_loses_nothi
         status => Some(status),
     });
     println!("{} writes of 64 KiB were taken", kept.len() - missed.len());
-    disk.fill_but(watermarks().into_iter().min().expect("three") - (1 << 20));
+    // Full nodes get back what their logs take, which must not be enough.
+    disk.fill_but(watermarks().into_iter().min().expect("three") - (128 << 20));
     // Each node looks for itself: the first to know gives its writes to others until they know too.
     eventually(
         "all nodes know that their disk is full",

@@ -160,6 +160,12 @@ impl Log {
         Ok(())
     }
 
+    /// Gives the space of the spare back. If that fails, the next start does it.
+    pub fn remove_spare(&self) {
+        let spare = lock(&self.spare).take();
+        let _ = spare.map(std::fs::remove_file);
+    }
+
     fn next_free(&self) -> Option<Arc<Segment>> {
         let mut segments = lock(&self.segments);
         let is_free = |segment: &Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;

@@ -132,7 +132,7 @@ impl Queue {
         }
     }
 
-    /// The open batch is the last one of its segment, if that is `number` still: its names take as much memory as they may.
+    /// The open batch is the last one of its segment, if that is `number` still.
     pub fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
         state.ends_segment |= state.open.at.segment() == number;

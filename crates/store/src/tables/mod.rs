@@ -126,7 +126,9 @@ impl Tables {
             Some(Err(_)) => &self.records,
             None => return Ok(()),
         };
-        flush(tree, items)
+        flush(tree, items)?;
+        *lock(&tree.reclaimed) = None;
+        Ok(())
     }
 
     /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
@@ -167,10 +169,14 @@ impl Tables {
 }
 
 fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> Result<bool, TablesError> {
+    merge_by(tree, |tree| tree.compact(Arc::new(strategy), NEWEST))
+}
+
+fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>) -> Result<bool, TablesError> {
     let _alone = lock(&tree.merging);
     let merged = tree.write(|tree| {
         let before = tree.current_version().id();
-        trickling(&tree.tree_config().path, || tree.compact(Arc::new(strategy), NEWEST))?;
+        trickling(&tree.tree_config().path, || compact(tree))?;
         let is_merged = tree.current_version().id() != before;
         if is_merged {
             sync_blobs(tree)?;

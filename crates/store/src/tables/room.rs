@@ -1,13 +1,20 @@
 //! How merges make do with the room on the disk. Here `room` is what they may fill, in bytes.
 
-use lsm_tree::AbstractTree;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
-use super::{Tables, Tree};
+use lsm_tree::compaction::PullDown;
+use lsm_tree::{AbstractTree, AnyTree, BlobTree, Guard};
+
+use super::{NEWEST, Tables, TablesError, Tree, merge_by};
+use crate::shared::lock;
 
 /// The size of merged tables and of files with separated values.
 const FILE_BYTES: u64 = 64 << 20;
 /// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
 const MERGED_BYTES_MAX: u64 = 16 * FILE_BYTES;
+/// A record takes at most so much of a table beside its name and value: lengths, filter, index.
+const ENTRY_BYTES: usize = 32;
 
 impl Tables {
     /// What is free on their file system, if it says.
@@ -41,4 +48,67 @@ impl Tables {
         }
         room - for_values
     }
+
+    /// Merges what is not due, to get rid of garbage. False if nothing has changed since the last time.
+    pub fn reclaim(&self, room: u64) -> Result<bool, TablesError> {
+        let room = self.fit_into(room);
+        let facts = reclaim(&self.facts, room);
+        let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, room)?;
+        Ok(facts? || records)
+    }
+}
+
+/// How a tree was when its garbage was last reclaimed.
+#[derive(Clone, Copy)]
+pub(super) struct Reclaimed {
+    /// The garbage in files of values, and in how many parts these were written anew. One merge finds it, and the next removes it.
+    values: (u64, u64),
+    was_merged_wholly: bool,
+}
+
+/// Merges all tables into the last level, where removed names go too.
+fn reclaim(tree: &Tree, room: u64) -> Result<bool, TablesError> {
+    let all_fit = index_of(&tree.read().tree).disk_space() <= room;
+    let values = (tree.read().tree.stale_blob_bytes(), tree.parts.load(Relaxed));
+    let is_done = |last: Reclaimed| last.values == values && (last.was_merged_wholly || !all_fit);
+    if lock(&tree.reclaimed).is_some_and(is_done) {
+        return Ok(false);
+    }
+    // Before the merge, so that a flush beside it is not forgotten.
+    *lock(&tree.reclaimed) = Some(Reclaimed {
+        values,
+        was_merged_wholly: false,
+    });
+    let reclaimed = &tree.reclaimed;
+    let merged = merge_by(tree, |tree| {
+        if all_fit || rest_fits(tree, room)? {
+            lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
+            return tree.major_compact(FILE_BYTES, NEWEST);
+        }
+        // That level is empty but in huge stores. Any merge removes the files that are all garbage.
+        tree.compact(Arc::new(PullDown(1, 1)), NEWEST)
+    });
+    if !matches!(merged, Ok(true)) {
+        *lock(&tree.reclaimed) = None;
+    }
+    merged
+}
+
+/// True if the records that a merge would keep fit, even uncompressed.
+fn rest_fits(tree: &AnyTree, room: u64) -> lsm_tree::Result<bool> {
+    let mut bytes = 0;
+    for item in index_of(tree).iter(NEWEST, None) {
+        let (name, stored) = item.into_inner()?;
+        bytes += (name.len() + stored.len() + ENTRY_BYTES) as u64;
+        if bytes > room {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The tables alone: they show where a separated value is, not the value.
+fn index_of(tree: &AnyTree) -> &lsm_tree::Tree {
+    let (AnyTree::Standard(index) | AnyTree::Blob(BlobTree { index, .. })) = tree;
+    index
 }

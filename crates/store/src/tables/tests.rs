@@ -118,6 +118,19 @@ fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room(
     }
 }
 
+#[test]
+fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_again() {
+    let (_dir, tables) = new();
+    (0..2).for_each(|_| tables.flush(documents(0, 1_000)).expect("flushed"));
+    let (names, room) = (documents(0, 1_000).count(), tables.disk_bytes() / 4);
+    for (removed, left) in [(0, 2 * names), (names - 1, 1)] {
+        let removals = documents(0, 1_000).take(removed).map(|item| Ok((item?.0, None)));
+        tables.flush(removals).expect("flushed");
+        assert_eq!([(); 2].map(|()| tables.reclaim(room).expect("merged")), [true, false]);
+        assert_eq!(tables.records.read().tree.approximate_len(), left);
+    }
+}
+
 /// Removed names slow reads and scans down until merges drop them.
 #[test]
 fn what_was_written_and_removed_a_hundred_times_leaves_little() {

@@ -22,6 +22,7 @@ use twox_hash::XxHash3_128;
 use super::NEWEST;
 use super::brake::Brake;
 use super::error::{TablesError, guard};
+use super::room::Reclaimed;
 use super::runs::Runs;
 use crate::error::is_for_want_of_room;
 use crate::shared::lock;
@@ -54,6 +55,8 @@ pub(super) struct Tree {
     last_blobs: AtomicU64,
     /// Of the files of values that are worth writing anew, a merge takes one in so many.
     pub parts: Arc<AtomicU64>,
+    /// `None` after a flush.
+    pub reclaimed: Mutex<Option<Reclaimed>>,
 }
 
 /// What is read.
@@ -99,6 +102,7 @@ impl Tree {
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
             parts,
+            reclaimed: Mutex::default(),
         })
     }
 

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use torc_core::bucket::StorageClass;
 use torc_core::storage::{DiskRoom, Spoiled, StoreOp};
+use torc_store::Store;
 
-use crate::harness::{Dir, PATIENCE, Tested};
+use crate::harness::{Dir, PATIENCE, Tested, key, put};
+use crate::scrub::value;
 
 /// The next change of room that the store tells of. It may tell of a slow disk at any time.
 fn room_after(tested: &Tested, before: DiskRoom) -> DiskRoom {
@@ -48,6 +50,20 @@ fn a_full_disk_is_told_and_so_is_its_end() {
     assert_eq!(room_after(&tested, DiskRoom::Enough), DiskRoom::Scarce);
     tested.store.faults().free_bytes = None;
     assert_eq!(room_after(&tested, DiskRoom::Scarce), DiskRoom::Enough);
+}
+
+/// All records of a full node were removed. That filled no segment and made no merge due, so the node stayed full.
+#[test]
+fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
+    let mut tested = Dir::in_memory().open();
+    tested.fill(StorageClass::Disk, 0..2_000, value);
+    let mut tested = tested.stop().flush().open();
+    let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
+    let full = in_tables(&tested.store);
+    tested.run((1..2_000).map(|number| put(key(number), None)));
+    tested.store.faults().free_bytes = Some(0);
+    tested.until(|store| in_tables(store) < full / 20);
+    tested.end().open().holds([0], value);
 }
 
 /// Once a flush that failed took the store out of service. And while facts could not be written, the records that came with them

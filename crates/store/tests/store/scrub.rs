@@ -16,7 +16,7 @@ use crate::harness::{BUCKET, Dir, PATIENCE, Tested, all_of, damage, key, put, re
 const COUNT: u64 = 3_000;
 
 /// Can't be compressed. Every hundredth is long enough to be stored outside the table.
-fn value(number: u64) -> Vec<u8> {
+pub fn value(number: u64) -> Vec<u8> {
     let words = 0..if number.is_multiple_of(100) { 750 } else { 25 };
     let words = words.map(|word| twox_hash::XxHash3_64::oneshot_with_seed(word, &number.to_le_bytes()));
     words.flat_map(u64::to_le_bytes).collect()
