@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DIR/lock      held while the store is open; names the process
-//! DIR/identity  lines: torc-store / format / cluster / node / CRC32C of all before, in hex
+//! DIR/identity  lines: torc-store / format / cluster / node / the log's salt / CRC32C of all before, both in hex
 //! DIR/store/    log/ and tables/
 //! ```
 
@@ -13,10 +13,11 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 
 use crate::error::OpenError;
+use crate::log::Salt;
 use crate::options::StoreOptions;
 
 /// The format that is written. It also rises with the rules of the cluster group, whose log a start judges again.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 7;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
@@ -41,6 +42,7 @@ pub(crate) struct Directory {
     _lock: Lock,
     /// A store is being made in it.
     pub is_new: bool,
+    pub salt: Salt,
 }
 
 /// The locked file.
@@ -60,21 +62,16 @@ impl Directory {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
         let _lock = lock(&dir)?;
-        let is_new = !is_ours(options)?;
-        if is_new {
-            let make = || -> io::Result<()> {
-                if dir.join(STORE).exists() {
-                    std::fs::remove_dir_all(dir.join(STORE))?;
-                }
-                let mut file = File::create(dir.join(UNFINISHED))?;
-                let identity = format!("torc-store\nformat {FORMAT}\n{}\n{}", options.cluster, options.node);
-                file.write_all(with_sum(&identity).as_bytes())?;
-                file.sync_all()?;
-                File::open(&dir)?.sync_all()
-            };
-            make().map_err(OpenError::io(&dir))?;
-        }
-        Ok(Self { dir, _lock, is_new })
+        let (salt, is_new) = match salt_if_ours(options)? {
+            Some(salt) => (salt, false),
+            None => (begin_anew(options).map_err(OpenError::io(&dir))?, true),
+        };
+        Ok(Self {
+            dir,
+            _lock,
+            is_new,
+            salt,
+        })
     }
 
     /// The store is made, and durable: it must be there from now on.
@@ -95,13 +92,26 @@ impl Directory {
     }
 }
 
+/// Removes what an interrupted start has left, and writes an identity that is not in force yet.
+fn begin_anew(options: &StoreOptions) -> io::Result<Salt> {
+    let StoreOptions { dir, cluster, node, .. } = options;
+    if dir.join(STORE).exists() {
+        std::fs::remove_dir_all(dir.join(STORE))?;
+    }
+    let salt = getrandom::u64()?;
+    let mut file = File::create(dir.join(UNFINISHED))?;
+    file.write_all(with_sum(&format!("torc-store\nformat {FORMAT}\n{cluster}\n{node}\n{salt:016x}")).as_bytes())?;
+    file.sync_all()?;
+    File::open(dir)?.sync_all().map(|()| salt)
+}
+
 /// Finds out whether a store can be opened there, as far as that can be told without a change: a process may have it open.
 ///
 /// # Errors
 /// Those of [`crate::Store::open`], but for damaged files.
 pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
     let dir = &options.dir;
-    is_ours(options)?;
+    salt_if_ours(options)?;
     // A directory that is not there yet is made in the nearest one that is.
     let nearest = dir.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
     rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK)
@@ -163,18 +173,18 @@ pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
     named.map_err(OpenError::io(path)).map(|()| Lock(file))
 }
 
-/// True if the directory holds this node's data, false if it holds none.
-fn is_ours(options: &StoreOptions) -> Result<bool, OpenError> {
+/// The salt if the directory holds this node's data, `None` if it holds none.
+fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
     let dir = &options.dir;
     let file = dir.join(IDENTITY);
     match std::fs::read(&file) {
-        Ok(found) => compare(&found, options).map(|()| true),
+        Ok(found) => compare(&found, options).map(Some),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(OpenError::io(file)(error)),
-        Err(_) if dir.join(UNFINISHED).exists() => Ok(false),
+        Err(_) if dir.join(UNFINISHED).exists() => Ok(None),
         Err(_) if dir.join(STORE).exists() || dir.join(OLD_ENGINE).exists() => {
             Err(OpenError::damaged(file, "there are data, but nothing says whose"))
         }
-        Err(_) => Ok(false),
+        Err(_) => Ok(None),
     }
 }
 
@@ -182,7 +192,7 @@ fn with_sum(text: &str) -> String {
     format!("{text}\n{:08x}\n", crc_fast::crc32_iscsi(text.as_bytes()))
 }
 
-fn compare(found: &[u8], options: &StoreOptions) -> Result<(), OpenError> {
+fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
     let dir = options.dir.clone();
     let damaged = |what: &str| OpenError::damaged(options.dir.join(IDENTITY), what);
     let text = std::str::from_utf8(found).map_err(|_| damaged("not text"))?;
@@ -213,5 +223,5 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<(), OpenError> {
             return Err(OpenError::NotOurs { dir, why });
         }
     }
-    Ok(())
+    Salt::from_str_radix(next(), 16).map_err(|_| damaged("no salt"))
 }

@@ -83,6 +83,8 @@ pub(crate) mod tests {
     use super::*;
     use crate::log::{Position, Writer, recover};
 
+    pub const SALT: u64 = 0x5a17_5a17_5a17_5a17;
+
     struct Nobody;
 
     impl Completions for Nobody {
@@ -99,7 +101,7 @@ pub(crate) mod tests {
     /// A log and tables that nobody has written to, without threads.
     pub fn new_log() -> (TempDir, Arc<Shared>, Writer) {
         let dir = directory();
-        let found = recover(&dir.path().join("log")).expect("new");
+        let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
         let next = found.end.segment() + 1;
         let queue = Queue::new(Position::first_of(next));

@@ -89,7 +89,7 @@ impl Store {
         let dir = &options.dir;
         let directory = Directory::claim(&options)?;
         let budget = Budget::split(options.memory_bytes_max);
-        let found = log::recover(&log_dir(dir))?;
+        let found = log::recover(&log_dir(dir), directory.salt)?;
         let tables_dir = tables_dir(dir);
         let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {

@@ -2,7 +2,7 @@
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
 //! segment: | a mark | batches | rubbish or zeros |
-//! batch:   | CRC32C u32 of all that follows | bytes u32 | position u64 | durable u64 | items | zeros to a multiple of 8 |
+//! batch:   | CRC32C u32 of all that follows | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to a multiple of 8 |
 //! mark:    a batch without items
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
 //! ```
@@ -16,6 +16,10 @@ pub(super) const ALIGNMENT: usize = 8;
 
 const STORED: u8 = 1;
 const REMOVED: u8 = 2;
+
+/// A random number of each store, which no client knows. A file that is used again still holds clients' values, and a start looks for
+/// batches in them. Without the salt nobody can forge the position of a batch, or its sum.
+pub(crate) type Salt = u64;
 
 /// A place in the log: the segment's number and an offset in its file.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
@@ -79,10 +83,10 @@ pub(super) fn push_item(batch: &mut Vec<u8>, base: Position, name: &[u8], encode
 }
 
 /// Completes a batch: its place, up to where the log is on the disk, and the sum.
-pub(super) fn seal(batch: &mut [u8], at: Position, durable: Position) {
+pub(super) fn seal(batch: &mut [u8], at: Position, durable: Position, salt: Salt) {
     let bytes = batch.len() as u32;
     batch[4..8].copy_from_slice(&bytes.to_le_bytes());
-    batch[8..16].copy_from_slice(&at.0.to_le_bytes());
+    batch[8..16].copy_from_slice(&(at.0 ^ salt).to_le_bytes());
     batch[16..24].copy_from_slice(&durable.0.to_le_bytes());
     let sum = crc_fast::crc32_iscsi(&batch[4..]);
     batch[..4].copy_from_slice(&sum.to_le_bytes());
@@ -90,9 +94,9 @@ pub(super) fn seal(batch: &mut [u8], at: Position, durable: Position) {
 
 /// Says that the log was on the disk up to `durable`. As a segment's beginning it says where the one before ended, or 0 if that is
 /// not needed any more; behind a segment's end, that the next one has begun.
-pub(super) fn mark(at: Position, durable: Position) -> [u8; BATCH_HEAD_BYTES] {
+pub(super) fn mark(at: Position, durable: Position, salt: Salt) -> [u8; BATCH_HEAD_BYTES] {
     let mut mark = [0; BATCH_HEAD_BYTES];
-    seal(&mut mark, at, durable);
+    seal(&mut mark, at, durable, salt);
     mark
 }
 
@@ -105,9 +109,9 @@ pub(super) struct Batch<'a> {
 
 impl<'a> Batch<'a> {
     /// The batch at `at`, if a whole one that belongs there is there.
-    pub fn read(segment: &'a [u8], at: Position) -> Option<Self> {
+    pub fn read(segment: &'a [u8], at: Position, salt: Salt) -> Option<Self> {
         let rest = segment.get(at.offset() as usize..)?;
-        if rest.len() < BATCH_HEAD_BYTES || u64_at(rest, 8) != at.0 {
+        if rest.len() < BATCH_HEAD_BYTES || u64_at(rest, 8) != at.0 ^ salt {
             return None;
         }
         let bytes = u32::from_le_bytes(rest[4..8].try_into().expect("four bytes")) as usize;
@@ -162,20 +166,20 @@ mod tests {
 
     #[test]
     fn the_log_has_these_bytes_for_ever() {
-        let end = Position::new(6, 96);
+        let (end, salt) = (Position::new(6, 96), 0x5a17 << 48);
         assert_eq!(
-            hex(&mark(Position::new(7, 0), end)),
-            "aded2d3c1800000000000000070000006000000006000000"
+            hex(&mark(Position::new(7, 0), end, salt)),
+            "8c36c83b18000000000000000700175a6000000006000000"
         );
         let at = Position::first_of(7);
         let mut batch = vec![0; BATCH_HEAD_BYTES];
         push_item(&mut batch, at, b"ab", |bytes| bytes.push(0xcd));
         push_item(&mut batch, at, b"c", |_| ());
         batch.resize(batch.len().next_multiple_of(ALIGNMENT), 0);
-        seal(&mut batch, at, end);
+        seal(&mut batch, at, end, salt);
         assert_eq!(
             hex(&batch),
-            "4ec2971a30000000180000000700000060000000060000000102000100000061\
+            "b895318230000000180000000700175a60000000060000000102000100000061\
              62cd0201000000000063000000000000"
         );
     }

@@ -23,8 +23,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-use format::mark;
-pub(crate) use format::{Position, Spot};
+pub(crate) use format::{Position, Salt, Spot};
 pub(crate) use queue::{Batch, Queue};
 pub(crate) use recovery::recover;
 pub(crate) use writer::Writer;
@@ -79,6 +78,7 @@ impl Segment {
 #[derive(Debug)]
 pub(crate) struct Log {
     dir: PathBuf,
+    salt: Salt,
     /// Open, so that it can be synced when there are no more file handles.
     directory: File,
     /// The oldest first.
@@ -101,19 +101,22 @@ impl Log {
         }
         // The file of a failed try is used again: the segment before may point to it already.
         let file = open(&path)?;
-        file.write_all_at(&mark(Position::new(number, 0), end_before), 0)?;
+        self.mark(&file, Position::new(number, 0), end_before)?;
         file.sync_all()?;
         self.directory.sync_all()?;
         let segment = Arc::new(Segment::new(number, file));
         let before = lock(&self.segments).back().cloned();
         if let Some(before) = before {
             // With this mark a start notices if the new file is lost.
-            let mark = mark(end_before, Position::first_of(number));
-            before.file.write_all_at(&mark, end_before.offset())?;
+            self.mark(&before.file, end_before, Position::first_of(number))?;
             before.file.sync_data()?;
         }
         lock(&self.segments).push_back(Arc::clone(&segment));
         Ok(segment)
+    }
+
+    fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
+        file.write_all_at(&format::mark(at, durable, self.salt), at.offset())
     }
 
     /// A segment that is still needed.
@@ -143,7 +146,7 @@ impl Log {
             // once per handle, and the writer must get that report.
             let path = Segment::path(&self.dir, next.number);
             let file = File::options().write(true).open(path)?;
-            file.write_all_at(&mark(Position::new(next.number, 0), Position::default()), 0)?;
+            self.mark(&file, Position::new(next.number, 0), Position::default())?;
             file.sync_data()?;
         }
         let path = Segment::path(&self.dir, number);

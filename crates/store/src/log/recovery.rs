@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use super::format::{ALIGNMENT, Batch, Position};
+use super::format::{ALIGNMENT, Batch, Position, Salt};
 use super::{Log, Segment};
 use crate::directory::open;
 use crate::error::OpenError;
@@ -29,7 +29,7 @@ pub(crate) struct Recovered {
 ///
 /// # Errors
 /// `Damaged`, with file and offset; or the file system's.
-pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
+pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
     let mut segments: Vec<(Arc<Segment>, Names)> = Vec::with_capacity(numbers.len());
@@ -40,8 +40,8 @@ pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
         let path = Segment::path(dir, number);
         let (is_oldest, is_newest) = (segments.is_empty(), Some(&number) == numbers.last());
         let bytes = std::fs::read(&path).map_err(OpenError::io(&path))?;
-        let found = walk(&bytes, number).map_err(|offset| damaged(number, offset, "an item makes no sense"))?;
-        if last_mark_behind(&bytes, found.end) > Some(found.end) {
+        let found = walk(&bytes, number, salt).map_err(|at| damaged(number, at, "an item makes no sense"))?;
+        if last_mark_behind(&bytes, found.end, salt) > Some(found.end) {
             let what = "it was on the disk before what follows was written";
             return Err(damaged(number, found.end.offset(), what));
         }
@@ -76,6 +76,7 @@ pub(crate) fn recover(dir: &Path) -> Result<Recovered, OpenError> {
     }
     let log = Log {
         dir: dir.to_owned(),
+        salt,
         directory: File::open(dir).map_err(OpenError::io(dir))?,
         segments: Mutex::new(segments.iter().map(|found| Arc::clone(&found.0)).collect()),
         spare: Mutex::default(),
@@ -111,12 +112,12 @@ struct Found {
 }
 
 /// `Err`: the offset of a batch whose sum is right, and that makes no sense.
-fn walk(segment: &[u8], number: u32) -> Result<Found, u64> {
+fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
     let mut found = Found {
         end: Position::new(number, 0),
         ..Found::default()
     };
-    while let Some(batch) = Batch::read(segment, found.end) {
+    while let Some(batch) = Batch::read(segment, found.end, salt) {
         for item in batch.items() {
             let (name, place) = item.ok_or(found.end.offset())?;
             found.names.insert(Name::from_slice(name), place);
@@ -131,8 +132,8 @@ fn walk(segment: &[u8], number: u32) -> Result<Found, u64> {
 }
 
 /// The highest `durable` that whole batches behind `end` tell of, if there are any.
-fn last_mark_behind(segment: &[u8], end: Position) -> Option<Position> {
+fn last_mark_behind(segment: &[u8], end: Position, salt: Salt) -> Option<Position> {
     let offsets = (end.offset() as usize..segment.len()).step_by(ALIGNMENT);
-    let batches = offsets.filter_map(|offset| Batch::read(segment, Position::new(end.segment(), offset)));
+    let batches = offsets.filter_map(|offset| Batch::read(segment, Position::new(end.segment(), offset), salt));
     batches.map(Batch::durable).max()
 }

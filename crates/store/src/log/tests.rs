@@ -9,7 +9,7 @@ use super::recovery::Recovered;
 use super::{Position, Segment, recover};
 use crate::error::OpenError;
 use crate::shared::lock;
-use crate::shared::tests::directory;
+use crate::shared::tests::{SALT, directory};
 
 /// A segment of batches, each with one name, and where these begin.
 struct Written {
@@ -19,7 +19,7 @@ struct Written {
 
 /// Each batch says that all earlier ones were on the disk. No batch says so of the last `unsynced` ones.
 fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Written {
-    let mut bytes = mark(Position::new(number, 0), end_before).to_vec();
+    let mut bytes = mark(Position::new(number, 0), end_before, SALT).to_vec();
     let mut begins: Vec<usize> = Vec::new();
     for name in 0..count {
         let at = Position::new(number, bytes.len());
@@ -28,7 +28,7 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
         batch.resize(batch.len().next_multiple_of(ALIGNMENT), 0);
         let synced = usize::from(count) - unsynced;
         let durable = begins.get(synced).copied().unwrap_or(bytes.len());
-        seal(&mut batch, at, Position::new(number, durable));
+        seal(&mut batch, at, Position::new(number, durable), SALT);
         begins.push(bytes.len());
         bytes.extend_from_slice(&batch);
     }
@@ -39,17 +39,17 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
 /// A log of so many empty segments, each begun by a start.
 fn log_of(dir: &Path, count: u32) -> Recovered {
     for number in 1..=count {
-        let found = recover(dir).expect("sound");
+        let found = recover(dir, SALT).expect("sound");
         // Somebody has removed the spare. That does no harm.
         *lock(&found.log.spare) = Some(dir.join("00000000.spare"));
         found.log.begin(number, found.end).expect("writable");
     }
-    recover(dir).expect("sound")
+    recover(dir, SALT).expect("sound")
 }
 
 /// How many names each segment has after a start, if the log is sound.
 fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
-    let found = recover(dir)?;
+    let found = recover(dir, SALT)?;
     let counts = found.segments.iter().map(|(segment, names)| {
         let mut expected = 0..;
         for (name, place) in names.from(&[]) {
@@ -162,7 +162,7 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
     for head in [vec![], vec![0; 100], write(3, Position::default(), 9, 0).bytes] {
         std::fs::write(Segment::path(dir.path(), 8), head).expect("writable");
         assert_eq!(names_in(dir.path()).expect("sound"), [5]);
-        assert_eq!(recover(dir.path()).expect("sound").end.segment(), 7);
+        assert_eq!(recover(dir.path(), SALT).expect("sound").end.segment(), 7);
     }
 }
 

@@ -162,7 +162,7 @@ impl Writer {
         if !has_commits && (self.unsynced_since.is_some() || !self.held_back.is_empty()) {
             self.sync()?;
         }
-        format::seal(&mut batch.bytes, batch.at, self.durable);
+        format::seal(&mut batch.bytes, batch.at, self.durable, self.shared.log.salt);
         if lock(&self.shared.faults).fsync == FsyncFault::Lie {
             // It can be read, and is no part of the log: a kill loses it.
             let head = batch.bytes.first_chunk_mut().expect("a batch has a head");

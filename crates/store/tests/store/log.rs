@@ -31,6 +31,18 @@ fn a_flipped_byte_in_the_last_commit_is_damage_once_the_store_has_rested() {
     }
 }
 
+/// A client's value looked like batches of a later segment. When its file was used again, a start took them for proof of damage.
+#[test]
+fn what_a_file_held_before_is_no_part_of_the_log_even_if_another_store_has_written_it() {
+    let mut forger = Dir::new().open();
+    (0..4).for_each(|number| forger.run([put(key(number), record(&[1; 1_000]))]));
+    let forged = std::fs::read(&forger.end().segments()[0]).expect("readable");
+    let dir = Dir::new().open().stop();
+    let own = std::fs::read(&dir.segments()[0]).expect("readable");
+    std::fs::write(&dir.segments()[0], [&own[..1_000], &forged[1_000..]].concat()).expect("writable");
+    assert!(dir.open().boot.marker.is_some());
+}
+
 /// Commits of every size, over several segments: whoever opens the store after it was dropped finds what was acknowledged.
 #[test]
 fn commits_of_all_sizes_are_kept_while_segments_end_are_flushed_and_used_again() {
