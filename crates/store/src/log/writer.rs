@@ -183,7 +183,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes all that was written durable.
+    /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the pages, and a
+    /// second sync would succeed without them.
     fn sync(&mut self) -> io::Result<()> {
         let begun = Instant::now();
         let fault = lock(&self.shared.faults).fsync;
