@@ -394,7 +394,8 @@ impl Journal {
     }
 
     fn note_time_at(&self) -> Time {
-        if self.raft.may_propose() {
+        // Reads wait for the last entry. So none is added that full disks could keep from being committed.
+        if self.is_fit && self.raft.may_propose() && self.raft.has_room() {
             self.written_at.plus_ms(NOTE_TIME_MS)
         } else {
             Time::NEVER

@@ -15,7 +15,9 @@ use crate::coordinator::read_round::{ReadRound, RoundState};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
 use crate::coordinator::validate::{self, CheckedTarget};
 use crate::coordinator::{Event, Meta, Progress};
-use crate::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, REQUEST_MARKS_MAX};
+use crate::limits::{
+    CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, IMPORT_BYTES_MAX, REQUEST_MARKS_MAX,
+};
 use crate::message::{ReadWant, Space};
 use crate::outcome::{Cause, Failure, Outcome, Written};
 use crate::quorum::QuorumSize;
@@ -272,7 +274,8 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
-    let (most, bytes) = (bucket.siblings_bytes_max(), merged.value_bytes());
+    // More than a put may: homes that signed at the same time have added theirs up, and the backup must still come back.
+    let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));
     }

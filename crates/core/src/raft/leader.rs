@@ -50,7 +50,7 @@ pub struct Peer {
     /// It refused: until its log is known to fit before `next`, it is sent no entries.
     pub is_probed: bool,
     /// It has no room for entries.
-    is_full: bool,
+    pub is_full: bool,
     /// It is to hear something now, even if there are no entries for it.
     is_owed: bool,
     /// The last one that it has answered.

@@ -52,6 +52,18 @@ impl Raft {
         self.log.index_keeping(bytes)
     }
 
+    /// At the leader: an entry would be committed, since a majority has room for it.
+    #[must_use]
+    pub fn has_room(&self) -> bool {
+        let Role::Leading(reign) = &self.role else { return false };
+        let is_open = |seat| {
+            reign
+                .peer(seat)
+                .is_none_or(|peer| !peer.is_full && peer.matched >= self.commit)
+        };
+        agreed(self.log.voters(), |seat| u64::from(is_open(seat))) == 1
+    }
+
     /// At the leader: every member has the log up to here.
     #[must_use]
     pub fn shared(&self) -> Option<u64> {

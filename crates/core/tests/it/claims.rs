@@ -223,3 +223,17 @@ fn an_import_is_held_to_all_limits_of_a_put() {
         assert!(matches!(cause, Cause::BadRequest(_)), "{cause:?}");
     }
 }
+
+/// Homes that can't hear one another may each sign as much as puts may. A backup of that must be restorable.
+#[test]
+fn an_import_may_have_larger_siblings_than_one_home_would_sign() {
+    let [mut cluster, mut elsewhere] = [(); 2].map(|()| Cluster::new(3));
+    let value = "v".repeat(1 << 20);
+    for _ in 0..5 {
+        cluster.put(cluster.names[0], DEFAULT, "k", &value, None);
+        elsewhere.put(elsewhere.names[1], DEFAULT, "k", &value, None);
+    }
+    let outcome = import(&mut cluster, DEFAULT, exported(&elsewhere));
+    assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+    assert_eq!(cluster.get(cluster.names[0], DEFAULT, "k").siblings.len(), 10);
+}

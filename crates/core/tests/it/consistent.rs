@@ -8,6 +8,7 @@ use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, RequestId};
 use torc_core::outcome::{Certainty, Outcome};
 use torc_core::ring::Wanted;
+use torc_core::storage::{DiskRoom, StoreHealth};
 use torc_redis::{Job, Reply};
 
 use crate::cluster::Cluster;
@@ -382,4 +383,22 @@ fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
     let copies = cluster.nodes[&node].groups().into_iter().filter_map(|group| group.copy);
     let bytes: u64 = copies.map(|copy| copy.log_bytes).sum();
     assert!((BYTES_MAX / 2..2 * BYTES_MAX).contains(&bytes), "{bytes}");
+}
+
+/// The leader's note of the time could not be committed, and every read waited behind it.
+#[test]
+fn reads_go_on_while_no_follower_has_room_for_an_entry() {
+    let (mut cluster, [leader, a, b]) = Cluster::counting();
+    for node in [a, b] {
+        let room = DiskRoom::Gone;
+        cluster.step(
+            node,
+            Input::StoreHealth(StoreHealth {
+                room,
+                ..StoreHealth::default()
+            }),
+        );
+    }
+    cluster.run_for_ms(11_000);
+    assert_eq!(cluster.call(leader, "GET a"), Ok(Reply::bulk("1")));
 }
