@@ -110,7 +110,7 @@ pub enum Mutant {
     LeaverNotTold,
     /// A node acts on a decision before its disk says that it was taken.
     DecisionForgotten,
-    /// Who does not vote in the cluster group never asks what it has decided.
+    /// A node without a vote in the cluster group never asks what it has decided.
     NewsUnasked,
     /// A copy that was called off stays on the disk.
     CopyKept,

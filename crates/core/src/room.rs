@@ -1,6 +1,6 @@
 //! Room in this node's memory for what homes answer to reads. Short answers need none. Before the homes send long ones there must
-//! be room for all of them: many clients that ask for large values at once would take any memory otherwise. Who finds none waits
-//! in the order in which the commands of clients began, so that of many batches the first are done, and not a part of each.
+//! be room for all of them: many clients that ask for large values at once would take any memory otherwise. Reads that find none wait,
+//! and the oldest command goes first. So the first of many batches are done whole, and not a part of each.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;

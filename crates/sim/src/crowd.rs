@@ -1,5 +1,6 @@
 //! Many Redis clients that update one key at the same moment: whoever takes turns there, and whoever shares a turn, the replies
 //! must be those of one server that did them one after another, and what was acknowledged must be there afterwards.
+//! The model of `redis.rs` replays one client in its own order. Here the order is unknown, so the judges work it out from the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -21,7 +21,7 @@ const CLIENTS: usize = 3;
 /// Short: a repeat finds the network as the first found it.
 const TIMEOUT_MS: u64 = 300;
 const PATIENCE_US: u64 = 300_000;
-/// Who was refused this often goes on to the next key.
+/// A client that was refused this often goes on to the next key.
 const ATTEMPTS_MAX: u32 = 8;
 /// Every key is read at the end.
 const KEYS_MAX: usize = 24;

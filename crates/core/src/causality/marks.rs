@@ -13,7 +13,7 @@ use crate::time::{Hlc, Wall};
 /// One answered request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestMark {
-    /// Above all marks that the record had, whatever clocks say: who answered last is forgotten last. First, so that marks
+    /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so that marks
     /// sort by it. In an lww record the clock of the write's stamp, which answers a repeat.
     pub order: Hlc,
     /// By how much `order` was ahead of the clock of the home that signed, in milliseconds.
@@ -49,7 +49,7 @@ impl RequestMark {
 /// A request whose write was replaced, and whose mark had to make room: enough to know the request again.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReplacedRequest {
-    /// Of its mark. First, so that who was answered last is forgotten last here too.
+    /// Of its mark. First, so that the last one answered is forgotten last here too.
     pub order: Hlc,
     /// Of its mark.
     pub ahead_ms: u64,

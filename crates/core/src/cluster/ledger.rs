@@ -19,7 +19,7 @@ use crate::time::Time;
 
 /// The group's id.
 pub const CLUSTER_GROUP: GroupId = GroupId(0);
-/// So many entries are kept for those who lack them; with twice as many the log is trimmed. Who lacks more gets the page.
+/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the page.
 const KEPT: u64 = 1_000;
 
 /// See the module.

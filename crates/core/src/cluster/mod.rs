@@ -1,6 +1,6 @@
 //! What the cluster has decided: who is a member, which buckets there are, and which nodes hold which partition. All of it is
 //! data, changed by commands in the order of the cluster group's log, and judged by one pure function: so every node comes to
-//! the same state, and a command that is said again does nothing twice. Who proposes has seen to it that a step may be taken;
+//! the same state, and a command that is said again does nothing twice. The proposer has seen to it that a step may be taken;
 //! what is judged here is whether it is the next one.
 
 mod buckets;

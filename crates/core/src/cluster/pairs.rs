@@ -46,7 +46,7 @@ impl Cluster {
         moves.into_iter().map(pair).collect()
     }
 
-    /// Who is lost goes first; then who is in the same rack, or at least data centre.
+    /// A lost node goes first; then one in the same rack, or at least data centre.
     fn rank(&self, gives: NodeId, takes: NodeId) -> (bool, bool, bool) {
         let (Some(gives), Some(takes)) = (self.members.get(&gives), self.members.get(&takes)) else {
             return (true, true, true);

@@ -132,7 +132,7 @@ impl Plan {
 fn before(part: &Part, conditions: &Conditions) -> Before {
     let is_away = |node: &NodeId| conditions.away.contains(node);
     let homes = part.next_homes();
-    // Who is copying goes on, unless it is away.
+    // A node that is copying goes on, unless it is away.
     let mut holders = part.wanted();
     holders.retain(|node| homes.contains(node) || !is_away(node));
     let others = homes.iter().filter(|home| !holders.contains(home)).copied();

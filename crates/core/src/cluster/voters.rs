@@ -14,7 +14,7 @@ pub fn voters_wanted(members: usize) -> usize {
 }
 
 impl Cluster {
-    /// Who is to vote, if these do now. Who is away for long is replaced if there is somebody else. A node that is only
+    /// Who is to vote, if these do now. A voter that is away for long is replaced if there is somebody else. A node that is only
     /// down keeps its vote, but is the first to lose it when there are to be fewer.
     #[must_use]
     pub fn voters(

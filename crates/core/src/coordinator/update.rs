@@ -229,7 +229,7 @@ impl Updating {
         self.want = self.riders.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             strict: self.command.options.strict,
-            // Who keeps something that one of a company asks for need not know what another does.
+            // A stand-in that keeps what one of the updates asks for may lack what another one needs.
             homes_alone: self.riders.is_company(),
         };
 

@@ -43,7 +43,7 @@ impl Node {
         } = pull;
         let partitions = self.site.places.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
-        // Who does not know of a change yet may still acknowledge something, or forget what the asking node copies.
+        // A home that does not know of a change yet may still acknowledge something, or forget what the asking node copies.
         let is_in_time = place.is_some_and(|place| self.site.places.is_in_time(epoch, place));
         if !is_in_time && !active(Mutant::ComparedEarly) {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);

@@ -25,7 +25,7 @@ pub struct Head {
     pub seat: Seat,
     /// Of the last save.
     pub ballot: Ballot,
-    /// Up to here it knew that entries are committed. Who acts on them must not forget that.
+    /// Up to here it knew that entries are committed. A node that acts on them must not forget that.
     pub committed: u64,
     /// Where the log begins.
     pub start: Start,

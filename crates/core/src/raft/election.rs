@@ -16,7 +16,7 @@ impl Raft {
     /// Nobody was heard for too long.
     pub(super) fn try_to_lead(&mut self, now: Time, out: &mut Vec<Effect>) {
         self.rest(now);
-        // Who is being removed may have the only log that can lead, until its removal is committed.
+        // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
         if self.log.voters().contains(&self.seat) || committed.contains(&self.seat) {
             self.role = Role::Trying { yes: vec![self.seat] };

@@ -32,7 +32,7 @@ impl Append {
 
 impl Raft {
     pub(super) fn on_append(&mut self, now: Time, from: Seat, append: Append, out: &mut Vec<Effect>) {
-        // A term has one leader: who else says that it leads is wrong.
+        // A term has one leader: any other member that says so is wrong.
         if self.leader().is_some_and(|leader| leader != from) || !append.is_sound(self.ballot.term) {
             return;
         }

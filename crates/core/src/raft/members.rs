@@ -11,7 +11,7 @@ use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 use crate::time::Time;
 
 impl Raft {
-    /// Says who is to be in the group. Every member is told: who leads goes there step by step.
+    /// Says who is to be in the group. Every member is told: the leader goes there step by step.
     pub fn change(&mut self, now: Time, goal: Goal, out: &mut Vec<Effect>) {
         self.goal = goal;
         self.meet();

@@ -100,7 +100,7 @@ pub enum Talk {
         /// The last position here that could be in the leader's log. It acknowledges nothing.
         hint: Position,
     },
-    /// Who asked is behind: the message's term has begun.
+    /// The asker is behind: the message's term has begun.
     Newer,
     /// The leader wants this member to lead.
     Lead,

@@ -33,9 +33,9 @@ use crate::time::Time;
 /// How often a leader says that it is there, in milliseconds. All groups of a node do so at the same moments, so that their
 /// beats can travel together.
 pub const BEAT_MS: u64 = 250;
-/// Who has not heard a leader for this long, in milliseconds, would vote for another: six beats.
+/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six beats.
 const PATIENCE_MS: u64 = 1_500;
-/// Who has not heard one for this long and up to as long again wants to lead, in milliseconds. Chance spreads them, so that two
+/// A member that has heard none for this long and up to as long again wants to lead, in milliseconds. Chance spreads them, so that two
 /// seldom ask at once.
 const SILENCE_MS: u64 = PATIENCE_MS;
 /// The same if the connection to the leader broke: it has most likely died.
@@ -50,7 +50,7 @@ const LEAP_MAX: u64 = 1 << 48;
 pub struct Stored {
     /// Of the last save.
     pub ballot: Ballot,
-    /// Where the log begins. Who founds a group names the first voters here, and all of them the same; others leave it empty.
+    /// Where the log begins. All founders name the same first voters here. Other members leave it empty.
     pub start: Start,
     /// The log.
     pub entries: Vec<Entry>,

@@ -372,7 +372,7 @@ impl Rebuild {
     }
 }
 
-/// Who is to be a home takes over what the homes have promised of the partition. A home that has lost something must find out what.
+/// A newcomer takes over what the homes have promised of the partition. A home that has lost something must find out what.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);

@@ -67,7 +67,7 @@ fn a_process_that_stands_still_is_suspected_and_comes_back_and_blames_nobody(clu
     cluster[2].signal(Signal::CONT);
     for at in &cluster.nodes[..2] {
         await_belief(at, "n3", &["alive"], 10);
-        // Who did not suspect it by itself has heard the verdict of the two others.
+        // A node that did not suspect it by itself has heard the verdict of the two others.
         let log = at.log();
         assert!(
             log.contains("a peer is suspect") || log.contains("a peer is dead"),

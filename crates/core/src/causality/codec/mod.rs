@@ -64,7 +64,7 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
     append(record, out);
 }
 
-/// Reads a stored form. Values are slices of `bytes` and keep all of it in memory: who keeps a record for long copies
+/// Reads a stored form. Values are slices of `bytes` and keep all of it in memory: a caller that keeps a record for long copies
 /// them first.
 ///
 /// # Errors

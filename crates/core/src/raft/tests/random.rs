@@ -92,7 +92,7 @@ impl Weather {
         let node = self.any();
         if self.is_up(node) {
             match self.random.below(6) {
-                // Who does not lead refuses.
+                // A follower refuses.
                 0 => self.world.propose(node, "entry").map_or((), |_| ()),
                 1 => self.world.read(node),
                 2 => self.hear(node),

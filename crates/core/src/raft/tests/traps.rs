@@ -168,7 +168,7 @@ fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_reign() {
     assert!(read.index >= 3, "{read:?}");
 }
 
-/// Who hears the leader refuses to vote, and the one that is ahead can't go back: without a word nobody would ever move.
+/// A member that hears the leader refuses to vote, and the one that is ahead can't go back: without a word nobody would ever move.
 #[test]
 fn a_member_with_a_newer_term_finds_back_to_the_others() {
     let mut world = settled();

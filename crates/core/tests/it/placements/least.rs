@@ -76,7 +76,7 @@ pub(super) fn least_moves(before: &[Before], members: &[RingNode], wanted: &Want
     for share in Placement::shares(members, before.len() as u32, wanted) {
         let node = network.point();
         let (least, most) = ((share + 1e-6).floor() as usize, (share - 1e-6).ceil() as usize);
-        // Who lacks what it is due costs more than all copies.
+        // A node that lacks what it is due costs more than all copies.
         network.pipe(node, sink, least, -MUCH);
         network.pipe(node, sink, most.saturating_sub(least), 0);
         due += least as i64;
