@@ -28,6 +28,8 @@ pub struct Published {
     steps: Cell<usize>,
     /// All steps of matching so far.
     matched: Cell<u64>,
+    /// Messages that not all patterns were tried on.
+    unmatched: Cell<u64>,
     waiting: RefCell<VecDeque<Waiting>>,
     waiting_bytes: Cell<usize>,
     wake: Notify,
@@ -47,6 +49,7 @@ impl Published {
             channels,
             steps: Cell::new(0),
             matched: Cell::new(0),
+            unmatched: Cell::new(0),
             waiting: RefCell::default(),
             waiting_bytes: Cell::new(0),
             wake: Notify::new(),
@@ -105,6 +108,13 @@ impl Published {
         let mut left = steps_max;
         let subscribers = self.channels.deliver_within(channel, message, &mut left);
         let matched = steps_max - left;
+        self.unmatched.update(|before| before + u64::from(left == 0));
+        if left == 0 && self.unmatched.get().is_power_of_two() {
+            tracing::warn!(
+                so_far = self.unmatched.get(),
+                "subscribers of patterns miss messages, because matching can't keep up; use fewer or simpler patterns"
+            );
+        }
         self.matched.update(|before| before + matched as u64);
         self.steps
             .update(|before| before + matched + DELIVERY_STEPS * (1 + subscribers));
