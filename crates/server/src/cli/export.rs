@@ -22,6 +22,8 @@ use super::pieces::Pieces;
 use super::progress::Progress;
 use super::{Session, percent, print_line, values};
 
+/// The file that marks a directory whose export has not ended well.
+pub const INCOMPLETE: &str = "INCOMPLETE";
 /// Records that one request asks for.
 const PAGE_ITEMS: usize = 1_000;
 
@@ -37,7 +39,7 @@ pub struct ExportArgs {
     /// Export every bucket, each into a file of its name in this directory
     #[arg(long, value_name = "DIR")]
     pub all: Option<PathBuf>,
-    /// Homes to read of each record. Fewer than a quorum may miss writes and deletions; a consistent bucket always needs its majority
+    /// Homes to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
     pub r: String,
 }
@@ -92,7 +94,10 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
     let mut scribes = Crew::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
-    for (at, (bucket, path)) in targets(args, session)?.into_iter().enumerate() {
+    let targets = targets(args, session)?;
+    let mut lacking: Vec<String> = targets.iter().map(|target| target.0.clone()).collect();
+    note_lacking(args, &lacking).map_err(unwritable)?;
+    for (at, (bucket, path)) in targets.into_iter().enumerate() {
         let output = path.map_or_else(|| Ok(Output::stdout()), |path| Output::create(&path));
         let mut output = output.map_err(unwritable)?;
         if has_files && at == 0 {
@@ -104,7 +109,11 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
             output.write(&lines.text).map_err(unwritable)
         };
         match copy(&bucket, &args.r, session, &mut scribes, write) {
-            Ok(()) => output.finish().map_err(unwritable)?,
+            Ok(()) => {
+                output.finish().map_err(unwritable)?;
+                lacking.retain(|other| *other != bucket);
+                note_lacking(args, &lacking).map_err(unwritable)?;
+            }
             Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
             Err(why) => {
                 scribes.discard()?;
@@ -126,6 +135,25 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Keeps the directory's list of buckets that have no new file yet. So an export that fails or is killed never looks whole.
+fn note_lacking(args: &ExportArgs, buckets: &[String]) -> io::Result<()> {
+    let Some(path) = args.all.as_ref().map(|dir| dir.join(INCOMPLETE)) else {
+        return Ok(());
+    };
+    if buckets.is_empty() {
+        return std::fs::remove_file(path).or_else(|error| {
+            if error.kind() == io::ErrorKind::NotFound {
+                Ok(())
+            } else {
+                Err(error)
+            }
+        });
+    }
+    let mut list = Output::create(&path)?;
+    list.write(format!("{}\n", buckets.join(", ")).as_bytes())?;
+    list.finish()
 }
 
 /// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may not be in it.

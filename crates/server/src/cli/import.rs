@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use torc_redis::Piece;
 
 use super::crew::Crew;
-use super::export::file_of;
+use super::export::{INCOMPLETE, file_of};
 use super::failure::{Failure, Intent};
 use super::pieces::Pieces;
 use super::progress::Progress;
@@ -173,6 +173,15 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
 
 /// A restore must not look whole if it has left a bucket out.
 fn check_all_have_buckets(dir: &Path, buckets: &[String]) -> Result<(), Failure> {
+    let mark = dir.join(INCOMPLETE);
+    if let Ok(lacking) = std::fs::read_to_string(&mark) {
+        let text = format!(
+            "the export did not end well, so nothing was imported: the files of {} are missing or older; to import what is there, delete {}",
+            lacking.trim(),
+            mark.display()
+        );
+        return Err(Failure::local("incomplete", text));
+    }
     let entries = std::fs::read_dir(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
     let mut missing = Vec::new();
     for path in entries.flatten().map(|entry| entry.path()) {

@@ -319,7 +319,19 @@ fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
     );
     assert_eq!(
         files(folder.path()),
-        ["default.jsonl", "later.jsonl", "redis.jsonl", "strong.jsonl"]
+        [
+            "INCOMPLETE",
+            "default.jsonl",
+            "later.jsonl",
+            "redis.jsonl",
+            "strong.jsonl"
+        ]
+    );
+    // Whoever restores may not have seen the export fail.
+    let restored = torc(&cluster, &["import", "--all", dir]);
+    assert!(
+        restored.status.code() == Some(1) && err(&restored).contains("cache, pair"),
+        "{restored:?}"
     );
     let whole = fs::read_to_string(folder.path().join("later.jsonl")).expect("a file");
     assert_eq!(whole.lines().count(), 1);
