@@ -1,4 +1,4 @@
-//! Slows merges down while commits wait, and stops them. `lsm-tree` asks before each record.
+//! Slows merges down while commits wait, and stops them. `lsm-tree` asks before each record that it keeps.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ pub(super) struct Brake {
     pub somebody_waits: Arc<AtomicBool>,
     /// A merge that is under way fails.
     pub must_stop: Arc<AtomicBool>,
+    /// The store is being closed: all merges fail from now on.
+    pub is_closed: Arc<AtomicBool>,
     /// Sets of tables that no merge has taken yet.
     pub runs: Arc<AtomicUsize>,
 }
@@ -36,7 +38,7 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        if self.must_stop.load(Relaxed) {
+        if self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed) {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }
         if self.somebody_waits.load(Relaxed) && self.runs.load(Relaxed) < RUNS_MANY {

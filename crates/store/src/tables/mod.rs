@@ -162,9 +162,9 @@ impl Tables {
         self.records.brake.somebody_waits.store(waits, Relaxed);
     }
 
-    /// Ends the merge that is under way. To be called when no tables will be written any more.
+    /// Ends the merge that is under way, and all later ones. To be called when no tables will be written any more.
     pub fn stop(&self) {
-        self.records.brake.must_stop.store(true, Relaxed);
+        self.records.brake.is_closed.store(true, Relaxed);
     }
 }
 

@@ -164,6 +164,16 @@ fn a_merge_goes_slower_while_somebody_waits() {
     assert!(begun.elapsed() > PAUSE * names as u32 / 2);
 }
 
+/// Whoever opened the tree anew let merges go on again. So a stop that came just before waited for a merge of all tables.
+#[test]
+fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
+    let (_dir, tables) = new();
+    flush(&tables, "a 1");
+    tables.stop();
+    tables.records.move_values_in(2.0);
+    assert!(!merge(&tables.records, PullDown(0, 6)).expect("stopped"));
+}
+
 /// A node crashed after it had dropped a table, and before it had removed the older records below it. They all came back.
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {
