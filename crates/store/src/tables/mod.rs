@@ -105,8 +105,13 @@ impl Tables {
         F: Fn(&[u8]) -> bool,
     {
         let range = (Included(from), end.map_or(Unbounded, Excluded));
-        let items = self.tree_of(from).read().tree.range::<&[u8], _>(range, NEWEST, None);
-        let items = guarded(items.map(move |item| item.into_inner_if(|name| is_wanted(name))));
+        let tree = self.tree_of(from);
+        let scan = Arc::clone(&lock(&tree.scans));
+        let items = tree.read().tree.range::<&[u8], _>(range, NEWEST, None);
+        let items = guarded(items.map(move |item| {
+            let _held = &scan;
+            item.into_inner_if(|name| is_wanted(name))
+        }));
         items.filter_map(|item| match item {
             Ok((name, stored)) => Some(Ok((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?)))),
             Err(error) => Some(Err(error.of_read())),

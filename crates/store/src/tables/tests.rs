@@ -174,6 +174,23 @@ fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
     assert!(!merge(&tables.records, PullDown(0, 6)).expect("stopped"));
 }
 
+/// Room got short, so the tree was opened anew. That deleted a replaced table which a scan had yet to read.
+#[test]
+fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
+    let (_dir, tables) = new();
+    flush(&tables, "a 1");
+    let scan = tables.range(b"", None, |_| true);
+    assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            tables.records.move_values_in(2.0);
+            flush(&tables, "a 2");
+        });
+        std::thread::sleep(Duration::from_millis(200));
+        assert_eq!(Vec::from_iter(scan), [Ok(("a".into(), "1".into()))]);
+    });
+}
+
 /// A node crashed after it had dropped a table, and before it had removed the older records below it. They all came back.
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {

@@ -44,6 +44,8 @@ pub(super) struct Tree {
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
     current: RwLock<Arc<Current>>,
+    /// Each scan holds a clone.
+    pub scans: Mutex<Arc<()>>,
     /// Held while `current` is replaced.
     looking: Mutex<()>,
     /// Held by whoever merges, or must not meet a merge.
@@ -96,6 +98,7 @@ impl Tree {
             numbers,
             brake,
             current: RwLock::new(Current::new(tree)),
+            scans: Mutex::default(),
             looking: Mutex::default(),
             merging: Mutex::default(),
             writing: RwLock::default(),
@@ -123,11 +126,19 @@ impl Tree {
     }
 
     /// Values are moved in at least so many parts from now on. The tree is opened anew for that, so small changes don't count.
+    ///
+    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and when it merges. So
+    /// the thread that merges calls this, and waits for them. It must hold no lock, since a scan may wait behind a discard.
     pub fn move_values_in(&self, parts: f64) {
         let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
+            let begun_scans = || std::mem::take(&mut *lock(&self.scans));
+            drop_last(begun_scans());
             self.parts.store(now, Relaxed);
             self.must_reopen.store(true, Relaxed);
+            // If it fails, the next write tries again, and says why.
+            let _ = self.write(|_| Ok(()));
+            drop_last(begun_scans());
         }
     }
 
@@ -139,9 +150,7 @@ impl Tree {
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         drop(alone);
         // The last owner of the old list deletes the replaced files. That takes long, so it must not be a reader.
-        while Arc::strong_count(&before) > 1 {
-            std::thread::sleep(Duration::from_micros(100));
-        }
+        drop_last(before);
     }
 
     /// Writes tables.
@@ -209,6 +218,13 @@ impl Tree {
     fn forget_before(&self) {
         // If the link stays, it is used only when the current manifest is broken.
         let _ = std::fs::remove_file(self.dir.join(BEFORE));
+    }
+}
+
+/// Waits until nobody else holds it.
+fn drop_last<T>(held: Arc<T>) {
+    while Arc::strong_count(&held) > 1 {
+        std::thread::sleep(Duration::from_micros(100));
     }
 }
 
