@@ -226,13 +226,13 @@ impl Store {
         }
     }
 
-    /// Stops: writes what was submitted, keeps the marker and the trees that belong to it durably, ends all threads. Nothing may
-    /// be asked of the store afterwards.
+    /// Stops: writes what was submitted, keeps the marker and the trees that belong to it durably. Nothing may be asked of the
+    /// store afterwards. The other threads are waited for when it is dropped: a merge hears no stop while it only drops records.
     ///
     /// # Errors
     /// `OutOfService`: the store had failed, or fails now; no marker was written, so the next boot takes a new life.
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
-        let mut writer = self.end_threads().ok_or(StoreError::OutOfService)?;
+        let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
             let fact = meta::stored_marker(&marker, trees);
             let written = writer.write_now(|batch| fact.write(batch));
@@ -376,8 +376,8 @@ impl Store {
         others
     }
 
-    /// Gives back the writer if all went well. A thread that panicked is a bug, as it is here.
-    fn end_threads(&mut self) -> Option<Writer> {
+    /// Tells all threads to end. Gives back the writer if all went well. A thread that panicked is a bug, as it is here.
+    fn close(&mut self) -> Option<Writer> {
         self.shared.queue.close();
         self.shared.loaders.close();
         self.shared.reader.close();
@@ -385,9 +385,6 @@ impl Store {
         self.unflushed.close();
         self.watched = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
-        for thread in self.threads.drain(..) {
-            thread.join().expect("no panic");
-        }
         writer.filter(|_| !self.shared.is_out_of_service())
     }
 }
@@ -420,7 +417,10 @@ impl AtHand for Store {
 impl Drop for Store {
     /// Without [`Store::stop`] nothing is lost that was acknowledged, but the next boot takes a new life.
     fn drop(&mut self) {
-        self.end_threads();
+        self.close();
+        for thread in self.threads.drain(..) {
+            thread.join().expect("no panic");
+        }
     }
 }
 

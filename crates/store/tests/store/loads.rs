@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 use torc_core::bucket::StorageClass;
 use torc_core::storage::{AtHand, StoreReply};
 
-use crate::harness::{Dir, PATIENCE, Tested, get, key, put, record};
+use crate::harness::{Dir, MARKER, PATIENCE, Tested, get, key, put, record};
 
 const DELAY: Duration = Duration::from_millis(40);
 
 /// A store just opened on keys 0 to 499, whose reads have turned out to be slow.
 fn slow() -> Tested {
-    let mut tested = Dir::new().open();
+    let mut tested = Dir::in_memory().open();
     tested.fill(StorageClass::Disk, 0..500, |_| b"old".to_vec());
     let mut tested = tested.stop().open();
     tested.store.faults().read_delay = DELAY;
@@ -60,4 +60,16 @@ fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
     // The earlier reads may give either value. The cache must not keep it.
     assert_eq!(tested.wait(first), tested.wait(second));
     assert_eq!(tested.get(&key(70)), Ok(record(b"new")));
+}
+
+/// A stop wrote its marker only after all threads had ended. Whoever lost patience with a long merge killed a node without one.
+#[test]
+fn a_stop_is_clean_before_the_other_threads_have_ended() {
+    let mut tested = slow();
+    let (long, begun) = (Duration::from_secs(3), Instant::now());
+    tested.store.faults().read_delay = long;
+    tested.submit(get(&key(70)));
+    tested.store.stop(Some(MARKER), b"").expect("a clean stop");
+    assert!(begun.elapsed() < long, "it waited for the read");
+    assert_eq!(tested.dir.copy().open().boot.marker, Some(MARKER));
 }
