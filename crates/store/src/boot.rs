@@ -40,8 +40,8 @@ pub(crate) fn boot(
         meta::no_marker(),
     ];
     let written = writer.write_now(|batch| changed.map(|fact| fact.write(batch)));
-    for (name, place) in written.map_err(OpenError::io(dir))? {
-        unflushed.insert(name, place);
+    for written in written.map_err(OpenError::io(dir))? {
+        unflushed.insert(written);
     }
     let logs = unflushed.groups.read_all();
     state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;

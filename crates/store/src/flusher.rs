@@ -64,10 +64,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
         }
         let names = part.names.from(from);
         let of_kind = names.take_while(|(name, _)| meta::is_fact(name) == meta::is_fact(from));
-        let items = of_kind.map(|(name, place)| {
-            let stored = (!place.is_removal()).then(|| part.segment.read(place)).transpose()?;
-            Ok((Bytes::copy_from_slice(name), stored))
-        });
+        let items = of_kind.map(|(name, place)| Ok((Bytes::copy_from_slice(name), part.segment.read(place)?)));
         let Err(error) = shared.tables.flush(items) else {
             left.pop();
             continue;

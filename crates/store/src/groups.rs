@@ -59,14 +59,13 @@ fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
 }
 
 /// Adds an item to a batch, with its sum.
-pub(crate) fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
-    let place = batch.store(&name, |stored| {
+pub(crate) fn store(batch: &mut Batch, name: &[u8], parts: &[&[u8]]) -> (Name, Spot) {
+    batch.store(name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
         let sum = crc_fast::crc32_iscsi(&stored[begin..]);
         stored.extend_from_slice(&sum.to_le_bytes());
-    });
-    (name, place)
+    })
 }
 
 /// What was stored there, without its sum.
@@ -82,17 +81,14 @@ impl Groups {
         let last = change.after + change.entries.len() as u64;
         let (old_start, old_last) = self.extents.insert(group, (start, last)).unwrap_or_default();
         let dropped = (old_start + 1..=old_last.min(start)).chain(old_start.max(last) + 1..=old_last);
-        let mut written: Vec<_> = dropped
-            .map(|number| name_of(group, ENTRY, number))
-            .map(|name| (name.clone(), batch.remove(&name)))
-            .collect();
+        let mut written = Vec::from_iter(dropped.map(|number| batch.remove(&name_of(group, ENTRY, number))));
         let head = name_of(group, HEAD, 0);
-        written.push(store(batch, head, &[&start.to_le_bytes(), &change.head]));
+        written.push(store(batch, &head, &[&start.to_le_bytes(), &change.head]));
         if let Some(page) = &change.page {
-            written.push(store(batch, name_of(group, PAGE, 0), &[page]));
+            written.push(store(batch, &name_of(group, PAGE, 0), &[page]));
         }
         for (number, entry) in (change.after + 1..).zip(&change.entries) {
-            written.push(store(batch, name_of(group, ENTRY, number), &[entry]));
+            written.push(store(batch, &name_of(group, ENTRY, number), &[entry]));
         }
         written
     }

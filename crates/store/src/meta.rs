@@ -61,8 +61,7 @@ impl Stored {
 
     /// Adds it to a batch of the log.
     pub fn write(&self, batch: &mut Batch) -> (Name, Spot) {
-        let place = batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
-        (Name::from_slice(&self.name), place)
+        batch.store(&self.name, |stored| stored.extend_from_slice(&self.value))
     }
 }
 

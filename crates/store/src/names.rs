@@ -1,9 +1,8 @@
 //! Names and where in the log their last stored form is: what a segment holds, in the order of tables.
 
-use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::ops::{Bound, Deref};
+use std::ops::Bound;
 
 use smallvec::SmallVec;
 
@@ -15,28 +14,7 @@ const IN_PLACE_BYTES: usize = 40;
 const ENTRY_BYTES: usize = 96;
 
 /// A name of a record or a fact.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-pub(crate) struct Name(SmallVec<[u8; IN_PLACE_BYTES]>);
-
-impl Name {
-    pub fn from_slice(name: &[u8]) -> Self {
-        Self(SmallVec::from_slice(name))
-    }
-}
-
-impl Deref for Name {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.0
-    }
-}
-
-impl Borrow<[u8]> for Name {
-    fn borrow(&self) -> &[u8] {
-        self
-    }
-}
+pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
 /// The first sixteen bytes of a name, as a number of the same order. They hold the hash of a record's name.
 fn first_of(name: &[u8]) -> u128 {
@@ -95,14 +73,13 @@ impl Alike {
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     places: BTreeMap<u128, Alike>,
-    count: usize,
-    long_bytes: usize,
+    bytes: usize,
 }
 
 impl Names {
     /// Notes what was written last.
     pub fn insert(&mut self, name: Name, place: Spot) {
-        let long_bytes = if name.0.spilled() { name.len() } else { 0 };
+        let bytes = ENTRY_BYTES + if name.spilled() { name.len() } else { 0 };
         let is_new = match self.places.entry(first_of(&name)) {
             Entry::Vacant(entry) => {
                 entry.insert(Alike::One(name, place));
@@ -111,8 +88,7 @@ impl Names {
             Entry::Occupied(mut entry) => entry.get_mut().insert(name, place),
         };
         if is_new {
-            self.count += 1;
-            self.long_bytes += long_bytes;
+            self.bytes += bytes;
         }
     }
 
@@ -123,7 +99,7 @@ impl Names {
         for (name, _) in &taken {
             self.places.remove(&first_of(name));
         }
-        self.count -= taken.len();
+        self.bytes -= taken.len() * ENTRY_BYTES;
         taken
     }
 
@@ -133,7 +109,7 @@ impl Names {
 
     /// What they take in memory, about.
     pub fn bytes(&self) -> usize {
-        self.count * ENTRY_BYTES + self.long_bytes
+        self.bytes
     }
 
     /// In order, from a name on.

@@ -114,8 +114,8 @@ mod tests {
             tables.flush(items).expect("flushed");
         };
         flush("old");
-        let place = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
-        unflushed.insert(Name::from_slice(&names[0]), place.expect("written"));
+        let written = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
+        unflushed.insert(written.expect("written"));
         let (bucket, end) = (BucketId(2), None);
         let scan = Scan::new(Range { bucket, start, end }, 10, &unflushed, tables);
         flush("new");

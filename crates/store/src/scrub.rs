@@ -13,7 +13,7 @@ use std::io::{self, ErrorKind, Read};
 use bytes::Bytes;
 use torc_core::causality::codec;
 use torc_core::key::{RecordKey, after_prefix};
-use torc_core::storage::{Scrubbed, Spoiled, StoreError, StoreReply};
+use torc_core::storage::{Scrubbed, Spoiled, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::meta::{self, Facts};
@@ -117,16 +117,6 @@ impl Scrubber {
         self.reading = Some(reading);
         Ok(Some(count as u64))
     }
-}
-
-/// Gives up a damaged file.
-pub(crate) fn discard(tables: &Tables, spoiled: &Spoiled) -> Result<StoreReply, StoreError> {
-    if let Err(error) = tables.discard(spoiled) {
-        tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up");
-        return Err(StoreError::Unreadable);
-    }
-    tracing::warn!(file = spoiled.file, "a damaged file was given up");
-    Ok(StoreReply::Done)
 }
 
 /// Verifies the checksum of each record from a name on, and behind the last one those of the facts.

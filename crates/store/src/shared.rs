@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::log::{Log, Queue};
+use crate::log::{Log, Position, Queue};
 use crate::options::Faults;
 use crate::pace::ReadPace;
 use crate::readers::Readers;
@@ -39,10 +39,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub fn new(log: Log, queue: Queue, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+    /// The log goes on in the segment after `end`.
+    pub fn new(log: Log, end: Position, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
             log,
-            queue,
+            queue: Queue::new(Position::first_of(end.segment() + 1)),
             tables,
             loaders: Readers::new(LOADERS),
             reader: Readers::new(1),
@@ -81,7 +82,7 @@ pub(crate) mod tests {
     use torc_core::storage::{StoreHealth, StoreReply};
 
     use super::*;
-    use crate::log::{Position, Writer, recover};
+    use crate::log::{Writer, recover};
 
     pub const SALT: u64 = 0x5a17_5a17_5a17_5a17;
 
@@ -103,10 +104,8 @@ pub(crate) mod tests {
         let dir = directory();
         let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
-        let next = found.end.segment() + 1;
-        let queue = Queue::new(Position::first_of(next));
-        let shared = Arc::new(Shared::new(found.log, queue, tables, Arc::new(Nobody)));
-        let writer = Writer::new(&shared, Duration::ZERO, next, found.end);
+        let shared = Arc::new(Shared::new(found.log, found.end, tables, Arc::new(Nobody)));
+        let writer = Writer::new(&shared, Duration::ZERO, found.end);
         (dir, shared, writer.expect("writable"))
     }
 }

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, MutexGuard};
-use std::thread::JoinHandle;
+use std::thread::{Builder, JoinHandle};
 
 use torc_core::bucket::{Durability, StorageClass};
 use torc_core::causality::{Record, codec};
@@ -20,18 +20,16 @@ use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
 use crate::loads::{self, Loads, Others};
-use crate::log::{self, Batch, Position, Queue, Spot, Writer};
+use crate::log::{self, Writer};
 use crate::memory::MemoryRecords;
 use crate::meta;
-use crate::names::Name;
 use crate::options::{Budget, Faults, StoreOptions};
 use crate::scan::Scan;
-use crate::scrub::discard;
 use crate::shared::{Shared, lock};
 use crate::stats::StoreStats;
 use crate::tables::Tables;
 use crate::unflushed::{Part, Unflushed};
-use crate::watch::Watch;
+use crate::watch::watch;
 
 /// A scan of one key reads this many records on the spot before it is handed over: that is cheaper than two hops
 /// between threads.
@@ -96,13 +94,10 @@ impl Store {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        let next = found.end.segment() + 1;
-        let queue = Queue::new(Position::first_of(next));
-        let shared = Arc::new(Shared::new(found.log, queue, tables, completions));
-        let writer = Writer::new(&shared, options.sync_interval, next, found.end);
-        let mut writer = writer.map_err(OpenError::io(dir))?;
+        let shared = Arc::new(Shared::new(found.log, found.end, tables, completions));
+        let mut writer = Writer::new(&shared, options.sync_interval, found.end).map_err(OpenError::io(dir))?;
         let (flusher, parts) = channel();
-        let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, next);
+        let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, found.end.segment() + 1);
         let boot = boot(dir, &shared, &mut unflushed, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
@@ -122,35 +117,35 @@ impl Store {
             records_written: 0,
             directory,
         };
-        let begun = store.begin_threads(&options, writer, parts);
+        let begun = store.begin_threads(options.clone(), writer, parts);
         begun.map_err(OpenError::io(dir))?;
         Ok(Opened { store, boot })
     }
 
-    fn begin_threads(&mut self, options: &StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
-        let shared = || Arc::clone(&self.shared);
-        let (flushing, merging) = (shared(), shared());
+    fn begin_threads(&mut self, options: StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
         let (to_merger, flushed) = channel();
         let (watched, open) = channel();
-        let watch = Watch {
-            shared: shared(),
-            options: options.clone(),
-        };
-        let flush = move || flusher::flush(&flushing, &parts, &to_merger);
-        let merge = move || flusher::merge(&merging, &flushed);
-        let mut threads = vec![
-            spawn("torc-flusher", in_background(flush))?,
-            spawn("torc-merger", in_background(merge))?,
-            spawn("torc-watch", move || watch.run(&open))?,
-        ];
+        self.watched = Some(watched);
+        self.spawn("torc-flusher", move |shared| {
+            give_way();
+            flusher::flush(shared, &parts, &to_merger);
+        })?;
+        self.spawn("torc-merger", move |shared| {
+            give_way();
+            flusher::merge(shared, &flushed);
+        })?;
+        self.spawn("torc-watch", move |shared| watch(shared, &options, &open))?;
         for _ in 0..self.shared.loaders.threads {
-            let shared = shared();
-            threads.push(spawn("torc-loader", move || shared.loaders.run(&shared))?);
+            self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
-        let reading = shared();
-        threads.push(spawn("torc-reader", move || reading.reader.run(&reading))?);
-        self.writer = Some(spawn("torc-writer", || writer.run())?);
-        (self.watched, self.threads) = (Some(watched), threads);
+        self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
+        self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
+        Ok(())
+    }
+
+    fn spawn(&mut self, name: &str, run: impl FnOnce(&Shared) + Send + 'static) -> io::Result<()> {
+        let (thread, shared) = (Builder::new().name(name.into()), Arc::clone(&self.shared));
+        self.threads.push(thread.spawn(move || run(&shared))?);
         Ok(())
     }
 
@@ -219,7 +214,7 @@ impl Store {
             }
             StoreOp::Discard(spoiled) => {
                 self.discards.push(token);
-                let discard = move |shared: &Shared| discard(&shared.tables, &spoiled);
+                let discard = move |shared: &Shared| shared.tables.discard(&spoiled).map(|()| StoreReply::Done);
                 self.shared.reader.push(token, discard);
                 None
             }
@@ -287,7 +282,11 @@ impl Store {
         let unflushed = &mut self.unflushed;
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {
-                unflushed.committing(token, write_record(write, batch));
+                let written = match &write.record {
+                    Some(record) => batch.store(write.key.as_bytes(), |stored| codec::encode_into(record, stored)),
+                    None => batch.remove(write.key.as_bytes()),
+                };
+                unflushed.committing(token, written);
                 if write.key.is_partition_head() {
                     unflushed.committing(token, meta::stored_head(write).write(batch));
                 }
@@ -424,25 +423,8 @@ impl Drop for Store {
     }
 }
 
-/// Adds a record to a batch, or that it is removed.
-fn write_record(write: &Write, batch: &mut Batch) -> (Name, Spot) {
-    let name = write.key.as_bytes();
-    let place = match &write.record {
-        Some(record) => batch.store(name, |stored| codec::encode_into(record, stored)),
-        None => batch.remove(name),
-    };
-    (Name::from_slice(name), place)
-}
-
 /// Gives way to those that serve clients when there are too few processors.
-fn in_background(run: impl FnOnce()) -> impl FnOnce() {
-    || {
-        // On Linux this concerns the calling thread alone.
-        let _ = rustix::process::setpriority_process(None, BACKGROUND_NICENESS);
-        run();
-    }
-}
-
-fn spawn<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> io::Result<JoinHandle<T>> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(run)
+fn give_way() {
+    // On Linux this concerns the calling thread alone.
+    let _ = rustix::process::setpriority_process(None, BACKGROUND_NICENESS);
 }

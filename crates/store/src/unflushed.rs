@@ -66,11 +66,7 @@ impl Found {
 
     /// Reads it; `None` if the name was removed.
     pub fn read(&self) -> Result<Option<Bytes>, StoreError> {
-        if self.place.is_removal() {
-            return Ok(None);
-        }
-        let read = self.segment.read(self.place);
-        read.map(Some).map_err(|error| {
+        self.segment.read(self.place).map_err(|error| {
             tracing::error!(%error, at = ?self.place.at, "the log can't be read");
             StoreError::Unreadable
         })
@@ -87,15 +83,9 @@ pub(crate) struct Unflushed {
     /// Those that wait, the oldest first.
     sealed: VecDeque<Arc<Part>>,
     /// What commits wrote that are not answered, in order.
-    written: VecDeque<Written>,
+    written: VecDeque<(Token, (Name, Spot))>,
     /// What is never in tables.
     pub groups: Groups,
-}
-
-struct Written {
-    commit: Token,
-    name: Name,
-    place: Spot,
 }
 
 impl Unflushed {
@@ -107,12 +97,11 @@ impl Unflushed {
         found: Vec<(Arc<Segment>, Names)>,
         next: u32,
     ) -> Self {
-        let active = Part::begun(shared, next);
         let mut unflushed = Self {
             shared: Arc::clone(shared),
             flusher: Some(flusher),
             names_bytes_max,
-            active,
+            active: Part::begun(shared, next),
             sealed: VecDeque::new(),
             written: VecDeque::new(),
             groups: Groups::default(),
@@ -128,15 +117,15 @@ impl Unflushed {
     }
 
     /// A commit is on its way that writes this name.
-    pub fn committing(&mut self, commit: Token, (name, place): (Name, Spot)) {
-        self.written.push_back(Written { commit, name, place });
+    pub fn committing(&mut self, commit: Token, written: (Name, Spot)) {
+        self.written.push_back((commit, written));
     }
 
     /// If the answer is that of the next commit, reads see its names from now on.
     pub fn answered(&mut self, token: Token, is_done: bool) {
-        while let Some(written) = self.written.pop_front_if(|written| written.commit == token) {
+        while let Some((_, written)) = self.written.pop_front_if(|(commit, _)| *commit == token) {
             if is_done {
-                self.insert(written.name, written.place);
+                self.insert(written);
             }
         }
         if token == ROOM_IS_SHORT {
@@ -151,18 +140,18 @@ impl Unflushed {
     fn end_early(&mut self) {
         if self.active.names.bytes() > 0 && self.sealed.is_empty() && !self.is_committing() {
             self.shared.queue.end_segment(self.active.segment.number);
-            let place = self.shared.queue.push(NOBODY, true, |batch| batch.remove(&PREFIX));
-            self.committing(NOBODY, (Name::from_slice(&PREFIX), place));
+            let written = self.shared.queue.push(NOBODY, true, |batch| batch.remove(&PREFIX));
+            self.committing(NOBODY, written);
         }
     }
 
     /// True while a commit of the store's own is on its way. There is one at a time, since they have the same token.
     fn is_committing(&self) -> bool {
-        self.written.iter().any(|written| written.commit == NOBODY)
+        self.written.iter().any(|(commit, _)| *commit == NOBODY)
     }
 
     /// Notes what is stored.
-    pub fn insert(&mut self, name: Name, place: Spot) {
+    pub fn insert(&mut self, (name, place): (Name, Spot)) {
         let number = place.at.segment();
         if number != self.active.segment.number {
             let written = std::mem::replace(&mut self.active, Part::begun(&self.shared, number));
@@ -199,12 +188,12 @@ impl Unflushed {
         if !self.groups.has_left() || self.is_committing() {
             return;
         }
-        let is_on_its_way = |name: &Name| self.written.iter().any(|written| written.name == *name);
+        let is_on_its_way = |name: &Name| self.written.iter().any(|(_, (written, _))| written == name);
         let copies = self.groups.next_copies(is_on_its_way);
         if !copies.is_empty() {
             Arc::clone(&self.shared).queue.push(NOBODY, true, |batch| {
                 for (name, body) in copies {
-                    self.committing(NOBODY, groups::store(batch, name, &[&body]));
+                    self.committing(NOBODY, groups::store(batch, &name, &[&body]));
                 }
             });
         }

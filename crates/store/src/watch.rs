@@ -1,7 +1,6 @@
 //! The thread that watches free space and the age of the current batch, and tells when the store's health changes. A
 //! thread of its own, because a writer that hangs in a sync can't tell anybody.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -22,75 +21,70 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// For the log's next segment and small files: what was on its way when the last write was refused.
 const SPARE_BYTES: u64 = 32 << 20;
 
-/// What is watched.
-pub(crate) struct Watch {
-    pub shared: Arc<Shared>,
-    pub options: StoreOptions,
+/// Watches until the store drops the other end of `open`.
+pub(crate) fn watch(shared: &Shared, options: &StoreOptions, open: &Receiver<()>) {
+    let mut told = StoreHealth::default();
+    let mut slow_until = Instant::now();
+    loop {
+        let since = *lock(&shared.batch_since);
+        if since.is_some_and(|since| since.elapsed() > BATCH_LIMIT) {
+            slow_until = Instant::now() + SLOW_FOR;
+        }
+        let now = StoreHealth {
+            room: room_now(shared, options, told.room),
+            slow: Instant::now() < slow_until || shared.is_out_of_service(),
+            is_damaged: !lock(&shared.tables.spoiled).is_empty(),
+        };
+        if now != told {
+            told = now;
+            shared.completions.health(now);
+        }
+        if open.recv_timeout(PERIOD) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    }
 }
 
-impl Watch {
-    /// Watches until the store drops the other end of `open`.
-    pub fn run(self, open: &Receiver<()>) {
-        let mut told = StoreHealth::default();
-        let mut slow_until = Instant::now();
-        loop {
-            let since = *lock(&self.shared.batch_since);
-            if since.is_some_and(|since| since.elapsed() > BATCH_LIMIT) {
-                slow_until = Instant::now() + SLOW_FOR;
-            }
-            let now = StoreHealth {
-                room: self.room(told.room),
-                slow: Instant::now() < slow_until || self.shared.is_out_of_service(),
-                is_damaged: !lock(&self.shared.tables.spoiled).is_empty(),
-            };
-            if now != told {
-                told = now;
-                self.shared.completions.health(now);
-            }
-            if open.recv_timeout(PERIOD) != Err(RecvTimeoutError::Timeout) {
-                return;
-            }
+fn room_now(shared: &Shared, options: &StoreOptions, before: DiskRoom) -> DiskRoom {
+    let since = *lock(&shared.batch_since);
+    if shared.tables.are_full() || since.is_some_and(|since| since.elapsed() > WAIT_MAX) {
+        if before != DiskRoom::Gone {
+            tracing::error!("nothing can be written for now: earlier errors in this log say why");
         }
+        return DiskRoom::Gone;
     }
-
-    fn room(&self, before: DiskRoom) -> DiskRoom {
-        let since = *lock(&self.shared.batch_since);
-        if self.shared.tables.are_full() || since.is_some_and(|since| since.elapsed() > WAIT_MAX) {
-            if before != DiskRoom::Gone {
-                tracing::error!("nothing can be written for now: earlier errors in this log say why");
-            }
-            return DiskRoom::Gone;
-        }
-        let pretended = lock(&self.shared.faults).free_bytes;
-        let look = pretended.map(|free| (free, 0)).or_else(|| self.free_and_needed());
-        let mut stats = lock(&self.shared.stats);
-        let mut now = DiskRoom::Enough;
-        if let Some((free, needed)) = look {
-            (stats.free_bytes, stats.free_bytes_min) = (free, needed + self.options.free_space_bytes_min);
-            now = room(free, needed, self.options.free_space_bytes_min, before);
-        }
-        self.shared.is_room_short.store(now != DiskRoom::Enough, Relaxed);
-        let memory_is_full = stats.memory_bytes > Budget::split(self.options.memory_bytes_max).record_cache;
-        match now {
-            DiskRoom::Enough if memory_is_full => DiskRoom::Scarce,
-            now => now,
-        }
+    let kept = options.free_space_bytes_min;
+    let pretended = lock(&shared.faults).free_bytes;
+    let look = pretended
+        .map(|free| (free, 0))
+        .or_else(|| free_and_needed(shared, kept));
+    let mut stats = lock(&shared.stats);
+    let mut now = DiskRoom::Enough;
+    if let Some((free, needed)) = look {
+        (stats.free_bytes, stats.free_bytes_min) = (free, needed + kept);
+        now = room(free, needed, kept, before);
     }
+    shared.is_room_short.store(now != DiskRoom::Enough, Relaxed);
+    let memory_is_full = stats.memory_bytes > Budget::split(options.memory_bytes_max).record_cache;
+    match now {
+        DiskRoom::Enough if memory_is_full => DiskRoom::Scarce,
+        now => now,
+    }
+}
 
-    /// Free bytes, and how many of them flushes and merges may need; `None` if the file system does not say.
-    fn free_and_needed(&self) -> Option<(u64, u64)> {
-        loop {
-            let free = self.shared.tables.free_bytes()?;
-            let needed = needed_by_log(&self.shared) + self.shared.tables.merge_bytes_max();
-            if room(free, needed, self.options.free_space_bytes_min, DiskRoom::Scarce) == DiskRoom::Enough {
-                return Some((free, needed));
-            }
-            // A merge that is under way has taken a part of it already.
-            let needed = needed.saturating_sub(self.shared.tables.unfinished_bytes());
-            // If it ended meanwhile, these numbers don't belong together.
-            if self.shared.tables.free_bytes()?.abs_diff(free) < SPARE_BYTES {
-                return Some((free, needed));
-            }
+/// Free bytes, and how many of them flushes and merges may need; `None` if the file system does not say.
+fn free_and_needed(shared: &Shared, kept: u64) -> Option<(u64, u64)> {
+    loop {
+        let free = shared.tables.free_bytes()?;
+        let needed = needed_by_log(shared) + shared.tables.merge_bytes_max();
+        if room(free, needed, kept, DiskRoom::Scarce) == DiskRoom::Enough {
+            return Some((free, needed));
+        }
+        // A merge that is under way has taken a part of it already.
+        let needed = needed.saturating_sub(shared.tables.unfinished_bytes());
+        // If it ended meanwhile, these numbers don't belong together.
+        if shared.tables.free_bytes()?.abs_diff(free) < SPARE_BYTES {
+            return Some((free, needed));
         }
     }
 }
@@ -148,20 +142,17 @@ mod tests {
     fn there_is_no_room_while_nothing_can_be_written() {
         let (_dir, shared, _writer) = new_log();
         lock(&shared.faults).free_bytes = Some(1 << 40);
-        let watch = Watch {
-            shared: Arc::clone(&shared),
-            options: StoreOptions::default(),
-        };
+        let room = |before| room_now(&shared, &StoreOptions::default(), before);
         for _ in 0..UNMERGED_RUNS_MAX {
-            assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Enough);
+            assert_eq!(room(DiskRoom::Enough), DiskRoom::Enough);
             let item = Ok(("name".into(), Some("1".into())));
             shared.tables.flush(std::iter::once(item)).expect("flushed");
         }
-        assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Gone);
+        assert_eq!(room(DiskRoom::Enough), DiskRoom::Gone);
         while shared.tables.merge().expect("merged") {}
-        assert_eq!(watch.room(DiskRoom::Gone), DiskRoom::Enough);
+        assert_eq!(room(DiskRoom::Gone), DiskRoom::Enough);
         // No table could be written, either.
         *lock(&shared.batch_since) = Instant::now().checked_sub(2 * WAIT_MAX);
-        assert_eq!(watch.room(DiskRoom::Enough), DiskRoom::Gone);
+        assert_eq!(room(DiskRoom::Enough), DiskRoom::Gone);
     }
 }

@@ -56,12 +56,12 @@ impl Segment {
         dir.join(format!("{number:08x}.log"))
     }
 
-    /// A stored form.
-    pub fn read(&self, place: Spot) -> io::Result<Bytes> {
+    /// A stored form; `None` if the name was removed.
+    pub fn read(&self, place: Spot) -> io::Result<Option<Bytes>> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
         self.file.read_exact_at(&mut stored, place.at.offset())?;
-        Ok(Bytes::from(stored))
+        Ok((!place.is_removal()).then(|| stored.into()))
     }
 
     /// Everything in it is in tables, durably.
@@ -89,8 +89,9 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Begins a segment. Everything before it must be on the disk; may be called again if it fails.
-    fn begin(&self, number: u32, end_before: Position) -> io::Result<Arc<Segment>> {
+    /// Begins the next segment. Everything before it must be on the disk; may be called again if it fails.
+    fn begin(&self, end_before: Position) -> io::Result<Arc<Segment>> {
+        let number = end_before.segment() + 1;
         let path = Segment::path(&self.dir, number);
         if !path.try_exists()?
             && let Some(spare) = lock(&self.spare).take()

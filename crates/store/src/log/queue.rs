@@ -10,6 +10,7 @@ use torc_core::storage::StoreReply;
 
 use super::SEGMENT_BYTES;
 use super::format::{self, ALIGNMENT, BATCH_HEAD_BYTES, Position, Spot};
+use crate::names::Name;
 use crate::shared::lock;
 
 /// A batch that has reached this is closed: one huge import does not hold up everybody's sync.
@@ -39,23 +40,14 @@ impl Batch {
         self.ends_segment = false;
     }
 
-    /// Adds a name and what is stored under it.
-    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
-        format::push_item(&mut self.bytes, self.at, name, encode)
+    /// Adds a name and what is stored under it, and says where that is.
+    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> (Name, Spot) {
+        (name.into(), format::push_item(&mut self.bytes, self.at, name, encode))
     }
 
     /// Adds that nothing is stored under a name any more.
-    pub fn remove(&mut self, name: &[u8]) -> Spot {
-        format::push_item(&mut self.bytes, self.at, name, |_| ())
-    }
-
-    /// Where the next batch begins.
-    pub fn next(&self) -> Position {
-        if self.ends_segment {
-            Position::first_of(self.at.segment() + 1)
-        } else {
-            self.end()
-        }
+    pub fn remove(&mut self, name: &[u8]) -> (Name, Spot) {
+        self.store(name, |_| ())
     }
 
     pub fn end(&self) -> Position {
@@ -68,8 +60,6 @@ struct State {
     /// Closed because they were long enough.
     full: VecDeque<Batch>,
     open: Batch,
-    /// The open batch is to be the last one of its segment.
-    ends_segment: bool,
     is_closed: bool,
     /// The writer is to take what waits.
     is_due: bool,
@@ -80,8 +70,10 @@ impl State {
     fn close_batch(&mut self, next: Batch) -> Batch {
         let mut batch = std::mem::replace(&mut self.open, next);
         batch.bytes.resize(batch.bytes.len().next_multiple_of(ALIGNMENT), 0);
-        batch.ends_segment = std::mem::take(&mut self.ends_segment) || batch.end().offset() >= SEGMENT_BYTES;
-        self.open.begin(batch.next());
+        batch.ends_segment |= batch.end().offset() >= SEGMENT_BYTES;
+        let next_segment = Position::first_of(batch.at.segment() + 1);
+        self.open
+            .begin(if batch.ends_segment { next_segment } else { batch.end() });
         batch
     }
 
@@ -135,7 +127,7 @@ impl Queue {
     /// The open batch is the last one of its segment, if that is `number` still.
     pub fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
-        state.ends_segment |= state.open.at.segment() == number;
+        state.open.ends_segment |= state.open.at.segment() == number;
     }
 
     /// Nothing more will come; what waits is still written.

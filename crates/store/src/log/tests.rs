@@ -38,11 +38,11 @@ fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Writt
 
 /// A log of so many empty segments, each begun by a start.
 fn log_of(dir: &Path, count: u32) -> Recovered {
-    for number in 1..=count {
+    for _ in 0..count {
         let found = recover(dir, SALT).expect("sound");
         // Somebody has removed the spare. That does no harm.
         *lock(&found.log.spare) = Some(dir.join("00000000.spare"));
-        found.log.begin(number, found.end).expect("writable");
+        found.log.begin(found.end).expect("writable");
     }
     recover(dir, SALT).expect("sound")
 }
@@ -54,7 +54,7 @@ fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
         let mut expected = 0..;
         for (name, place) in names.from(&[]) {
             let number = expected.next().expect("endless");
-            let stored = segment.read(place).expect("readable");
+            let stored = segment.read(place).expect("readable").expect("stored");
             assert_eq!((&name[..], &stored[..]), (&[number][..], &[number; 90][..]));
         }
         expected.start

@@ -56,9 +56,9 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Begins the log's next segment, which the first batch of the queue stands in.
-    pub fn new(shared: &Arc<Shared>, sync_interval: Duration, number: u32, end_before: Position) -> io::Result<Self> {
-        let segment = shared.log.begin(number, end_before)?;
-        let begin = Position::first_of(number);
+    pub fn new(shared: &Arc<Shared>, sync_interval: Duration, end_before: Position) -> io::Result<Self> {
+        let segment = shared.log.begin(end_before)?;
+        let begin = Position::first_of(segment.number);
         let mut writer = Self {
             shared: Arc::clone(shared),
             sync_interval,
@@ -138,7 +138,7 @@ impl Writer {
         }
         // Whoever waited has been answered.
         if batch.ends_segment {
-            let _ = self.try_to(|writer| writer.begin_segment(batch.next().segment()));
+            let _ = self.try_to(Self::begin_segment);
         }
         self.lay_zeros();
         *lock(&self.shared.batch_since) = None;
@@ -215,14 +215,13 @@ impl Writer {
     }
 
     /// Everything before the new segment must be on the disk, even if syncs lie.
-    fn begin_segment(&mut self, number: u32) -> io::Result<()> {
+    fn begin_segment(&mut self) -> io::Result<()> {
         if self.durable != self.written {
             self.tell_the_truth()?;
         }
-        let end_before = self.written;
-        self.segment = self.retry(|writer| writer.shared.log.begin(number, end_before))?;
+        self.segment = self.retry(|writer| writer.shared.log.begin(writer.written))?;
         self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
-        self.written = Position::first_of(number);
+        self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
         Ok(())
     }
@@ -302,7 +301,7 @@ mod tests {
             std::thread::yield_now();
         }
         std::thread::sleep(RETRY_PERIOD);
-        let found = (*lock(&shared.batch_since), commit());
+        let found = (*lock(&shared.batch_since), commit().1);
         shared.queue.close();
         writer.join().expect("no panic");
         found

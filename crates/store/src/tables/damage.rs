@@ -8,7 +8,7 @@ use itertools::Itertools;
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::MoveDown;
 use torc_core::key::RecordKey;
-use torc_core::storage::Spoiled;
+use torc_core::storage::{Spoiled, StoreError};
 
 use super::error::guard;
 use super::runs::Among;
@@ -30,12 +30,16 @@ impl Tables {
 
     /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
     /// between them, which may be the last copy. It removes the other names, or older tables would show what was replaced since.
-    pub fn discard(&self, spoiled: &Spoiled) -> Result<(), TablesError> {
+    pub fn discard(&self, spoiled: &Spoiled) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
         // If that failed, the next merge meets the damage again, and tells of it.
         self.is_damaged.store(false, Relaxed);
-        given_up
+        match &given_up {
+            Ok(()) => tracing::warn!(file = spoiled.file, "a damaged file was given up"),
+            Err(error) => tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up"),
+        }
+        given_up.map_err(|_| StoreError::Unreadable)
     }
 
     pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> Result<(), TablesError> {

@@ -1,9 +1,11 @@
 //! The files that tables consist of, and what they take on the disk.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use itertools::Itertools;
 use lsm_tree::AbstractTree;
 
 use super::error::guard;
@@ -45,6 +47,14 @@ impl Tables {
     pub fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }
+}
+
+/// The numbers that the files in `folder` have for their names.
+pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
+    let entries = std::fs::read_dir(folder)?;
+    entries
+        .filter_map_ok(|entry| entry.file_name().to_str()?.parse().ok())
+        .collect()
 }
 
 fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {

@@ -22,6 +22,7 @@ use twox_hash::XxHash3_128;
 use super::NEWEST;
 use super::brake::Brake;
 use super::error::{TablesError, guard};
+use super::files::numbers_in;
 use super::room::Reclaimed;
 use super::runs::Runs;
 use crate::error::is_for_want_of_room;
@@ -39,7 +40,8 @@ const BEFORE: &str = "before";
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
-    open: Box<dyn Fn() -> Result<AnyTree, TablesError> + Send + Sync>,
+    /// Is given `parts`.
+    open: Box<dyn Fn(u64) -> Result<AnyTree, TablesError> + Send + Sync>,
     /// Each flush takes a number: of two states of a name, the one with the higher number counts.
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
@@ -56,7 +58,7 @@ pub(super) struct Tree {
     /// The highest number of a file with separated values that was ever there when the tree was opened anew.
     last_blobs: AtomicU64,
     /// Of the files of values that are worth writing anew, a merge takes one in so many.
-    pub parts: Arc<AtomicU64>,
+    pub parts: AtomicU64,
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
 }
@@ -83,13 +85,11 @@ impl Tree {
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
         let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
-        let parts = Arc::new(AtomicU64::new(1));
-        let in_parts = Arc::clone(&parts);
-        let open = move || {
-            let config = config(&path, &counter, open_files_max, in_parts.load(Relaxed)).use_cache(Arc::clone(&cache));
+        let open = move |parts| {
+            let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
-        let tree = open()?;
+        let tree = open(1)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         brake.runs.store(tree.l0_run_count(), Relaxed);
         Ok(Self {
@@ -104,7 +104,7 @@ impl Tree {
             writing: RwLock::default(),
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
-            parts,
+            parts: AtomicU64::new(1),
             reclaimed: Mutex::default(),
         })
     }
@@ -191,10 +191,11 @@ impl Tree {
     fn reopen(&self) -> Result<(), TablesError> {
         verify_manifest(&self.dir)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
-        let last_blobs = newest(&self.dir.join("blobs"))?.max(self.last_blobs.load(Relaxed));
+        let numbers = numbers_in(&self.dir.join("blobs"))?;
+        let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
-        let tree = (self.open)()?;
+        let tree = (self.open)(self.parts.load(Relaxed))?;
         while tree.next_table_id() < last_table {
             tree.get_next_table_id();
         }
@@ -284,14 +285,4 @@ fn verify(dir: &Path, name: &str) -> Result<(), TablesError> {
         return Err(Error::InvalidHeader("manifest").into());
     }
     Ok(())
-}
-
-/// The highest number that a file in `dir` has for its name.
-fn newest(dir: &Path) -> std::io::Result<u64> {
-    let mut newest = 0;
-    for entry in std::fs::read_dir(dir)? {
-        let number = entry?.file_name().to_str().and_then(|name| name.parse().ok());
-        newest = newest.max(number.unwrap_or(0));
-    }
-    Ok(newest)
 }

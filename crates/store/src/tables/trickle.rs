@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use itertools::Itertools;
 
+use super::files::numbers_in;
+
 const PERIOD: Duration = Duration::from_millis(20);
 const PIECE_BYTES: u64 = 2 << 20;
 /// The files that grow are among so many with the highest numbers.
@@ -32,8 +34,7 @@ pub(super) fn trickling<T>(dir: &Path, write: impl FnOnce() -> T) -> T {
 
 /// `synced` has the length of each file at its last sync.
 fn sync_grown(folder: &Path, synced: &mut BTreeMap<PathBuf, u64>) -> io::Result<()> {
-    let numbers = std::fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<u64>().ok());
-    for number in numbers.k_largest(NEWEST_FILES) {
+    for number in numbers_in(folder)?.into_iter().k_largest(NEWEST_FILES) {
         let path = folder.join(number.to_string());
         let bytes = path.metadata()?.len();
         if bytes >= *synced.entry(path.clone()).or_insert(bytes) + PIECE_BYTES {
