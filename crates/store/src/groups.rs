@@ -95,7 +95,7 @@ impl Groups {
 
     /// Notes an item whose commit is durable.
     pub fn insert(&mut self, name: Name, found: Found) {
-        if found.is_removal() {
+        if found.place.is_removal() {
             self.needed.remove(&name);
         } else {
             self.needed.insert(name, found);
@@ -104,8 +104,8 @@ impl Groups {
 
     /// A segment was flushed. Lists what groups still need of all flushed segments.
     pub fn look_for_left(&mut self) {
-        let left = self.needed.iter().filter(|(_, found)| found.is_left());
-        let mut left: Vec<_> = left.map(|(name, found)| (found.segment(), name.clone())).collect();
+        let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
+        let mut left: Vec<_> = left.map(|(name, found)| (found.segment.number, name.clone())).collect();
         left.sort_unstable();
         self.left = left.into_iter().map(|(_, name)| name).collect();
     }
@@ -121,7 +121,7 @@ impl Groups {
         while bytes < COPY_BYTES
             && let Some(name) = self.left.pop_front()
         {
-            let found = self.needed.get(&name).filter(|found| found.is_left());
+            let found = self.needed.get(&name).filter(|found| found.segment.is_flushed());
             if let Some(found) = found.filter(|_| !is_on_its_way(&name)) {
                 match read(found) {
                     Ok(body) => {

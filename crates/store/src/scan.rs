@@ -35,7 +35,7 @@ impl Scan {
         // One record more than the page holds shows where the next page begins.
         let mut records = 0..records_max;
         let in_log = names.by_ref().take(records_max.saturating_add(REMOVED_MAX));
-        let in_log = in_log.take_while_inclusive(|(_, found)| found.is_removal() || records.next().is_some());
+        let in_log = in_log.take_while_inclusive(|(_, found)| found.place.is_removal() || records.next().is_some());
         let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
         let rest = names.next().map(|(name, _)| Bytes::copy_from_slice(name));
         let newer = Arc::clone(&in_log);

@@ -45,25 +45,11 @@ impl Part {
 /// A stored form in the log, or that a name was removed.
 #[derive(Clone, Debug)]
 pub(crate) struct Found {
-    segment: Arc<Segment>,
-    place: Spot,
+    pub segment: Arc<Segment>,
+    pub place: Spot,
 }
 
 impl Found {
-    /// True if the name was removed.
-    pub fn is_removal(&self) -> bool {
-        self.place.is_removal()
-    }
-
-    pub fn segment(&self) -> u32 {
-        self.segment.number
-    }
-
-    /// True if everything else in its segment is in tables.
-    pub fn is_left(&self) -> bool {
-        self.segment.is_flushed()
-    }
-
     /// Reads it; `None` if the name was removed.
     pub fn read(&self) -> Result<Option<Bytes>, StoreError> {
         self.segment.read(self.place).map_err(|error| {
@@ -94,7 +80,7 @@ impl Unflushed {
         shared: &Arc<Shared>,
         flusher: Sender<Arc<Part>>,
         names_bytes_max: usize,
-        found: Vec<(Arc<Segment>, Names)>,
+        found: Vec<Part>,
         next: u32,
     ) -> Self {
         let mut unflushed = Self {
@@ -106,12 +92,11 @@ impl Unflushed {
             written: VecDeque::new(),
             groups: Groups::default(),
         };
-        for (segment, mut names) in found {
-            for (name, place) in names.take_under(PREFIX) {
-                let segment = Arc::clone(&segment);
-                unflushed.groups.insert(name, Found { segment, place });
+        for mut part in found {
+            for (name, place) in part.names.take_under(PREFIX) {
+                unflushed.groups.insert(name, part.found(place));
             }
-            unflushed.flush(Part { segment, names });
+            unflushed.flush(part);
         }
         unflushed
     }
@@ -211,7 +196,7 @@ impl Unflushed {
         let all = self
             .parts()
             .map(of_part)
-            .kmerge_by(|a, b| (a.0, b.1.segment()) < (b.0, a.1.segment()));
+            .kmerge_by(|a, b| (a.0, b.1.place.at) < (b.0, a.1.place.at));
         all.dedup_by(|a, b| a.0 == b.0)
     }
 

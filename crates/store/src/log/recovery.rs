@@ -15,12 +15,13 @@ use super::{Log, Segment};
 use crate::directory::open;
 use crate::error::OpenError;
 use crate::names::{Name, Names};
+use crate::unflushed::Part;
 
 /// What was found.
 pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
-    pub segments: Vec<(Arc<Segment>, Names)>,
+    pub segments: Vec<Part>,
     /// Where the last one ends. The next segment has the next number.
     pub end: Position,
 }
@@ -32,7 +33,7 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
-    let mut segments: Vec<(Arc<Segment>, Names)> = Vec::with_capacity(numbers.len());
+    let mut segments: Vec<Part> = Vec::with_capacity(numbers.len());
     // Where the log ends, and up to where it was on the disk, as far as it is read.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
@@ -72,13 +73,14 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             let written = written.and_then(|()| file.sync_all());
             written.map_err(OpenError::io(&path))?;
         }
-        segments.push((Arc::new(Segment::new(number, file)), found.names));
+        let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
+        segments.push(Part { segment, names });
     }
     let log = Log {
         dir: dir.to_owned(),
         salt,
         directory: File::open(dir).map_err(OpenError::io(dir))?,
-        segments: Mutex::new(segments.iter().map(|found| Arc::clone(&found.0)).collect()),
+        segments: Mutex::new(segments.iter().map(|part| Arc::clone(&part.segment)).collect()),
         spare: Mutex::default(),
     };
     Ok(Recovered { log, segments, end })

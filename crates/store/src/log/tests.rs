@@ -10,6 +10,7 @@ use super::{Position, Segment, recover};
 use crate::error::OpenError;
 use crate::shared::lock;
 use crate::shared::tests::{SALT, directory};
+use crate::unflushed::Part;
 
 /// A segment of batches, each with one name, and where these begin.
 struct Written {
@@ -50,7 +51,7 @@ fn log_of(dir: &Path, count: u32) -> Recovered {
 /// How many names each segment has after a start, if the log is sound.
 fn names_in(dir: &Path) -> Result<Vec<u8>, OpenError> {
     let found = recover(dir, SALT)?;
-    let counts = found.segments.iter().map(|(segment, names)| {
+    let counts = found.segments.iter().map(|Part { segment, names }| {
         let mut expected = 0..;
         for (name, place) in names.from(&[]) {
             let number = expected.next().expect("endless");
@@ -171,7 +172,7 @@ fn a_segment_that_was_not_begun_wholly_is_begun_anew() {
 fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
     let dir = directory();
     let found = log_of(dir.path(), 4);
-    let mut segments: Vec<_> = found.segments.into_iter().map(|(segment, _)| segment).collect();
+    let mut segments: Vec<_> = found.segments.into_iter().map(|part| part.segment).collect();
     // The system reports a failed write once per handle. A release used the writer's handle and took that report, so the writer
     // acknowledged what was lost. Here that handle is read-only.
     let only_read = File::open(Segment::path(dir.path(), 4)).expect("there");

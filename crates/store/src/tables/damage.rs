@@ -48,7 +48,7 @@ impl Tables {
         records.brake.must_stop.store(true, Relaxed);
         let _no_merge = lock(&records.merging);
         records.brake.must_stop.store(false, Relaxed);
-        let names = |among| distinct(records.read().runs.names(first, last, among));
+        let names = |among| distinct(records.read().names(first, last, among));
         let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
         let mut saved = Bytes::new();
         let items = std::iter::from_fn(|| {
@@ -78,7 +78,7 @@ impl Tables {
     pub fn copy_readable(&self, to: &Self) -> Result<usize, TablesError> {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
-        let names = current.runs.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
+        let names = current.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
         let items = distinct(names)
             .map(|name| self.rescue(name?))
             .filter_ok(|item| item.1.is_some());
@@ -90,7 +90,7 @@ impl Tables {
 
     /// The name with its record; without one if it was removed or is lost.
     fn rescue(&self, name: Bytes) -> Result<(Bytes, Option<Bytes>), TablesError> {
-        match guard(|| self.records.get(&name)) {
+        match guard(|| self.records.read().get(&name)) {
             Err(error) if error.is_lost() => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
                 tracing::warn!(key, "a record can't be read and is removed from this node's tables");

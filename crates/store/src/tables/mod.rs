@@ -95,7 +95,7 @@ impl Tables {
 
     /// What is stored under a name: a copy of its exact size.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        guard(|| self.tree_of(name).get(name)).map_err(TablesError::of_read)
+        guard(|| self.tree_of(name).read().get(name)).map_err(TablesError::of_read)
     }
 
     /// The records or the facts from `from` up to `end`, as they are now. It reads nothing before it is asked, and no value of a name

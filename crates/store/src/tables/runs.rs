@@ -1,10 +1,12 @@
 //! The tables of a tree as they were after its last change. `lsm-tree` has its own list, and keeps it locked while it syncs a new
 //! manifest to the disk: for a tenth of a second and more under load, in which every read would wait.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use itertools::Itertools;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, InternalValue, KeyRange, Table};
+use lsm_tree::{AbstractTree, AnyTree, KeyRange, Table, ValueType};
 
 use super::NEWEST;
 use super::error::{TablesError, guarded};
@@ -19,26 +21,36 @@ pub(super) enum Among {
     Wider,
 }
 
-/// Tables whose names don't overlap, in order, for each run; the newest run first.
-pub(super) struct Runs(Vec<Vec<Table>>);
+/// See the module.
+pub(super) struct Current {
+    pub tree: AnyTree,
+    /// Tables whose names don't overlap, in order, for each run; the newest run first.
+    runs: Vec<Vec<Table>>,
+}
 
-impl Runs {
-    pub fn of(tree: &AnyTree) -> Self {
+impl Current {
+    pub fn new(tree: AnyTree) -> Arc<Self> {
         let version = tree.current_version();
         let runs = version.iter_levels().flat_map(|level| level.iter());
-        Self(runs.map(|run| run.iter().cloned().collect()).collect())
+        let runs = runs.map(|run| run.iter().cloned().collect()).collect();
+        Arc::new(Self { tree, runs })
     }
 
-    /// The newest state of a name, which may be that it was removed.
-    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<InternalValue>> {
+    /// What is stored under a name: a copy of its exact size.
+    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
         let hash = Builder::get_hash(name);
-        for run in &self.0 {
+        for run in &self.runs {
             let at = run.partition_point(|table| &table.metadata.key_range.max()[..] < name);
             let table = run.get(at).filter(|table| &table.metadata.key_range.min()[..] <= name);
             if let Some(table) = table
                 && let Some(found) = table.get(name, NEWEST, hash)?
             {
-                return Ok(Some(found));
+                let stored = match found.key.value_type {
+                    // A separated value, which only the tree can find.
+                    ValueType::Indirection => self.tree.get(name, NEWEST)?,
+                    _ => (!found.is_tombstone()).then_some(found.value),
+                };
+                return Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)));
             }
         }
         Ok(None)
@@ -48,7 +60,7 @@ impl Runs {
     pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = NameRead> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
-        let items = self.0.iter().flatten().filter(is_among).map(|table| {
+        let items = self.runs.iter().flatten().filter(is_among).map(|table| {
             let items = table.range(range.min().clone()..=range.max().clone());
             // A damaged index fails again and again, and the table would never end.
             let mut errors = 0..table.metadata.data_block_count;

@@ -9,13 +9,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use lsm_tree::config::{
     BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, RestartIntervalPolicy,
 };
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, Error, KvSeparationOptions,
-    SequenceNumberCounter, ValueType,
+    SequenceNumberCounter,
 };
 use twox_hash::XxHash3_128;
 
@@ -24,7 +23,7 @@ use super::brake::Brake;
 use super::error::{TablesError, guard};
 use super::files::numbers_in;
 use super::room::Reclaimed;
-use super::runs::Runs;
+use super::runs::Current;
 use crate::error::is_for_want_of_room;
 use crate::shared::lock;
 
@@ -63,19 +62,6 @@ pub(super) struct Tree {
     pub reclaimed: Mutex<Option<Reclaimed>>,
 }
 
-/// What is read.
-pub(super) struct Current {
-    pub tree: AnyTree,
-    pub runs: Runs,
-}
-
-impl Current {
-    fn new(tree: AnyTree) -> Arc<Self> {
-        let runs = Runs::of(&tree);
-        Arc::new(Self { tree, runs })
-    }
-}
-
 impl Tree {
     /// So many of its files stay open for later reads.
     pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize) -> Result<Self, TablesError> {
@@ -112,17 +98,6 @@ impl Tree {
     /// Its tables as they are now.
     pub fn read(&self) -> Arc<Current> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// What is stored under a name.
-    pub fn get(&self, name: &[u8]) -> lsm_tree::Result<Option<Bytes>> {
-        let current = self.read();
-        let stored = match current.runs.get(name)? {
-            // A separated value, which only the tree can find.
-            Some(found) if found.key.value_type == ValueType::Indirection => current.tree.get(name, NEWEST)?,
-            found => found.filter(|found| !found.is_tombstone()).map(|found| found.value),
-        };
-        Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
     }
 
     /// Values are moved in at least so many parts from now on. The tree is opened anew for that, so small changes don't count.
