@@ -141,3 +141,18 @@ fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
     cluster.come_to_rest();
     assert!(values(&mut cluster, takes, "k").is_empty());
 }
+
+/// DBSIZE and SCAN read all that a bucket holds. So they stay as fast as before only if clears leave nothing more and more.
+#[test]
+fn a_thousand_clears_leave_as_many_records_as_one() {
+    let mut cluster = Cluster::new(1);
+    let node = cluster.names[0];
+    let records_after = [1, 999].map(|clears| {
+        for _ in 0..clears {
+            cluster.put(node, REDIS, "k", "v", None);
+            assert!(matches!(clear(&mut cluster, node), Outcome::Written(_)));
+        }
+        cluster.disks[&node].records.len()
+    });
+    assert_eq!(records_after[0], records_after[1]);
+}

@@ -35,13 +35,18 @@ pub fn find(json: bool) -> String {
     if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {
         eprintln!("torc: {warning}");
     }
-    if is_served(SERVE) || !is_served(DEV_ADDRESS) {
-        return SERVE.to_owned();
+    let address = choose(is_served);
+    if address != SERVE && !json {
+        eprintln!("torc: asking {address}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node");
     }
-    if !json {
-        eprintln!("torc: asking {DEV_ADDRESS}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node");
-    }
-    DEV_ADDRESS.to_owned()
+    address.to_owned()
+}
+
+fn choose(is_served: impl Fn(&str) -> bool) -> &'static str {
+    [SERVE, DEV_ADDRESS]
+        .into_iter()
+        .find(|address| is_served(address))
+        .unwrap_or(SERVE)
 }
 
 fn is_served(address: &str) -> bool {
@@ -51,7 +56,14 @@ fn is_served(address: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::parse;
+    use super::*;
+
+    #[test]
+    fn torc_dev_is_asked_only_if_it_alone_is_there() {
+        let asked = |served: &[&str]| choose(|address| served.contains(&address));
+        assert_eq!(asked(&[DEV_ADDRESS]), DEV_ADDRESS);
+        assert_eq!([asked(&[SERVE, DEV_ADDRESS]), asked(&[])], [SERVE; 2]);
+    }
 
     #[test]
     fn an_address_may_be_written_as_a_url() {
