@@ -17,7 +17,8 @@ use crate::checkers::quorums::StrictRead;
 use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, quorums, reading_first, request_ids,
 };
-use crate::history::{Fate, History, Key, KeyId, PutId, PutStory};
+use crate::history::{Fate, History, KeyId, PutId, PutStory};
+use crate::keys::Key;
 use crate::shown::{Shown, value_of};
 use crate::world::{Alarm, Event, World};
 
@@ -183,7 +184,8 @@ impl Clients {
                 }
                 (Part::Put(id), Outcome::Written(written)) => {
                     history.end(*id, Fate::Acknowledged, Some(written.context.clone()), world);
-                    acknowledged::check(history, *id, busy.host, world)?;
+                    let part_n = busy.is_batch.then_some(written.answered.n);
+                    acknowledged::check(history, *id, busy.host, part_n, world)?;
                     request_ids::check_answers(history, *id)?;
                     reading_first::check_answered(history, *id)?;
                     let put = &history.puts[*id];

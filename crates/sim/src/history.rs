@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::bucket::{Bucket, StorageClass};
 use torc_core::causality::{ClientContext, Context, Dot, Payload, Record, Stamp};
 use torc_core::command::Target;
 use torc_core::id::ActorId;
@@ -14,6 +14,7 @@ use torc_core::quorum::QuorumSize;
 use torc_core::ring::placement_hash;
 use torc_core::time::Hlc;
 
+use crate::keys::Key;
 use crate::lookup::Lookup;
 use crate::shown::put_of;
 use crate::signatures::Signature;
@@ -45,62 +46,6 @@ pub enum Fate {
     NotApplied,
     /// Nobody can tell.
     Unknown,
-}
-
-/// One key.
-#[derive(Debug)]
-pub struct Key {
-    /// Its bucket.
-    pub bucket: Arc<Bucket>,
-    /// Copies, for telling whether quorums meet: see `Scenario::copies`.
-    pub n: u8,
-    /// The bucket's w, as a number.
-    pub w: u8,
-    /// Its record's name.
-    pub name: RecordKey,
-    /// As commands name it.
-    pub target: Target,
-    /// Hosts of its homes.
-    pub homes: Vec<usize>,
-    /// Who may stand in for them. Where the ring changes, any host may still keep a hint.
-    pub stand_ins: Vec<usize>,
-    /// Since when one of its homes is changing.
-    pub changing_since_us: Option<u64>,
-    /// All puts and deletes.
-    pub puts: Vec<PutId>,
-    /// Ways to some of them.
-    pub lookup: Lookup,
-    /// When a home last lost something of it.
-    pub lost_at_us: Option<u64>,
-    /// Copies that hosts have cleared out because they were no homes, and when.
-    pub cleared_out: Vec<(u64, Arc<Record>)>,
-    /// Hints for removed homes that these hosts have handed to the other homes.
-    pub handed_over: Vec<(usize, Arc<Record>)>,
-    /// Client request ids used so far.
-    pub request_ids: usize,
-    /// Whose entries of its context an operator was told had been pruned, and at which host: old versions of
-    /// theirs may come back.
-    pub pruned: BTreeSet<(usize, ActorId)>,
-}
-
-impl Key {
-    /// Some context of it was pruned.
-    #[must_use]
-    pub fn is_pruned(&self) -> bool {
-        !self.pruned.is_empty()
-    }
-
-    /// Acknowledged means synced.
-    #[must_use]
-    pub fn is_synced(&self) -> bool {
-        self.bucket.durability == Durability::Synced && self.bucket.storage == StorageClass::Disk
-    }
-
-    /// Keeps siblings.
-    #[must_use]
-    pub fn keeps_siblings(&self) -> bool {
-        self.bucket.conflict == Conflict::Siblings
-    }
 }
 
 /// One put or delete.
@@ -282,6 +227,7 @@ impl History {
             },
             homes: Vec::new(),
             stand_ins: Vec::new(),
+            grown: Vec::new(),
             changing_since_us: None,
             puts: Vec::new(),
             lookup: Lookup::default(),

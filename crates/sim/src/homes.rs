@@ -2,7 +2,8 @@
 
 use torc_core::quorum::QuorumSize;
 
-use crate::history::{History, Key, KeyId, answers_of};
+use crate::history::{History, KeyId, answers_of};
+use crate::keys::Key;
 use crate::places;
 use crate::world::World;
 
@@ -36,6 +37,9 @@ impl History {
         let homes = part.readers().iter().map(|node| world.index_of(*node)).collect();
         let before: Vec<usize> = std::mem::replace(&mut key.homes, homes);
         let has_changed = before.len() != key.homes.len() || before.iter().any(|home| !key.homes.contains(home));
+        if before.len() < key.homes.len() {
+            key.grown.push((world.now_us, before.clone()));
+        }
         key.stand_ins = match world.scenario.ring {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.stand_ins.iter().map(|node| world.index_of(*node)).collect(),

@@ -154,7 +154,7 @@ impl Leavers {
         let doing = self.clients[client].doing;
         let Some(id) = put_of(doing) else { return Ok(()) };
         history.end(id, Fate::Acknowledged, Some(answer.clone()), world);
-        acknowledged::check(history, id, host, world)?;
+        acknowledged::check(history, id, host, None, world)?;
         request_ids::check_answers(history, id)?;
         self.clients[client].doing = match doing {
             Doing::Put(id) => {

@@ -16,6 +16,7 @@ mod forgery;
 pub mod gossip;
 pub mod history;
 mod homes;
+pub mod keys;
 mod last_look;
 pub mod leavers;
 pub mod lookup;

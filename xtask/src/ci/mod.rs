@@ -1,5 +1,5 @@
 //! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long searches, which
-//! must pass before an issue is called resolved.
+//! must pass before a capability is called done.
 //!
 //! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.

@@ -9,8 +9,8 @@ use crate::history::{History, PutId};
 use crate::places;
 use crate::world::World;
 
-/// Judges a put that the host `asked` has just acknowledged.
-pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Result<(), Violation> {
+/// Judges a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
+pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, world: &World) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     if key.lost_at_us.is_some_and(|at| at >= put.started_us) {
@@ -30,7 +30,12 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
     let known = key
         .homes_known_to(asked, world)
         .filter(|known| is_without_homes && known.len() < key.homes.len());
-    let asks = places::asks(put.size, known.as_ref().unwrap_or(&key.homes), asked, dcs);
+    // A batch is answered when its last part ends. This part may have ended before the key got more homes.
+    let mut grown = key.grown.iter().filter(|grown| grown.0 >= put.started_us);
+    let then = grown
+        .find(|grown| Some(grown.1.len() as u8) == part_n)
+        .map(|grown| &grown.1);
+    let asks = places::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.homes), asked, dcs);
     if asks.is_empty() {
         let what = format!(
             "put {id} of {:?} was acknowledged by host {asked}, where no copy is",
@@ -43,7 +48,7 @@ pub fn check(history: &History, id: PutId, asked: usize, world: &World) -> Resul
         let homes = key.homes.iter().filter(|home| is_there(home) && held(**home)).count();
         // By data centre, who stands in counts for a home of its own alone.
         let stand_ins = history.keepers_for(id, world, |home| is_there(&home));
-        // A batch is answered when its last part ends. By then a stand-in for a removed home may have handed the put to the others.
+        // By the end of a batch a stand-in for a removed home may have handed the put to the others.
         let earlier = key
             .handed_over
             .iter()

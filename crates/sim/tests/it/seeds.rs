@@ -221,6 +221,13 @@ fn a_home_that_is_removed_with_a_switch_still_counts_for_it() {
     is_clean(1_000_019_264);
 }
 
+/// A put of a batch was done at w = all while its key had one home. The batch ended five seconds later, when the key had two, and the
+/// checker asked for both.
+#[test]
+fn a_part_of_a_batch_is_judged_by_the_homes_of_its_time() {
+    is_clean(1_000_010_601);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
