@@ -8,6 +8,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::causality::Record;
 use crate::change::{Change, PutKind};
@@ -265,12 +266,18 @@ impl Replica {
     }
 }
 
-/// A put is signed above what cleared the partition, or it would be hidden.
-pub(super) fn above_clear(mut change: Change, cleared_at: Hlc) -> Change {
+/// A put is signed above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
+/// it: an older one would take the place of the note on the disk, and the other homes would never learn of the clear.
+pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change
         && let PutKind::Lww { floor, .. } = &mut put.kind
     {
         *floor = (*floor).max(cleared_at);
+    } else if let Change::Merge(record) = &mut change
+        && key.is_partition_head()
+        && let Record::Lww(head) = Arc::make_mut(record)
+    {
+        head.cleared_at = head.cleared_at.max(cleared_at);
     }
     change
 }

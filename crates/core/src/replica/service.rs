@@ -312,7 +312,7 @@ impl Replica {
             };
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
             let sent = sent_stamp(&change);
-            let change = above_clear(change, self.cleared.at(&key));
+            let change = above_clear(&key, change, self.cleared.at(&key));
             let changed = if is_leftover {
                 site.damage.on_mended(&key, Mended::Readable, site.now.time);
                 Changed::Removed

@@ -228,6 +228,13 @@ fn a_part_of_a_batch_is_judged_by_the_homes_of_its_time() {
     is_clean(1_000_010_601);
 }
 
+/// Both homes lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but stored the older
+/// head of the first. So the homes disagreed for ever on what was deleted.
+#[test]
+fn a_head_that_comes_back_after_damage_undoes_no_clear() {
+    is_clean(16_711);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
