@@ -422,12 +422,15 @@ fn check_growth(
     limit: u32,
     bytes_max: u64,
 ) -> Result<(), Cause> {
-    let actual = record.siblings_after_put(context) as u32;
+    let (mut actual, mut bytes) = (1, payload.value_bytes());
+    for version in record.left_by(context) {
+        actual += 1;
+        bytes += version.payload.value_bytes();
+    }
     if actual > limit && actual > record.siblings.len() as u32 {
         return Err(Cause::TooManySiblings { limit, actual });
     }
-    if actual > 1 && record.value_bytes_unseen_by(context) + payload.value_bytes() > bytes_max.max(record.value_bytes())
-    {
+    if actual > 1 && bytes > bytes_max.max(record.value_bytes()) {
         let limit = actual - 1;
         return Err(Cause::TooManySiblings { limit, actual });
     }

@@ -54,19 +54,19 @@ impl SiblingsRecord {
 
     /// The siblings that a put with `context` replaces: those that it covers, under whatever name.
     pub fn replaced_by<'a>(&'a self, context: &'a Context) -> impl Iterator<Item = Dot> + 'a {
-        let is_covered = move |dot: &Dot| {
-            let names = self.marks.signings_of(*dot).dots;
-            names.iter().any(|name| context.covers(*name))
-        };
-        self.siblings.iter().map(|sibling| sibling.0).filter(is_covered)
+        let dots = self.siblings.iter().map(|sibling| sibling.0);
+        dots.filter(|dot| self.is_replaced(*dot, context))
     }
 
-    /// The length of the values that a put with `context` would leave beside its own.
-    #[must_use]
-    pub fn value_bytes_unseen_by(&self, context: &Context) -> u64 {
-        let replaced: Dots = self.replaced_by(context).collect();
-        let left = self.siblings.iter().filter(|sibling| !replaced.contains(&sibling.0));
-        left.map(|sibling| sibling.1.payload.value_bytes()).sum()
+    /// The versions that such a put would leave beside its own.
+    pub fn left_by<'a>(&'a self, context: &'a Context) -> impl Iterator<Item = &'a Version> {
+        let left = self.siblings.iter().filter(|(dot, _)| !self.is_replaced(*dot, context));
+        left.map(|(_, version)| version)
+    }
+
+    fn is_replaced(&self, dot: Dot, context: &Context) -> bool {
+        let names = self.marks.signings_of(dot).dots;
+        names.iter().any(|name| context.covers(*name))
     }
 
     /// The length of all values.
@@ -76,12 +76,6 @@ impl SiblingsRecord {
             .iter()
             .map(|sibling| sibling.1.payload.value_bytes())
             .sum()
-    }
-
-    /// How many siblings a put with `context` would leave, itself included.
-    #[must_use]
-    pub fn siblings_after_put(&self, context: &Context) -> usize {
-        1 + self.siblings.len() - self.replaced_by(context).count()
     }
 
     /// Merges a replica's record: a sibling stays unless one side has seen it, under any name, and no longer holds it. Of
@@ -268,7 +262,7 @@ mod tests {
         record.put(&Context::new(), dot(SX, 1), version("one"));
         let old = record.context().clone();
         record.put(&old, dot(SX, 2), version("two"));
-        assert_eq!(record.siblings_after_put(&old), 2);
+        assert_eq!(record.left_by(&old).count(), 1);
         record.put(&old, dot(SX, 3), version("three"));
         assert_eq!(dots(&record), [dot(SX, 2), dot(SX, 3)]);
     }

@@ -195,9 +195,10 @@ impl Cluster {
             self.members.entry(id).and_modify(|member| member.is_gone = true);
         }
         self.raise_features();
+        // It only says who was removed, and that does not change below.
+        let marked = self.clone();
         for &id in ids {
-            let before = self.clone();
-            self.change_parts(index, |part| part.forget(id, before.is_orphan(part)));
+            self.change_parts(index, |part| part.forget(id, marked.is_orphan(part)));
         }
     }
 

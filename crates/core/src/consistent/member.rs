@@ -61,9 +61,9 @@ impl GroupMember {
         }
         self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
         // A group may keep what the others leave, and an equal share in any case.
-        let (groups, bytes) = settings.logs;
-        let left = (settings.log_bytes_max + self.journal.raft.bytes()).saturating_sub(bytes);
-        self.journal.bytes_max = left.clamp(settings.log_bytes_max / groups.max(1), settings.log_bytes_max);
+        let left = (settings.log_bytes_max + self.journal.raft.bytes()).saturating_sub(settings.log_bytes);
+        let share = settings.log_bytes_max / settings.log_count.max(1);
+        self.journal.bytes_max = left.clamp(share, settings.log_bytes_max);
         if !settings.is_discarding {
             self.copies.go_on(&mut self.journal, site);
         }

@@ -55,8 +55,10 @@ pub struct Settings {
     pub interpreter: Option<Rc<dyn Interpreter>>,
     /// See [`GROUP_LOG_BYTES_MAX`].
     pub log_bytes_max: u64,
-    /// How many logs the node had at the end of its last turn, and their bytes in memory.
-    logs: (u64, u64),
+    /// How many logs the node had at the end of its last turn.
+    log_count: u64,
+    /// Their bytes in memory.
+    log_bytes: u64,
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is giving up a damaged file. It might remove what is copied meanwhile.
@@ -119,7 +121,8 @@ impl Groups {
             settings: Settings {
                 interpreter: None,
                 log_bytes_max: GROUP_LOG_BYTES_MAX,
-                logs: (0, 0),
+                log_count: 0,
+                log_bytes: 0,
                 is_leaving: false,
                 is_discarding: false,
             },
@@ -213,7 +216,8 @@ impl Groups {
         }
         self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
         let members = self.groups.values().filter_map(|group| group.member.as_ref());
-        self.settings.logs = members.fold((0, 0), |sum, member| (sum.0 + 1, sum.1 + member.journal.raft.bytes()));
+        self.settings.log_count = members.clone().count() as u64;
+        self.settings.log_bytes = members.map(|member| member.journal.raft.bytes()).sum();
     }
 
     /// The node acts on a new ring.
