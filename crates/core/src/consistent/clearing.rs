@@ -10,7 +10,7 @@ use crate::site::Site;
 use crate::storage::{LogChange, StoreOp, StoreReply};
 
 /// The head meanwhile.
-const CLEARING: &[u8] = &[0];
+pub const CLEARING: &[u8] = &[0];
 
 /// See the module.
 #[derive(Debug)]

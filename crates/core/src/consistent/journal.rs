@@ -128,8 +128,7 @@ impl Journal {
 
     /// The log as the disk has it; `None` if it does not go on.
     pub fn open(bucket: BucketId, log: &GroupLog, site: &mut Site) -> Option<Self> {
-        let notes: Notes = packed::from_bytes(VERSION, &log.head)?;
-        let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
+        let (notes, head, entries) = read(log)?;
         let mut journal = Self {
             era: notes.era,
             seated_in: notes.seated_in.min(site.incarnation),
@@ -138,7 +137,7 @@ impl Journal {
             stored: notes.applied,
             is_seated: true,
             clock: (notes.time_ms, site.now.time),
-            ..Self::of(bucket, Head::from_bytes(&notes.head)?, entries, site)?
+            ..Self::of(bucket, head, entries, site)?
         };
         journal.tell_lack(site);
         Some(journal)
@@ -548,6 +547,18 @@ fn draw_seat(site: &mut Site) -> Seat {
     let (node, number) = (site.id, site.random.next_u64() | 1);
     let number = if active(Mutant::SeatReused) { 1 } else { number };
     Seat { node, number }
+}
+
+/// True if head and entries are as this release writes them.
+pub fn can_read(log: &GroupLog) -> bool {
+    read(log).is_some()
+}
+
+fn read(log: &GroupLog) -> Option<(Notes, Head, Vec<Entry>)> {
+    let notes: Notes = packed::from_bytes(VERSION, &log.head)?;
+    let head = Head::from_bytes(&notes.head)?;
+    let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
+    Some((notes, head, entries))
 }
 
 fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {

@@ -107,12 +107,22 @@ pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
     }
 }
 
+/// The logs of consistent buckets that a disk still has.
+fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
+    logs.iter()
+        .filter(|log| log.group != cluster::group::CLUSTER_GROUP && !log.head.is_empty())
+}
+
+/// False if the log of a consistent bucket is not as this release writes it. Then the node must not start. It would give up its
+/// copy, and so would all other nodes that have the same trouble.
+#[must_use]
+pub fn can_read(logs: &[GroupLog]) -> bool {
+    of_buckets(logs).all(|log| log.head == clearing::CLEARING || journal::can_read(log))
+}
+
 impl Groups {
     /// With the logs that the disk has.
     pub fn open(logs: &[GroupLog], site: &mut Site) -> Self {
-        let logs = logs
-            .iter()
-            .filter(|log| log.group != cluster::group::CLUSTER_GROUP && !log.head.is_empty());
         let open = |log: &GroupLog| {
             let bucket = BucketId(log.group.0 as u32);
             (bucket, BucketGroup::new(bucket, Some(log), site))
@@ -127,7 +137,7 @@ impl Groups {
                 is_discarding: false,
             },
             proposals: Vec::new(),
-            groups: logs.map(open).collect(),
+            groups: of_buckets(logs).map(open).collect(),
             due: Time::NEVER,
         };
         groups.follow_ring(site);

@@ -45,13 +45,13 @@ use anyhow::Context;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
-use torc_core::cluster;
 use torc_core::effect::Outbox;
 use torc_core::node::Node;
 use torc_core::random::Random;
 use torc_core::ring::Ring;
+use torc_core::{cluster, consistent};
 use torc_frontends::http::FaultSet;
-use torc_store::{Opened, Store};
+use torc_store::{OpenError, Opened, Store};
 
 use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT, why_not_opened};
 use crate::logging::Log;
@@ -228,7 +228,17 @@ async fn log_when_ready(shell: Rc<Shell>) {
 
 fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {
     let options = config.store_options();
-    let open = || Store::open(options.clone(), Arc::<Completions>::clone(completions));
+    let open = || {
+        let opened = Store::open(options.clone(), Arc::<Completions>::clone(completions))?;
+        if consistent::can_read(&opened.boot.logs) {
+            return Ok(opened);
+        }
+        Err(OpenError::Damaged {
+            place: config.dir.clone(),
+            what: "this release can't read the log of a consistent bucket; if another release wrote it, start that one"
+                .into(),
+        })
+    };
     let why = match (open(), rebuild) {
         (Ok(opened), Some(Rebuild::Always)) if !opened.boot.is_rebuilding() => {
             drop(opened);

@@ -1,8 +1,14 @@
 //! A data directory knows its node and its cluster: no configuration makes it part of another one.
 
 use std::process::{Command, Output, Stdio};
+use std::sync::{Arc, mpsc};
 
-use crate::harness::{Cluster, Node, Settings, TORC, err};
+use torc_core::cluster::group::CLUSTER_GROUP;
+use torc_core::id::Token;
+use torc_core::storage::{LogChange, StoreHealth, StoreOp, StoreReply};
+use torc_store::{Completions, Opened, Store, StoreOptions};
+
+use crate::harness::{Cluster, Node, Reply, Settings, TORC, err};
 
 /// Runs the node until it ends by itself; the turn's time limit ends it if it does not.
 fn refusal(node: &Node) -> Output {
@@ -93,4 +99,71 @@ fn a_directory_that_cannot_be_made_is_named() {
     let refused = refusal(&cluster[0]);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(err(&refused).contains("/proc/foo"), "{refused:?}");
+}
+
+struct Replies(mpsc::Sender<StoreReply>);
+
+impl Completions for Replies {
+    fn stored(&self, batch: &mut Vec<(Token, StoreReply)>) {
+        batch.drain(..).for_each(|(_, reply)| drop(self.0.send(reply)));
+    }
+
+    fn health(&self, _: StoreHealth) {}
+}
+
+/// Flips a bit of the version in the head of the log of `strong`. All checksums are right afterwards.
+fn flip_version(node: &Node) {
+    let options = StoreOptions {
+        dir: node.dir.clone(),
+        cluster: "torc".into(),
+        node: node.name.clone(),
+        ..StoreOptions::default()
+    };
+    let (sender, replies) = mpsc::channel();
+    let Opened { mut store, boot } = Store::open(options, Arc::new(Replies(sender))).expect("the node is down");
+    let log = boot.logs.iter().find(|log| log.group != CLUSTER_GROUP).expect("a log");
+    let mut head = log.head.to_vec();
+    head[0] ^= 0x40;
+    let change = LogChange {
+        group: log.group,
+        head: head.into(),
+        start: log.start,
+        after: log.start + log.entries.len() as u64,
+        ..LogChange::default()
+    };
+    let reply = store.submit(Token(1), StoreOp::ChangeLog(Box::new(change)));
+    assert_eq!(reply.or_else(|| replies.recv().ok()), Some(StoreReply::Done));
+}
+
+/// A head that could not be read was taken for the mark of a copy that is given up. The node deleted the bucket's records without
+/// a word. After a change of release all nodes would have done so.
+#[test]
+fn a_log_of_a_consistent_bucket_that_cannot_be_read_is_refused_and_kept() {
+    let mut cluster = Cluster::start(&Settings {
+        top: "partitions = 8",
+        ..Settings::default()
+    });
+    let call = |node: &Node, line| {
+        let mut client = node.resp();
+        client.call("SELECT 1");
+        client.call(line)
+    };
+    assert_eq!(call(&cluster[0], "SET k kept"), Reply::ok());
+    cluster.stop_all();
+    for node in &mut cluster.nodes {
+        flip_version(node);
+        node.start();
+        assert_eq!(node.await_end().code(), Some(1));
+        let told = node.log();
+        assert!(told.contains("can't read the log of a consistent bucket"), "{told}");
+        flip_version(node);
+    }
+    cluster.start_all();
+    assert_eq!(call(&cluster[0], "GET k"), Reply::bulk("kept"));
+
+    cluster[1].stop();
+    flip_version(&cluster[1]);
+    cluster[1].start_with(&["--rebuild"]);
+    cluster[1].await_ready();
+    assert!(cluster[1].log().contains("the data are set aside"));
 }
