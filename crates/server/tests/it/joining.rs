@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use rustix::process::Signal;
 use torc_core::cluster::{Command, Member, Page};
 use torc_core::handshake::{FEATURES, Hello, PROTOCOL, Reply as PeerReply, Standing};
 use torc_core::id::NodeId;
@@ -340,6 +341,42 @@ fn say(node: &Node, frame: &[u8]) -> Option<Frame> {
     FrameDecoder::new()
         .next_frame(&mut answer[..].into())
         .expect("a sound frame")
+}
+
+/// 64 sockets that said nothing took all places for callers. Members and newcomers were closed unheard.
+#[test]
+fn sockets_that_say_nothing_keep_no_caller_out() {
+    let mut cluster = Cluster::configure(&small(2));
+    let hello = Hello {
+        cluster: "another".into(),
+        member: Member::named("n9"),
+        version: PROTOCOL,
+        seals: Seals::public().fingerprint(),
+        process: 1,
+        standing: None,
+        to: None,
+    };
+    let mut frame = BytesMut::new();
+    encode_hello_frame(&hello, &mut frame).expect("short");
+    let crowd = |address: &str| Vec::from_iter((0..150).map(|_| TcpStream::connect(address).expect("it listens")));
+    let is_heard = |node: &Node| {
+        // All of them wait to be accepted at once, and the caller is in their midst.
+        node.signal(Signal::STOP);
+        let _before = crowd(&node.peer_address());
+        let mut caller = TcpStream::connect(node.peer_address()).expect("it listens");
+        caller.write_all(&frame).expect("it is short");
+        let _after = crowd(&node.peer_address());
+        node.signal(Signal::CONT);
+        matches!(caller.read(&mut [0]), Ok(1))
+    };
+    cluster[0].start();
+    eventually("n1 listens", WAIT, || cluster[0].log().contains("no cluster yet"));
+    assert!(is_heard(&cluster[0]), "by a node without a cluster");
+    let _clients = crowd(&cluster[0].http_address());
+    cluster[0].get("/healthz").expect(200);
+    cluster[1].start();
+    cluster.await_ready();
+    assert!(is_heard(&cluster[0]), "by a member");
 }
 
 /// This caller knows more than a stranger would: the cluster has no secret, so it can get a true page to forge.

@@ -1,5 +1,8 @@
 //! A connection during its handshake, from either side. Every step has a time limit, and callers are counted.
 
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,6 +11,8 @@ use anyhow::{Context, bail, ensure};
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
+use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 use torc_core::handshake::{Hello, Origin, Reply};
 use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
@@ -16,7 +21,8 @@ use crate::shell::peers::set_options;
 
 /// A handshake that takes longer is given up.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(5);
-/// Callers that have no reply yet. One more is closed: each takes a file handle.
+/// Callers that have no reply yet: each takes a file handle. One more replaces the oldest that has not said hello, so idle sockets
+/// keep nobody out. If all have said it, the new one is closed.
 pub const STRANGERS_MAX: usize = 64;
 /// How long nobody is accepted after the system could not give a handle.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
@@ -31,11 +37,21 @@ pub struct Call {
 
 /// A caller that has no reply yet.
 pub struct Stranger {
-    /// Its connection.
-    pub call: Call,
+    call: Call,
     /// Where it comes from.
     pub address: SocketAddr,
+    /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
+    replaced: oneshot::Receiver<Infallible>,
     _counted: Rc<()>,
+}
+
+/// The callers that have no reply yet.
+#[derive(Default)]
+pub struct Strangers {
+    /// Each holds a clone.
+    counted: Rc<()>,
+    /// Those that have not said hello, the oldest first. One that is dropped here loses its place.
+    silent: RefCell<VecDeque<oneshot::Sender<Infallible>>>,
 }
 
 impl Call {
@@ -75,24 +91,50 @@ impl Call {
     }
 }
 
-impl Stranger {
-    /// Waits for the next caller for which there is room. Each holds a clone of `counted`.
-    pub async fn accept(listener: &TcpListener, counted: &Rc<()>) -> Self {
+impl Strangers {
+    /// Waits for the next caller for which there is room, or for which room can be made.
+    pub async fn accept(&self, listener: &TcpListener) -> Stranger {
+        let is_full = || Rc::strong_count(&self.counted) > STRANGERS_MAX;
         loop {
-            match listener.accept().await {
-                Ok(_) if Rc::strong_count(counted) > STRANGERS_MAX => {}
-                Ok((stream, address)) => {
-                    return Self {
-                        call: Call::new(stream),
-                        address,
-                        _counted: Rc::clone(counted),
-                    };
-                }
+            if is_full() {
+                // In a flood, a caller would otherwise be replaced before its hello is read.
+                yield_now().await;
+            }
+            let (stream, address) = match listener.accept().await {
+                Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
                     sleep(ACCEPT_AGAIN_AFTER).await;
+                    continue;
                 }
+            };
+            let mut silent = self.silent.borrow_mut();
+            silent.retain(|stay| !stay.is_closed());
+            if is_full() && silent.pop_front().is_none() {
+                continue;
             }
+            let (stay, replaced) = oneshot::channel();
+            silent.push_back(stay);
+            return Stranger {
+                call: Call::new(stream),
+                address,
+                replaced,
+                _counted: Rc::clone(&self.counted),
+            };
+        }
+    }
+}
+
+impl Stranger {
+    /// Lets a step use the connection, until its time is over or a newer caller takes the place.
+    ///
+    /// # Errors
+    /// The step's, or why it was given up.
+    pub async fn in_place<T>(&mut self, step: impl AsyncFnOnce(&mut Call) -> anyhow::Result<T>) -> anyhow::Result<T> {
+        tokio::select! {
+            biased;
+            ended = in_time(step(&mut self.call)) => ended,
+            _ = &mut self.replaced => bail!("it has said nothing, and a newer caller needs its place"),
         }
     }
 
@@ -111,7 +153,10 @@ impl Stranger {
     /// It says something else, or nothing.
     pub async fn hello(&mut self) -> anyhow::Result<Hello> {
         set_options(&self.call.stream)?;
-        match in_time(self.call.read(&FrameDecoder::before_hello())).await? {
+        let decoder = FrameDecoder::before_hello();
+        let frame = self.in_place(async |call| call.read(&decoder).await).await?;
+        self.replaced.close();
+        match frame {
             Frame::Hello(hello) => Ok(*hello),
             Frame::Reply(_) | Frame::Envelope(_) => bail!("a message came before the handshake"),
         }
@@ -133,7 +178,7 @@ impl Stranger {
 ///
 /// # Errors
 /// The step's, or that it took too long.
-pub async fn in_time<T>(step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+async fn in_time<T>(step: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     let ended = timeout(HANDSHAKE_TIME_MAX, step).await.ok();
     ended.with_context(|| format!("no answer in {} s", HANDSHAKE_TIME_MAX.as_secs()))?
 }

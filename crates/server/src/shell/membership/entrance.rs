@@ -15,7 +15,7 @@ use torc_core::seal::Seals;
 use torc_core::storage::{LogChange, StoreOp, StoreReply};
 use torc_store::Opened;
 
-use super::call::{Call, Stranger};
+use super::call::{Call, Strangers};
 use super::dial::RETRY_TIME_MAX;
 use super::lobby::Lobby;
 use super::{Departure, remembered};
@@ -197,10 +197,10 @@ async fn ask_all(
 
 /// Tells callers that there is no cluster here. Once this is dropped, nobody is told so any more.
 async fn answer_nodes(listener: &TcpListener, entrance: &Rc<RefCell<Entrance>>, seals: Seals) -> Infallible {
-    let counted = Rc::new(());
+    let strangers = Strangers::default();
     let mut callers = JoinSet::new();
     loop {
-        let mut stranger = Stranger::accept(listener, &counted).await;
+        let mut stranger = strangers.accept(listener).await;
         while callers.try_join_next().is_some() {}
         let entrance = Rc::clone(entrance);
         callers.spawn_local(async move {

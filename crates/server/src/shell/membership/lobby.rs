@@ -2,17 +2,17 @@
 
 use std::cell::RefCell;
 use std::convert::Infallible;
-use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::task::spawn_local;
 use torc_frontends::http::{Code, HttpReply, Problem};
 
-use super::call::{Stranger, in_time};
+use super::call::{Call, Strangers};
 use crate::shell::Ports;
 use crate::shell::http::respond;
 
@@ -27,12 +27,21 @@ impl Lobby {
     /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
     pub async fn answer_clients(&self, ports: &Ports, quiet: Duration) -> Infallible {
         tokio::time::sleep(quiet).await;
-        let counted = Rc::new(());
+        let strangers = Strangers::default();
         loop {
-            tokio::select! {
-                client = Stranger::accept(&ports.http, &counted) => spawn_local(in_time(http(client, self.words()))),
-                client = Stranger::accept(&ports.redis, &counted) => spawn_local(in_time(redis(client, self.words()))),
+            let (mut client, is_http) = tokio::select! {
+                client = strangers.accept(&ports.http) => (client, true),
+                client = strangers.accept(&ports.redis) => (client, false),
             };
+            let words = self.words();
+            let answer = async move |call: &mut Call| {
+                if is_http {
+                    http(&mut call.stream, words).await
+                } else {
+                    redis(&mut call.stream, words).await
+                }
+            };
+            spawn_local(async move { client.in_place(answer).await });
         }
     }
 
@@ -47,7 +56,7 @@ impl Lobby {
     }
 }
 
-async fn http(mut client: Stranger, words: String) -> anyhow::Result<()> {
+async fn http(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
     let service = service_fn(|request| {
         let reply = match request.uri().path() {
             "/healthz" => HttpReply::healthy(),
@@ -57,13 +66,10 @@ async fn http(mut client: Stranger, words: String) -> anyhow::Result<()> {
     });
     let mut server = http1::Builder::new();
     server.header_read_timeout(None).keep_alive(false);
-    Ok(server
-        .serve_connection(TokioIo::new(&mut client.call.stream), service)
-        .await?)
+    Ok(server.serve_connection(TokioIo::new(stream), service).await?)
 }
 
-async fn redis(mut client: Stranger, words: String) -> anyhow::Result<()> {
-    let stream = &mut client.call.stream;
+async fn redis(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
     stream.write_all(format!("-LOADING {words}\r\n").as_bytes()).await?;
     stream.shutdown().await?;
     // A connection that is closed over unread bytes is reset, and the answer may go with it.

@@ -10,7 +10,7 @@ use torc_core::cluster::{Arrival, Command};
 use torc_core::handshake::{DoorDecision, Hello, Reply};
 
 use super::Membership;
-use super::call::Stranger;
+use super::call::{Stranger, Strangers};
 use crate::config::peer_address;
 use crate::shell::notices::name;
 
@@ -21,10 +21,10 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 
 /// Answers callers, for ever.
 pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
-    let counted = Rc::new(());
+    let strangers = Strangers::default();
     let warn_at = Rc::new(Cell::new(Instant::now()));
     loop {
-        let stranger = Stranger::accept(&listener, &counted).await;
+        let stranger = strangers.accept(&listener).await;
         let (membership, warn_at) = (Rc::clone(&membership), Rc::clone(&warn_at));
         tokio::task::spawn_local(async move {
             let address = stranger.address;
