@@ -11,11 +11,11 @@ use torc_core::seal::Seal;
 use torc_core::time::Wall;
 
 use crate::resp::answer::{Answer, Gather, Gathering, Run, StringPart};
-use crate::resp::args::{Args, OwnedArgs};
+use crate::resp::args::Args;
 use crate::resp::host::{Host, ServerFacts};
 use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
-use crate::resp::session::{Session, target};
+use crate::resp::session::{Session, Transaction, target};
 use crate::resp::slots::{Order, Slots};
 use crate::resp::table::CommandSpec;
 use crate::resp::writer::Writer;
@@ -54,7 +54,7 @@ pub enum Plan {
     /// As `Barrier`, but nothing is asked of the core.
     Pause(Answer),
     /// EXEC in an available bucket: these commands as one barrier.
-    Transaction(Vec<OwnedArgs>),
+    Transaction(Transaction),
     /// A job of its own for a consistent bucket.
     Job(Run),
 }

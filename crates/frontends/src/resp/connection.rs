@@ -246,6 +246,7 @@ impl Connection {
             match self.backlog.next() {
                 _ if self.is_closing => {}
                 Some(Step::Command(owned)) => self.dispatch(owned.args(), owned.weight(), host),
+                Some(Step::Queued(transaction)) => self.backlog.unpack_first(transaction),
                 Some(Step::Reply(reply)) => self.answer(|writer| writer.out.extend_from_slice(&reply)),
                 Some(Step::Wait | Step::EndOfTransaction) | None => {}
             }
@@ -298,10 +299,9 @@ impl Connection {
                 self.push(Order::BARRIER, State::Waiting(None), answer, bytes, length);
                 self.release(false, host);
             }
-            Plan::Transaction(commands) => {
-                self.answer(|writer| writer.array(commands.len()));
-                self.backlog
-                    .begin_transaction(commands.into_iter().map(Step::Command).collect());
+            Plan::Transaction(transaction) => {
+                self.answer(|writer| writer.array(transaction.commands.len()));
+                self.backlog.begin_transaction(vec![Step::Queued(transaction)]);
             }
             Plan::Job(run) => self.push_job(run),
         }

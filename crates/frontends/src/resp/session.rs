@@ -1,5 +1,6 @@
 //! What a connection has said about itself and how its commands are to run.
 
+use std::collections::LinkedList;
 use std::sync::Arc;
 
 use torc_core::bucket::{Bucket, Catalog, Mode};
@@ -104,8 +105,8 @@ impl Choice {
 /// What MULTI has queued.
 #[derive(Debug, Default)]
 pub struct Transaction {
-    /// The commands.
-    pub commands: Vec<OwnedArgs>,
+    /// The commands. There may be a million, and a vector that grows would move them all in one turn.
+    pub commands: LinkedList<OwnedArgs>,
     /// What they weigh.
     pub bytes: usize,
     /// One was refused: EXEC will be.
@@ -113,6 +114,13 @@ pub struct Transaction {
 }
 
 impl Transaction {
+    /// Takes the first command.
+    pub fn pop(&mut self) -> Option<OwnedArgs> {
+        let command = self.commands.pop_front()?;
+        self.bytes -= command.weight();
+        Some(command)
+    }
+
     /// Forgets what is queued: EXEC will be refused.
     pub fn give_up(&mut self) {
         *self = Self {

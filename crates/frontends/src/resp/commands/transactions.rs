@@ -1,6 +1,7 @@
 //! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands are one job: atomic and isolated. In an available
 //! bucket they run as a pipeline does, and other clients may read and write in between.
 
+use std::collections::LinkedList;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -63,7 +64,7 @@ pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, catalog:
                 "ERR a transaction may have {TRANSACTION_BYTES_MAX} bytes"
             )));
         }
-        transaction.commands.push(owned);
+        transaction.commands.push_back(owned);
     }
     Ok(())
 }
@@ -91,11 +92,11 @@ pub fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
             Ok(Plan::Replied)
         }
         (Some(watched), Some(bucket)) => as_job(bucket, &watched, transaction.commands),
-        (Some(_), None) => Ok(Plan::Transaction(transaction.commands)),
+        (Some(_), None) => Ok(Plan::Transaction(transaction)),
     }
 }
 
-fn as_job(bucket: BucketId, watched: &[(Bytes, u64)], commands: Vec<OwnedArgs>) -> Result<Plan, Refused> {
+fn as_job(bucket: BucketId, watched: &[(Bytes, u64)], commands: LinkedList<OwnedArgs>) -> Result<Plan, Refused> {
     let mut builder = JobBuilder::transaction(watched);
     let mut own = Vec::with_capacity(commands.len());
     for command in commands {

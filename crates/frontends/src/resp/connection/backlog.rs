@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::resp::args::OwnedArgs;
+use crate::resp::session::Transaction;
 
 /// The steps in order.
 #[derive(Debug, Default)]
@@ -20,6 +21,8 @@ pub struct Backlog {
 pub enum Step {
     /// A command.
     Command(OwnedArgs),
+    /// What is left of a transaction. It stays in one piece: moving a million commands would hold up the thread.
+    Queued(Transaction),
     /// The reply of a command that has run.
     Reply(Bytes),
     /// Nothing, until all commands before it are answered.
@@ -32,6 +35,7 @@ impl Step {
     fn weight(&self) -> usize {
         match self {
             Self::Command(command) => command.weight(),
+            Self::Queued(transaction) => transaction.bytes,
             Self::Reply(reply) => size_of::<Self>() + reply.len(),
             Self::Wait | Self::EndOfTransaction => 0,
         }
@@ -74,9 +78,18 @@ impl Backlog {
     /// A transaction before all others.
     pub fn begin_transaction(&mut self, steps: Vec<Step>) {
         self.is_in_transaction = true;
+        self.steps.reserve(steps.len() + 1);
         self.push_front(Step::EndOfTransaction);
         for step in steps.into_iter().rev() {
             self.push_front(step);
+        }
+    }
+
+    /// Puts the first command of a transaction before all others, and the rest behind it.
+    pub fn unpack_first(&mut self, mut transaction: Transaction) {
+        if let Some(first) = transaction.pop() {
+            self.push_front(Step::Queued(transaction));
+            self.push_front(Step::Command(first));
         }
     }
 
@@ -86,5 +99,33 @@ impl Backlog {
         self.bytes -= step.weight();
         self.is_in_transaction &= !matches!(step, Step::EndOfTransaction);
         Some(step)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// EXEC moved half a million commands into the backlog before the first of them ran.
+    #[test]
+    fn a_transaction_is_unpacked_one_command_at_a_time_and_counts_until_it_has_run() {
+        let command = OwnedArgs::of_words(&[b"PING".to_vec()]);
+        let mut backlog = Backlog::default();
+        backlog.begin_transaction(vec![Step::Queued(Transaction {
+            commands: std::iter::repeat_n(command.clone(), 100).collect(),
+            bytes: 100 * command.weight(),
+            is_refused: false,
+        })]);
+        let mut left = 100;
+        while let Some(step) = backlog.next() {
+            match step {
+                Step::Queued(transaction) => backlog.unpack_first(transaction),
+                Step::Command(_) => left -= 1,
+                Step::Reply(_) | Step::Wait | Step::EndOfTransaction => {}
+            }
+            assert!(backlog.steps.len() <= 3);
+            assert_eq!(backlog.bytes(), left * command.weight());
+        }
+        assert_eq!(left, 0);
     }
 }
