@@ -21,7 +21,9 @@ use torc_core::seal::Seals;
 use torc_core::time::Wall;
 use torc_frontends::resp::{Connection, Host, Scope, ServerFacts, Ticket};
 
-use super::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State};
+use super::clients::{
+    Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, operations_of_messages,
+};
 use super::notices;
 use super::shards::Shard;
 use super::waiters::Waiter;
@@ -60,6 +62,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         looks: 0,
         pipelined: 0,
         queued: None,
+        delivery: None,
         outcomes: Vec::new(),
         client: Rc::clone(client),
         shard: Rc::clone(shard),
@@ -97,6 +100,8 @@ struct Talk {
     pipelined: usize,
     /// Its wait among the pipelines. That is a task of its own, so a connection that gets stuck holds up no other.
     queued: Option<JoinHandle<()>>,
+    /// Its wait among the subscribers, and for how many operations.
+    delivery: Option<(JoinHandle<()>, usize)>,
     /// Empty between turns.
     outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
@@ -149,6 +154,9 @@ impl Talk {
                 break;
             }
             self.take_outcomes();
+            if round == 0 {
+                ready!(self.poll_delivery(context));
+            }
             let keeps_up = self.connection.take_messages(context.waker());
             let is_unsent = self.write(context)?.is_pending();
             // Publishers don't wait, so nothing else bounds what a subscriber holds.
@@ -322,6 +330,25 @@ impl Talk {
         }
         self.queued = None;
         Poll::Ready(())
+    }
+
+    /// Waits among the subscribers if messages have come. Who has published much waits there too, or it would outrun them.
+    fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        loop {
+            if let Some((wait, _)) = &mut self.delivery {
+                let _ = ready!(Pin::new(wait).poll(context));
+            }
+            let granted = self.delivery.take().map_or(0, |(_, operations)| operations);
+            let has_published = self.connection.take_published_bytes() > OWN_BYTES;
+            let operations = operations_of_messages(self.connection.message_bytes()).max(has_published.into());
+            // If much more has come meanwhile, the turn is too short for it.
+            if operations <= 2 * granted {
+                return Poll::Ready(());
+            }
+            let shard = Rc::clone(&self.shard);
+            let wait = spawn_local(async move { shard.deliveries.turn(operations).await });
+            self.delivery = Some((wait, operations));
+        }
     }
 
     /// Reads at most `room` bytes.

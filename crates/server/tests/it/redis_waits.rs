@@ -1,5 +1,6 @@
 //! Redis clients that wait for other clients: blocking commands and subscriptions, across shards and nodes.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
@@ -163,4 +164,39 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     let heard = std::iter::repeat_with(|| of_patterns.reply().expect("a message"));
     let matched = heard.take_while(|message| *message != news).count();
     assert!((1..COUNT / 10).contains(&matched), "{matched}");
+}
+
+/// One message woke all its subscribers, and each copied and wrote mebibytes before any other client was heard.
+#[test]
+fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        tables: "[limits]\nin_flight_bytes_max = \"16MiB\"",
+        ..Settings::default()
+    });
+    let patterns: String = (0..30).map(|stars| format!(" c{}", "*".repeat(stars))).collect();
+    let _deaf = [(); 100].map(|()| {
+        let mut listener = cluster[0].resp();
+        listener.call("SUBSCRIBE c");
+        listener.call(&format!("PSUBSCRIBE{patterns}"));
+        listener
+    });
+    let (mut publisher, mut other) = (cluster[0].resp(), cluster[0].resp());
+    let publish = format!(
+        "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1000000\r\n{}\r\n",
+        "x".repeat(1_000_000)
+    );
+    publisher.send_raw(publish.as_bytes()).expect("sent");
+    // Each is closed in its turn, because it would hold too much. So their number shows how far the node is.
+    let mut seen = BTreeSet::new();
+    while !seen.contains(&0) {
+        let Reply::Array(answer) = other.call("PUBSUB NUMSUB c") else {
+            panic!("no array")
+        };
+        let Reply::Integer(left) = answer[1] else {
+            panic!("{answer:?}")
+        };
+        seen.insert(left);
+    }
+    assert!(seen.len() > 8, "{seen:?}");
 }

@@ -4,6 +4,7 @@
 mod subscriber;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
 use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::refused::Refused;
 pub use subscriber::Subscriber;
-use subscriber::{Inbox, Message};
+use subscriber::{Content, Inbox, Message};
 
 /// Longest channel or pattern.
 pub const NAME_BYTES_MAX: usize = 1_024;
@@ -22,6 +23,13 @@ pub const VISIT_STEPS: usize = 64;
 const PATTERN_STEPS: usize = 16;
 /// What a subscription holds in memory beside its name: mostly a node of a map.
 const SUBSCRIPTION_BYTES: usize = 384;
+
+/// What a message holds in memory beside its words.
+pub const MESSAGE_BYTES: usize = 128;
+/// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
+const UNREAD_BYTES_MAX: usize = 32 << 20;
+/// The same while all messages together hold too much.
+const UNREAD_BYTES_SHORT: usize = 16 << 10;
 
 /// What a connection can subscribe to. Each kind has its own names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,6 +47,8 @@ pub enum Kind {
 pub struct Channels {
     bytes_max: usize,
     table: Mutex<Table>,
+    /// What the messages in all inboxes hold. Each counts once.
+    unread: Arc<AtomicUsize>,
 }
 
 #[derive(Debug, Default)]
@@ -50,12 +60,13 @@ struct Table {
 }
 
 impl Channels {
-    /// None yet. All subscriptions together may hold so many bytes.
+    /// None yet. All subscriptions together may hold so many bytes: a quarter of what all clients may.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
             bytes_max,
             table: Mutex::default(),
+            unread: Arc::default(),
         }
     }
 
@@ -84,21 +95,29 @@ impl Channels {
         let matching = tried.filter_map(|(found, is_match)| is_match.then_some(found));
         // One copy for all: a slice would keep the whole buffer that the message came in.
         let mut copy = None;
-        let mut count = 0;
+        let (mut count, unread_max) = (0, self.unread_max());
         for (kind, (name, inboxes)) in exact.into_iter().chain(matching.map(|found| (Kind::Pattern, found))) {
-            let [channel, text] = copy
-                .get_or_insert_with(|| [channel, text].map(Bytes::copy_from_slice))
-                .clone();
+            let content = copy.get_or_insert_with(|| Arc::new(Content::new(channel, text, &self.unread)));
             let message = Arc::new(Message {
                 kind,
                 name: name.clone(),
-                channel,
-                text,
+                content: Arc::clone(content),
             });
-            inboxes.values().for_each(|inbox| inbox.put(&message));
+            inboxes.values().for_each(|inbox| inbox.put(&message, unread_max));
             count += inboxes.len();
         }
         count
+    }
+
+    /// How far a subscriber may be behind. Messages that wait for their subscriber's turn count for no client, so their sum has a
+    /// bound here. It lies above what clients may hold, so those that don't read can't reach it.
+    fn unread_max(&self) -> usize {
+        let of_clients = self.bytes_max.saturating_mul(4);
+        if self.unread.load(Ordering::Relaxed) > of_clients.saturating_add(UNREAD_BYTES_MAX) {
+            UNREAD_BYTES_SHORT
+        } else {
+            UNREAD_BYTES_MAX
+        }
     }
 
     /// The most steps that a message for so many subscribers takes.

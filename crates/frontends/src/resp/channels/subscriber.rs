@@ -1,17 +1,45 @@
 //! One connection's subscriptions, and the messages that wait for it.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use bytes::Bytes;
 
-use super::{Channels, Kind, held_by};
+use super::{Channels, Kind, MESSAGE_BYTES, UNREAD_BYTES_MAX, held_by};
 use crate::resp::refused::Refused;
 use crate::resp::writer::Writer;
 
-/// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
-const UNREAD_BYTES_MAX: usize = 32 << 20;
+/// What was published. It counts in a sum until its last subscriber has it.
+#[derive(Debug)]
+pub(super) struct Content {
+    channel: Box<[u8]>,
+    text: Box<[u8]>,
+    sum: Arc<AtomicUsize>,
+}
+
+impl Content {
+    pub fn new(channel: &[u8], text: &[u8], sum: &Arc<AtomicUsize>) -> Self {
+        let content = Self {
+            channel: channel.into(),
+            text: text.into(),
+            sum: Arc::clone(sum),
+        };
+        sum.fetch_add(content.weight(), Ordering::Relaxed);
+        content
+    }
+
+    fn weight(&self) -> usize {
+        MESSAGE_BYTES + self.channel.len() + self.text.len()
+    }
+}
+
+impl Drop for Content {
+    fn drop(&mut self) {
+        self.sum.fetch_sub(self.weight(), Ordering::Relaxed);
+    }
+}
 
 /// A message for the subscribers of one name.
 #[derive(Debug)]
@@ -19,13 +47,12 @@ pub(super) struct Message {
     pub kind: Kind,
     /// What they have subscribed to.
     pub name: Bytes,
-    pub channel: Bytes,
-    pub text: Bytes,
+    pub content: Arc<Content>,
 }
 
 impl Message {
     fn weight(&self) -> usize {
-        size_of::<Self>() + self.name.len() + self.channel.len() + self.text.len()
+        self.name.len() + self.content.weight()
     }
 }
 
@@ -61,9 +88,9 @@ impl Mail {
 }
 
 impl Inbox {
-    pub fn put(&self, message: &Arc<Message>) {
+    pub fn put(&self, message: &Arc<Message>, unread_max: usize) {
         let mut waiting = self.waiting();
-        waiting.has_lost |= waiting.bytes > UNREAD_BYTES_MAX;
+        waiting.has_lost |= waiting.bytes > unread_max;
         if !waiting.has_lost {
             waiting.bytes += message.weight();
             waiting.messages.push_back(Arc::clone(message));
@@ -158,12 +185,8 @@ impl Subscriber {
             (waiting.take(bytes), waiting.bytes > 0)
         };
         for message in messages {
-            let Message {
-                kind,
-                name,
-                channel,
-                text,
-            } = &*message;
+            let Message { kind, name, content } = &*message;
+            let Content { channel, text, .. } = &**content;
             let words: &[&[u8]] = match kind {
                 Kind::Channel => &[b"message", channel, text],
                 Kind::Pattern => &[b"pmessage", name, channel, text],

@@ -3,6 +3,7 @@
 use std::task::Waker;
 
 use super::Connection;
+use crate::resp::channels::Subscriber;
 use crate::resp::writer::Writer;
 
 /// No message is copied into an output that has so many bytes. Many subscribers of one message would hold up the node.
@@ -13,6 +14,17 @@ impl Connection {
     #[must_use]
     pub fn is_subscribed(&self) -> bool {
         self.session.subscriber.is_some()
+    }
+
+    /// What the messages weigh that have come and are not written yet.
+    #[must_use]
+    pub fn message_bytes(&self) -> usize {
+        self.session.subscriber.as_ref().map_or(0, Subscriber::waiting_bytes)
+    }
+
+    /// What it has left for all subscribers of this node together since this was asked last.
+    pub fn take_published_bytes(&mut self) -> usize {
+        std::mem::take(&mut self.session.published_bytes)
     }
 
     /// True if [`Self::take_messages`] has left some. They come before the replies to further commands.

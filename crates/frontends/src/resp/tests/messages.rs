@@ -144,3 +144,20 @@ fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not(
     }
     assert_eq!(heard(&mut listener), "");
 }
+
+/// Subscribers wait for their turn with nothing in their output, so their messages count for no client.
+#[test]
+fn the_messages_that_wait_for_all_subscribers_together_are_bounded() {
+    let (channels, [mut first, mut second]) = two_clients(1 << 20);
+    first.ask("SUBSCRIBE a");
+    second.ask("SUBSCRIBE b");
+    let publish = |channel: &[u8]| (0..20).for_each(|_| assert_eq!(channels.deliver(channel, &vec![0; 1 << 20]), 1));
+    publish(b"a");
+    publish(b"b");
+    assert!(first.connection.take_messages(Waker::noop()));
+    assert!(!second.connection.take_messages(Waker::noop()));
+    drop(second);
+    first.connection.output().clear();
+    channels.deliver(b"a", b"there is room again");
+    assert!(first.connection.take_messages(Waker::noop()));
+}

@@ -4,9 +4,9 @@
 mod client;
 mod files;
 mod patience;
-mod pipelines;
 mod room;
 mod stream;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -18,9 +18,9 @@ use torc_frontends::resp::Channels;
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
 pub use patience::{Patience, ROUND};
-pub use pipelines::{PIPELINE_OPERATIONS_MIN, Pipelines};
 pub use room::{LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, Room, Share};
 pub use stream::Watched;
+pub use turns::{PIPELINE_OPERATIONS_MIN, Turns, operations_of_messages};
 
 use crate::config::LimitsConfig;
 

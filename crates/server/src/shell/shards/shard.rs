@@ -19,7 +19,7 @@ use torc_core::time::Now;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
 use torc_frontends::resp::ServerFacts;
 
-use super::super::clients::{Client, Pipelines, ROUND};
+use super::super::clients::{Client, ROUND, Turns};
 use super::super::common::Common;
 use super::super::waiters::Waiter;
 use super::super::{Shell, answers, facts};
@@ -38,8 +38,10 @@ pub enum Way {
 pub struct Shard {
     /// What all threads of the node share.
     pub common: Arc<Common>,
-    /// Its connections that wait for their turn.
-    pub pipelines: Pipelines,
+    /// Its pipelines that wait for their turn.
+    pub pipelines: Turns,
+    /// Its subscribers that do, and publishers behind them.
+    pub deliveries: Turns,
     way: Way,
     /// The ring that it saw last, and what tells of the next one.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
@@ -55,7 +57,8 @@ impl Shard {
         Self {
             ring: RefCell::new((common.ring(), rings)),
             common,
-            pipelines: Pipelines::default(),
+            pipelines: Turns::default(),
+            deliveries: Turns::default(),
             way,
             random: RefCell::new(Random::new(seed)),
             clients: RefCell::default(),

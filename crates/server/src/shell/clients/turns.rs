@@ -2,26 +2,35 @@
 //!
 //! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are answered at
 //! once don't count, and commands that a consistent bucket runs together count as one.
+//!
+//! Subscribers take turns too, in a line of their own, because one message wakes all of them at once.
 
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 
 /// A connection whose last read began so many operations waits for a turn before it is read again.
 pub const PIPELINE_OPERATIONS_MIN: usize = 4;
-/// Between two looks at the sockets, pipelines of so many operations together get their turn. As SETs they take a millisecond or two.
+/// Between two looks at the sockets, connections with so many operations together get their turn. As SETs they take a millisecond or two.
 const OPERATIONS_MAX: usize = 128;
+/// Copying and writing so many bytes of messages counts as one operation.
+const OPERATION_BYTES: usize = 16 << 10;
 
-/// The pipelines of one shard that wait, in the order in which they came.
-pub struct Pipelines(Semaphore);
+/// The operations that a subscriber counts for the messages that wait for it.
+pub fn operations_of_messages(bytes: usize) -> usize {
+    bytes.div_ceil(OPERATION_BYTES).min(OPERATIONS_MAX)
+}
 
-impl Default for Pipelines {
+/// Connections of one shard that wait, in the order in which they came.
+pub struct Turns(Semaphore);
+
+impl Default for Turns {
     fn default() -> Self {
         Self(Semaphore::new(OPERATIONS_MAX))
     }
 }
 
-impl Pipelines {
-    /// Waits for the turn of a pipeline of about so many operations.
+impl Turns {
+    /// Waits for a turn of about so many operations.
     pub async fn turn(&self, operations: usize) {
         let _share = self.0.acquire_many(operations.min(OPERATIONS_MAX) as u32).await;
         // The runtime looks at the sockets before it goes on here.
@@ -47,7 +56,7 @@ mod tests {
             let (client, socket) = UnixStream::pair()?;
             socket.set_nonblocking(true)?;
             let socket = tokio::net::UnixStream::from_std(socket)?;
-            let shared = Rc::new((Pipelines::default(), RefCell::new(Vec::new()), client));
+            let shared = Rc::new((Turns::default(), RefCell::new(Vec::new()), client));
             let mut tasks = JoinSet::new();
             for operations in [16; 49].into_iter().chain([100_000]) {
                 let shared = Rc::clone(&shared);
