@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::log::{Log, Position, Queue};
+use crate::log::{Log, Queue};
 use crate::options::Faults;
 use crate::pace::ReadPace;
 use crate::readers::Readers;
@@ -39,11 +39,10 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// The log goes on in the segment after `end`.
-    pub fn new(log: Log, end: Position, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+    pub fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
             log,
-            queue: Queue::new(Position::first_of(end.segment() + 1)),
+            queue: Queue::default(),
             tables,
             loaders: Readers::new(LOADERS),
             reader: Readers::new(1),
@@ -104,7 +103,7 @@ pub(crate) mod tests {
         let dir = directory();
         let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
-        let shared = Arc::new(Shared::new(found.log, found.end, tables, Arc::new(Nobody)));
+        let shared = Arc::new(Shared::new(found.log, tables, Arc::new(Nobody)));
         let writer = Writer::new(&shared, Duration::ZERO, found.end);
         (dir, shared, writer.expect("writable"))
     }

@@ -94,7 +94,7 @@ impl Store {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        let shared = Arc::new(Shared::new(found.log, found.end, tables, completions));
+        let shared = Arc::new(Shared::new(found.log, tables, completions));
         let mut writer = Writer::new(&shared, options.sync_interval, found.end).map_err(OpenError::io(dir))?;
         let (flusher, parts) = channel();
         let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, found.end.segment() + 1);

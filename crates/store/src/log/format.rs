@@ -7,15 +7,18 @@
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored form |
 //! ```
 
+use bytes::{Buf, BufMut};
+use torc_core::id::Token;
+use torc_core::storage::StoreReply;
+
+use crate::names::{Name, Names};
+
 /// A batch's head names its own position, so no batch from an earlier use of the file is taken for a part of the log. It also says
 /// how far the log was on the disk before the batch was written: nothing below that can be torn.
 pub(super) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
 pub(super) const ALIGNMENT: usize = 8;
-
-const STORED: u8 = 1;
-const REMOVED: u8 = 2;
 
 /// A random number of each store, which no client knows. A file that is used again still holds clients' values, and a start looks for
 /// batches in them. Without the salt nobody can forge the position of a batch, or its sum.
@@ -62,123 +65,115 @@ impl Spot {
     }
 }
 
-/// Adds an item to a batch that will stand at `base`, and says where its stored form is. Without one the name is removed.
-pub(super) fn push_item(batch: &mut Vec<u8>, base: Position, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
-    let head = batch.len();
-    batch.push(STORED);
-    batch.extend_from_slice(&(name.len() as u16).to_le_bytes());
-    batch.extend_from_slice(&[0; 4]);
-    batch.extend_from_slice(name);
-    let begin = batch.len();
-    encode(batch);
-    let bytes = (batch.len() - begin) as u32;
-    if bytes == 0 {
-        batch[head] = REMOVED;
-    }
-    batch[head + 3..head + ITEM_HEAD_BYTES].copy_from_slice(&bytes.to_le_bytes());
-    Spot {
-        at: base.plus(begin),
-        bytes,
-    }
+/// An item's kind: 1 stores something, and 2 removes the name.
+fn kind_of(stored_bytes: u32) -> u8 {
+    if stored_bytes > 0 { 1 } else { 2 }
 }
 
-/// Completes a batch: its place, up to where the log is on the disk, and the sum.
-pub(super) fn seal(batch: &mut [u8], at: Position, durable: Position, salt: Salt) {
-    let bytes = batch.len() as u32;
-    batch[4..8].copy_from_slice(&bytes.to_le_bytes());
-    batch[8..16].copy_from_slice(&(at.0 ^ salt).to_le_bytes());
-    batch[16..24].copy_from_slice(&durable.0.to_le_bytes());
-    let sum = crc_fast::crc32_iscsi(&batch[4..]);
-    batch[..4].copy_from_slice(&sum.to_le_bytes());
+/// Commits that are written and synced together.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    /// Where it will stand.
+    pub at: Position,
+    pub bytes: Vec<u8>,
+    /// Whom to answer, and what if all goes well.
+    pub answers: Vec<(Token, StoreReply)>,
+    /// One of the commits asks for it.
+    pub must_sync: bool,
+    /// The next batch stands in the next segment.
+    pub ends_segment: bool,
 }
 
-/// Says that the log was on the disk up to `durable`. As a segment's beginning it says where the one before ended, or 0 if that is
-/// not needed any more; behind a segment's end, that the next one has begun.
-pub(super) fn mark(at: Position, durable: Position, salt: Salt) -> [u8; BATCH_HEAD_BYTES] {
-    let mut mark = [0; BATCH_HEAD_BYTES];
-    seal(&mut mark, at, durable, salt);
-    mark
-}
-
-/// A whole batch in a segment.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Batch<'a> {
-    at: Position,
-    pub bytes: &'a [u8],
-}
-
-impl<'a> Batch<'a> {
-    /// The batch at `at`, if a whole one that belongs there is there.
-    pub fn read(segment: &'a [u8], at: Position, salt: Salt) -> Option<Self> {
-        let rest = segment.get(at.offset() as usize..)?;
-        if rest.len() < BATCH_HEAD_BYTES || u64_at(rest, 8) != at.0 ^ salt {
-            return None;
-        }
-        let bytes = u32::from_le_bytes(rest[4..8].try_into().expect("four bytes")) as usize;
-        let bytes = rest.get(..bytes).filter(|bytes| bytes.len() >= BATCH_HEAD_BYTES)?;
-        (bytes[..4] == crc_fast::crc32_iscsi(&bytes[4..]).to_le_bytes()).then_some(Self { at, bytes })
+impl Batch {
+    /// An empty batch in the buffers of this one.
+    pub(super) fn begin(mut self, at: Position) -> Self {
+        self.bytes.clear();
+        self.bytes.resize(BATCH_HEAD_BYTES, 0);
+        self.answers.clear();
+        (self.at, self.must_sync, self.ends_segment) = (at, false, false);
+        self
     }
 
-    /// Up to here the log was on the disk before this batch was written.
-    pub fn durable(self) -> Position {
-        Position(u64_at(self.bytes, 16))
+    /// Adds a name and what is stored under it, and says where that is.
+    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> (Name, Spot) {
+        let head = self.bytes.len();
+        self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
+        self.bytes.extend_from_slice(name);
+        let begin = self.bytes.len();
+        encode(&mut self.bytes);
+        let (at, bytes) = (self.at.plus(begin), (self.bytes.len() - begin) as u32);
+        let mut head = &mut self.bytes[head..];
+        head.put_u8(kind_of(bytes));
+        head.put_u16_le(name.len() as u16);
+        head.put_u32_le(bytes);
+        (name.into(), Spot { at, bytes })
     }
 
-    /// Names, and where their stored forms are. `None` for an item that makes no sense, though the sum is right.
-    pub fn items(self) -> impl Iterator<Item = Option<(&'a [u8], Spot)>> {
-        let mut next = BATCH_HEAD_BYTES;
-        std::iter::from_fn(move || {
-            let rest = &self.bytes[next..];
-            if rest.len() < ALIGNMENT && rest.iter().all(|&byte| byte == 0) {
-                return None;
-            }
-            let Some((name, bytes)) = read_item(rest) else {
-                next = self.bytes.len();
-                return Some(None);
-            };
-            let at = self.at.plus(next + ITEM_HEAD_BYTES + name.len());
-            next += ITEM_HEAD_BYTES + name.len() + bytes as usize;
-            Some(Some((name, Spot { at, bytes })))
-        })
+    /// Adds that nothing is stored under a name any more.
+    pub fn remove(&mut self, name: &[u8]) -> (Name, Spot) {
+        self.store(name, |_| ())
+    }
+
+    pub fn end(&self) -> Position {
+        self.at.plus(self.bytes.len().next_multiple_of(ALIGNMENT))
+    }
+
+    /// Completes it: its place, up to where the log is on the disk, and the sum.
+    pub(super) fn seal(&mut self, durable: Position, salt: Salt) -> &[u8] {
+        let bytes = self.bytes.len().next_multiple_of(ALIGNMENT);
+        self.bytes.resize(bytes, 0);
+        let mut head = &mut self.bytes[4..];
+        head.put_u32_le(bytes as u32);
+        head.put_u64_le(self.at.0 ^ salt);
+        head.put_u64_le(durable.0);
+        let sum = crc_fast::crc32_iscsi(&self.bytes[4..]);
+        self.bytes[..4].copy_from_slice(&sum.to_le_bytes());
+        &self.bytes
     }
 }
 
-fn read_item(bytes: &[u8]) -> Option<(&[u8], u32)> {
-    let (head, rest) = bytes.split_first_chunk::<ITEM_HEAD_BYTES>()?;
-    let [kind, n0, n1, s0, s1, s2, s3] = *head;
-    let stored_bytes = u32::from_le_bytes([s0, s1, s2, s3]);
-    let (name, rest) = rest.split_at_checked(usize::from(u16::from_le_bytes([n0, n1])))?;
-    let makes_sense = kind == if stored_bytes > 0 { STORED } else { REMOVED };
-    (makes_sense && rest.len() >= stored_bytes as usize).then_some((name, stored_bytes))
+/// The items of the batch at `at`, if a whole one that belongs there is there; and up to where the log was on the disk before it.
+pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
+    let rest = segment.get(at.offset() as usize..)?;
+    let head = rest.get(..BATCH_HEAD_BYTES);
+    let mut head = head.filter(|head| head[8..16] == (at.0 ^ salt).to_le_bytes())?;
+    let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
+    let (items, durable) = (rest.get(BATCH_HEAD_BYTES..bytes)?, (&head[8..]).get_u64_le());
+    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, Position(durable)))
 }
 
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
+/// Notes the names of the items that end at `end`. `None` if one makes no sense.
+pub(super) fn read_items(mut items: &[u8], end: Position, names: &mut Names) -> Option<()> {
+    while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
+        let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
+        let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
+        let name = items.split_off(..usize::from(name_bytes))?;
+        let at = Position(end.0 - items.len() as u64);
+        items = items.get(bytes as usize..).filter(|_| kind == kind_of(bytes))?;
+        names.insert(name.into(), Spot { at, bytes });
+    }
+    Some(())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use itertools::Itertools;
 
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
+    use super::*;
 
     #[test]
     fn the_log_has_these_bytes_for_ever() {
-        let (end, salt) = (Position::new(6, 96), 0x5a17 << 48);
+        let hex = |mut batch: Batch| {
+            let bytes = batch.seal(Position::new(6, 96), 0x5a17 << 48);
+            format!("{:02x}", bytes.iter().format(""))
+        };
+        let mark = Batch::default().begin(Position::new(7, 0));
+        assert_eq!(hex(mark), "8c36c83b18000000000000000700175a6000000006000000");
+        let mut batch = Batch::default().begin(Position::first_of(7));
+        batch.store(b"ab", |bytes| bytes.push(0xcd));
+        batch.remove(b"c");
         assert_eq!(
-            hex(&mark(Position::new(7, 0), end, salt)),
-            "8c36c83b18000000000000000700175a6000000006000000"
-        );
-        let at = Position::first_of(7);
-        let mut batch = vec![0; BATCH_HEAD_BYTES];
-        push_item(&mut batch, at, b"ab", |bytes| bytes.push(0xcd));
-        push_item(&mut batch, at, b"c", |_| ());
-        batch.resize(batch.len().next_multiple_of(ALIGNMENT), 0);
-        seal(&mut batch, at, end, salt);
-        assert_eq!(
-            hex(&batch),
+            hex(batch),
             "b895318230000000180000000700175a60000000060000000102000100000061\
              62cd0201000000000063000000000000"
         );

@@ -23,8 +23,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 
-pub(crate) use format::{Position, Salt, Spot};
-pub(crate) use queue::{Batch, Queue};
+pub(crate) use format::{Batch, Position, Salt, Spot};
+pub(crate) use queue::Queue;
 pub(crate) use recovery::recover;
 pub(crate) use writer::Writer;
 
@@ -116,8 +116,10 @@ impl Log {
         Ok(segment)
     }
 
+    /// Says that the log was on the disk up to `durable`. As a segment's beginning it says where the one before ended, or 0 if that is
+    /// not needed any more; behind a segment's end, that the next one has begun.
     fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
-        file.write_all_at(&format::mark(at, durable, self.salt), at.offset())
+        file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
     }
 
     /// A segment that is still needed.
@@ -129,27 +131,24 @@ impl Log {
     /// Gives up the segments that are in tables and that nobody reads any more. They go one after the other, the oldest first,
     /// each durably: an older one that came back after a crash would write old records over newer ones.
     pub fn release(&self) -> io::Result<()> {
-        while let Some(segment) = self.next_free() {
-            if let Err(error) = self.give_up(segment.number) {
-                // No later segment may go before it: a start refuses a log with a gap.
-                lock(&self.segments).push_front(segment);
-                return Err(error);
-            }
+        let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
+        let oldest_if_free = || Some(lock(&self.segments).front().filter(is_free)?.number);
+        while let Some(number) = oldest_if_free() {
+            // If it fails, no later segment may go before it: a start refuses a log with a gap.
+            self.give_up(number)?;
+            // To close a deleted file takes long, so that is done without the lock.
+            let _closed = lock(&self.segments).pop_front();
         }
         Ok(())
     }
 
     /// May be called again if it fails.
     fn give_up(&self, number: u32) -> io::Result<()> {
-        let next = lock(&self.segments).front().cloned();
-        if let Some(next) = next {
-            // The next segment must say that it is the first now. This takes a handle of its own: the system reports a failed write
-            // once per handle, and the writer must get that report.
-            let path = Segment::path(&self.dir, next.number);
-            let file = File::options().write(true).open(path)?;
-            self.mark(&file, Position::new(next.number, 0), Position::default())?;
-            file.sync_data()?;
-        }
+        // The next segment must say that it is the first now. This takes a handle of its own: the system reports a failed write
+        // once per handle, and the writer must get that report.
+        let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
+        self.mark(&next, Position::new(number + 1, 0), Position::default())?;
+        next.sync_data()?;
         let path = Segment::path(&self.dir, number);
         let spare = self.dir.join(format!("{number:08x}.spare"));
         let is_kept = lock(&self.spare).is_none();
@@ -168,12 +167,6 @@ impl Log {
     pub fn remove_spare(&self) {
         let spare = lock(&self.spare).take();
         let _ = spare.map(std::fs::remove_file);
-    }
-
-    fn next_free(&self) -> Option<Arc<Segment>> {
-        let mut segments = lock(&self.segments);
-        let is_free = |segment: &Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
-        segments.front().is_some_and(is_free).then(|| segments.pop_front())?
     }
 
     /// The segments that are not in tables, with the one that is being written.

@@ -9,51 +9,11 @@ use torc_core::id::Token;
 use torc_core::storage::StoreReply;
 
 use super::SEGMENT_BYTES;
-use super::format::{self, ALIGNMENT, BATCH_HEAD_BYTES, Position, Spot};
-use crate::names::Name;
+use super::format::{Batch, Position};
 use crate::shared::lock;
 
 /// A batch that has reached this is closed: one huge import does not hold up everybody's sync.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-
-/// Commits that are written and synced together.
-#[derive(Debug, Default)]
-pub(crate) struct Batch {
-    /// Where it will stand.
-    pub at: Position,
-    pub bytes: Vec<u8>,
-    /// Whom to answer, and what if all goes well.
-    pub answers: Vec<(Token, StoreReply)>,
-    /// One of the commits asks for it.
-    pub must_sync: bool,
-    /// The next batch stands in the next segment.
-    pub ends_segment: bool,
-}
-
-impl Batch {
-    fn begin(&mut self, at: Position) {
-        self.at = at;
-        self.bytes.clear();
-        self.bytes.resize(BATCH_HEAD_BYTES, 0);
-        self.answers.clear();
-        self.must_sync = false;
-        self.ends_segment = false;
-    }
-
-    /// Adds a name and what is stored under it, and says where that is.
-    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> (Name, Spot) {
-        (name.into(), format::push_item(&mut self.bytes, self.at, name, encode))
-    }
-
-    /// Adds that nothing is stored under a name any more.
-    pub fn remove(&mut self, name: &[u8]) -> (Name, Spot) {
-        self.store(name, |_| ())
-    }
-
-    pub fn end(&self) -> Position {
-        self.at.plus(self.bytes.len())
-    }
-}
 
 #[derive(Debug, Default)]
 struct State {
@@ -68,12 +28,10 @@ struct State {
 impl State {
     /// Closes the open batch and puts `next` in its place.
     fn close_batch(&mut self, next: Batch) -> Batch {
-        let mut batch = std::mem::replace(&mut self.open, next);
-        batch.bytes.resize(batch.bytes.len().next_multiple_of(ALIGNMENT), 0);
+        let mut batch = std::mem::take(&mut self.open);
         batch.ends_segment |= batch.end().offset() >= SEGMENT_BYTES;
         let next_segment = Position::first_of(batch.at.segment() + 1);
-        self.open
-            .begin(if batch.ends_segment { next_segment } else { batch.end() });
+        self.open = next.begin(if batch.ends_segment { next_segment } else { batch.end() });
         batch
     }
 
@@ -84,21 +42,16 @@ impl State {
 }
 
 /// See the module. Bounded by the operations that the core admits (`OPERATIONS_MAX`).
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
     arrived: Condvar,
 }
 
 impl Queue {
-    /// A queue whose first batch will stand at `at`.
-    pub fn new(at: Position) -> Self {
-        let mut state = State::default();
-        state.open.begin(at);
-        Self {
-            state: Mutex::new(state),
-            arrived: Condvar::new(),
-        }
+    /// Says where the first batch will stand.
+    pub(super) fn begin(&self, at: Position) {
+        lock(&self.state).open = Batch::default().begin(at);
     }
 
     /// Adds a commit, which `encode` writes into the batch. Does not wake the writer.
@@ -167,7 +120,7 @@ mod tests {
 
     #[test]
     fn commits_gather_until_they_are_written_out_or_the_queue_is_closed() {
-        let (queue, mut batch) = (Queue::new(Position::first_of(1)), Batch::default());
+        let (queue, mut batch) = (Queue::default(), Batch::default());
         let push = |token| queue.push(Token(token), true, |batch| batch.remove(b"name"));
         let mut take = || queue.take(&mut batch, Duration::MAX).then_some(batch.answers.len());
         std::thread::scope(|scope| {

@@ -10,11 +10,11 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use super::format::{ALIGNMENT, Batch, Position, Salt};
+use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, read_items};
 use super::{Log, Segment};
 use crate::directory::open;
 use crate::error::OpenError;
-use crate::names::{Name, Names};
+use crate::names::Names;
 use crate::unflushed::Part;
 
 /// What was found.
@@ -119,16 +119,13 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
         end: Position::new(number, 0),
         ..Found::default()
     };
-    while let Some(batch) = Batch::read(segment, found.end, salt) {
-        for item in batch.items() {
-            let (name, place) = item.ok_or(found.end.offset())?;
-            found.names.insert(Name::from_slice(name), place);
-        }
-        found.durable = batch.durable();
+    while let Some((items, durable)) = read_batch(segment, found.end, salt) {
+        let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
+        read_items(items, end, &mut found.names).ok_or(found.end.offset())?;
         if found.end.offset() == 0 {
-            found.begin = found.durable;
+            found.begin = durable;
         }
-        found.end = found.end.plus(batch.bytes.len());
+        (found.end, found.durable) = (end, durable);
     }
     Ok(found)
 }
@@ -136,6 +133,6 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
 /// The highest `durable` that whole batches behind `end` tell of, if there are any.
 fn last_mark_behind(segment: &[u8], end: Position, salt: Salt) -> Option<Position> {
     let offsets = (end.offset() as usize..segment.len()).step_by(ALIGNMENT);
-    let batches = offsets.filter_map(|offset| Batch::read(segment, Position::new(end.segment(), offset), salt));
-    batches.map(Batch::durable).max()
+    let batches = offsets.filter_map(|offset| read_batch(segment, Position::new(end.segment(), offset), salt));
+    batches.map(|(_, durable)| durable).max()
 }

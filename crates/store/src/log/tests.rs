@@ -4,9 +4,8 @@ use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, mark, push_item, seal};
 use super::recovery::Recovered;
-use super::{Position, Segment, recover};
+use super::{Batch, Position, Segment, recover};
 use crate::error::OpenError;
 use crate::shared::lock;
 use crate::shared::tests::{SALT, directory};
@@ -20,18 +19,16 @@ struct Written {
 
 /// Each batch says that all earlier ones were on the disk. No batch says so of the last `unsynced` ones.
 fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Written {
-    let mut bytes = mark(Position::new(number, 0), end_before, SALT).to_vec();
+    let batch_at = |offset| Batch::default().begin(Position::new(number, offset));
+    let mut bytes = batch_at(0).seal(end_before, SALT).to_vec();
     let mut begins: Vec<usize> = Vec::new();
     for name in 0..count {
-        let at = Position::new(number, bytes.len());
-        let mut batch = vec![0; BATCH_HEAD_BYTES];
-        push_item(&mut batch, at, &[name], |stored| stored.extend_from_slice(&[name; 90]));
-        batch.resize(batch.len().next_multiple_of(ALIGNMENT), 0);
+        let mut batch = batch_at(bytes.len());
+        batch.store(&[name], |stored| stored.extend_from_slice(&[name; 90]));
         let synced = usize::from(count) - unsynced;
         let durable = begins.get(synced).copied().unwrap_or(bytes.len());
-        seal(&mut batch, at, Position::new(number, durable), SALT);
         begins.push(bytes.len());
-        bytes.extend_from_slice(&batch);
+        bytes.extend_from_slice(batch.seal(Position::new(number, durable), SALT));
     }
     begins.push(bytes.len());
     Written { bytes, begins }

@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use torc_core::id::Token;
 use torc_core::storage::{StoreError, StoreReply};
 
-use super::format::{self, Position};
-use super::queue::Batch;
+use super::format::{BATCH_HEAD_BYTES, Batch, Position};
 use super::{SEGMENT_BYTES, Segment};
 use crate::error::is_for_want_of_room;
 use crate::options::FsyncFault;
@@ -49,7 +48,7 @@ pub(crate) struct Writer {
     /// When the last commit was written, if no later batch says that it is durable.
     unmarked_since: Option<Instant>,
     /// Heads of batches that are held back while a fault makes syncs lie.
-    held_back: Vec<(Position, [u8; format::BATCH_HEAD_BYTES])>,
+    held_back: Vec<(Position, [u8; BATCH_HEAD_BYTES])>,
     /// The store is open: it waits while there is no room. A start fails instead.
     may_wait: bool,
 }
@@ -59,6 +58,7 @@ impl Writer {
     pub fn new(shared: &Arc<Shared>, sync_interval: Duration, end_before: Position) -> io::Result<Self> {
         let segment = shared.log.begin(end_before)?;
         let begin = Position::first_of(segment.number);
+        shared.queue.begin(begin);
         let mut writer = Self {
             shared: Arc::clone(shared),
             sync_interval,
@@ -162,12 +162,12 @@ impl Writer {
         if !has_commits && (self.unsynced_since.is_some() || !self.held_back.is_empty()) {
             self.sync()?;
         }
-        format::seal(&mut batch.bytes, batch.at, self.durable, self.shared.log.salt);
+        batch.seal(self.durable, self.shared.log.salt);
         if lock(&self.shared.faults).fsync == FsyncFault::Lie {
             // It can be read, and is no part of the log: a kill loses it.
             let head = batch.bytes.first_chunk_mut().expect("a batch has a head");
             self.held_back
-                .push((batch.at, std::mem::replace(head, [0; format::BATCH_HEAD_BYTES])));
+                .push((batch.at, std::mem::replace(head, [0; BATCH_HEAD_BYTES])));
         }
         self.retry(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
         self.written = batch.end();
