@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use torc_core::storage::{BootState, LINEAGE_MAX, Meta, StoreError};
+use torc_core::storage::{BootState, StoreError};
 
 use crate::error::OpenError;
 use crate::log::Writer;
@@ -26,26 +26,16 @@ pub(crate) fn boot(
         StoreError::Damaged => OpenError::damaged(dir, what),
         error => OpenError::io(dir)(io::Error::other(error)),
     };
-    let facts = facts(&shared.tables, unflushed).map_err(|error| unread(error, "what the node knows of itself"))?;
-    let (mut state, mut boots) = (facts.state, facts.boots);
-    state.incarnation = state.incarnation.saturating_add(1);
-    boots.sort_unstable();
+    let mut facts = facts(&shared.tables, unflushed).map_err(|error| unread(error, "what the node knows of itself"))?;
     let nonce = getrandom::u64().map_err(|error| OpenError::io(dir)(error.into()))?;
-    boots.push((state.incarnation, nonce | 1));
-    boots.drain(..boots.len().saturating_sub(LINEAGE_MAX));
-    state.lineage = boots.iter().map(|boot| boot.1).collect();
-    let changed = [
-        meta::stored(&Meta::Incarnation(state.incarnation)),
-        meta::stored_boot(boots[boots.len() - 1]),
-        meta::no_marker(),
-    ];
+    let changed = facts.boot(nonce | 1);
     let written = writer.write_now(|batch| changed.map(|fact| fact.write(batch)));
     for written in written.map_err(OpenError::io(dir))? {
         unflushed.insert(written);
     }
     let logs = unflushed.groups.read_all();
-    state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
-    Ok(state)
+    facts.state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
+    Ok(facts.state)
 }
 
 fn facts(tables: &Tables, unflushed: &Unflushed) -> Result<Facts, StoreError> {

@@ -21,6 +21,7 @@ const FORMAT: u32 = 7;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
+const BEGINNING: &str = "torc-store\nformat ";
 /// Its name while a store is being made. A start that finds it makes the store anew.
 const UNFINISHED: &str = "identity.new";
 const STORE: &str = "store";
@@ -100,7 +101,7 @@ fn begin_anew(options: &StoreOptions) -> io::Result<Salt> {
     }
     let salt = getrandom::u64()?;
     let mut file = File::create(dir.join(UNFINISHED))?;
-    file.write_all(with_sum(&format!("torc-store\nformat {FORMAT}\n{cluster}\n{node}\n{salt:016x}")).as_bytes())?;
+    file.write_all(with_sum(&format!("{BEGINNING}{FORMAT}\n{cluster}\n{node}\n{salt:016x}")).as_bytes())?;
     file.sync_all()?;
     File::open(dir)?.sync_all().map(|()| salt)
 }
@@ -156,17 +157,15 @@ pub(crate) fn open(path: &Path) -> io::Result<File> {
 pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
     let path = dir.join("lock");
     let mut file = open(&path).map_err(OpenError::io(&path))?;
-    match file.try_lock() {
-        Ok(()) => {}
-        Err(TryLockError::WouldBlock) => {
-            let holder = io::read_to_string(file).unwrap_or_default();
-            let (holder, dir) = (holder.trim(), dir.to_owned());
-            let holder = if holder.is_empty() { "another process" } else { holder };
+    file.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => {
+            let holder = io::read_to_string(&file).unwrap_or_default();
+            let holder = holder.lines().next().unwrap_or("another process");
             let why = format!("is in use by {holder}: stop that process, or choose another directory");
-            return Err(OpenError::NotOurs { dir, why });
+            OpenError::NotOurs(dir.into(), why)
         }
-        Err(TryLockError::Error(source)) => return Err(OpenError::Io { path, source }),
-    }
+        TryLockError::Error(error) => OpenError::io(&path)(error),
+    })?;
     let named = file
         .set_len(0)
         .and_then(|()| writeln!(file, "process {}", std::process::id()));
@@ -175,16 +174,13 @@ pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
 
 /// The salt if the directory holds this node's data, `None` if it holds none.
 fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
-    let dir = &options.dir;
-    let file = dir.join(IDENTITY);
+    let has = |name| options.dir.join(name).exists();
+    let file = options.dir.join(IDENTITY);
     match std::fs::read(&file) {
         Ok(found) => compare(&found, options).map(Some),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(OpenError::io(file)(error)),
-        Err(_) if dir.join(UNFINISHED).exists() => Ok(None),
-        Err(_) if dir.join(STORE).exists() || dir.join(OLD_ENGINE).exists() => {
-            Err(OpenError::damaged(file, "there are data, but nothing says whose"))
-        }
-        Err(_) => Ok(None),
+        Err(_) if has(UNFINISHED) || !has(STORE) && !has(OLD_ENGINE) => Ok(None),
+        Err(_) => Err(OpenError::damaged(file, "there are data, but nothing says whose")),
     }
 }
 
@@ -193,23 +189,19 @@ fn with_sum(text: &str) -> String {
 }
 
 fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
-    let dir = options.dir.clone();
-    let damaged = |what: &str| OpenError::damaged(options.dir.join(IDENTITY), what);
+    let dir = &options.dir;
+    let damaged = |what: &str| OpenError::damaged(dir.join(IDENTITY), what);
     let text = std::str::from_utf8(found).map_err(|_| damaged("not text"))?;
-    let mut lines = text.split('\n');
+    let mut lines = text.strip_prefix(BEGINNING).unwrap_or_default().split('\n');
     let mut next = || lines.next().unwrap_or_default();
     // The format comes first: a newer one may have other lines and another checksum.
-    let (first, format) = (next(), next().strip_prefix("format "));
-    let format = format.filter(|_| first == "torc-store").map(str::parse);
-    match format.and_then(Result::ok).ok_or_else(|| damaged("no format"))? {
-        FORMAT => {}
-        found if found < FORMAT => return Err(OpenError::OlderFormat { dir, found }),
-        found => {
-            let why = format!(
-                "has format {found}, and this version of Torc reads formats up to {FORMAT}: install a newer one"
-            );
-            return Err(OpenError::NotOurs { dir, why });
-        }
+    let found = next().parse().map_err(|_| damaged("no format"))?;
+    if found < FORMAT {
+        return Err(OpenError::OlderFormat(dir.into(), found));
+    }
+    if found > FORMAT {
+        let why = format!("has format {found}, and this version of Torc reads formats up to {FORMAT}");
+        return Err(OpenError::NotOurs(dir.into(), why + ": install a newer one"));
     }
     let has_sum = |(whole, _)| with_sum(whole) == text;
     if !text.trim_end().rsplit_once('\n').is_some_and(has_sum) {
@@ -220,7 +212,7 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
         if found != expected {
             let what = format!("holds the data of {kind} `{found}`, not of `{expected}`");
             let why = format!("{what}: choose another directory, or correct the configuration");
-            return Err(OpenError::NotOurs { dir, why });
+            return Err(OpenError::NotOurs(dir.into(), why));
         }
     }
     Salt::from_str_radix(next(), 16).map_err(|_| damaged("no salt"))

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use itertools::Itertools;
 use torc_core::causality::codec;
 use torc_core::id::{self, BucketId, Epoch, Life, NodeId, PartitionId};
 use torc_core::key::RecordKey;
+use torc_core::storage::Holding::{Clearing, Complete, Copying, Rebuilding};
 use torc_core::storage::{
     BootState, CleanMarker, Generation, HintMemory, Holding, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
 };
@@ -18,6 +20,8 @@ use crate::names::Name;
 const VERSION: u8 = 1;
 /// What the names of facts begin with: the bucket of no record.
 const FACTS: [u8; 4] = [0xff; 4];
+/// How much there is of a copy: stored as 1, 2 and so on.
+const HOLDINGS: [Holding; 4] = [Complete, Rebuilding, Copying, Clearing];
 
 /// What a fact becomes on disk.
 ///
@@ -54,9 +58,9 @@ impl Stored {
     }
 
     /// The fact is no longer so.
-    fn removed(mut self) -> Self {
-        self.value.clear();
-        self
+    fn removed(kind: u8, of_what: &[u8]) -> Self {
+        let (name, value) = (Self::new(kind, of_what, &[], &[]).name, Vec::new());
+        Self { name, value }
     }
 
     /// Adds it to a batch of the log.
@@ -88,21 +92,16 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
             let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
             Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
         }
-        Meta::Holding(partition, bucket, None) => Stored::new(b'c', &of_place(*partition, *bucket), &[], &[]).removed(),
+        Meta::Holding(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
         Meta::Holding(partition, bucket, Some(holding)) => {
-            let number = match holding {
-                Holding::Complete => 1,
-                Holding::Rebuilding => 2,
-                Holding::Copying => 3,
-                Holding::Clearing => 4,
-            };
+            let (number, _) = (1..).zip(HOLDINGS).find(|(_, it)| it == holding).expect("listed");
             Stored::new(b'c', &of_place(*partition, *bucket), &[number], &[])
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
             Stored::new(b'k', &of_hint(hint.home, &hint.key), &[hint.since.0], &record)
         }
-        Meta::Delivered(home, key) => Stored::new(b'k', &of_hint(*home, key), &[], &[]).removed(),
+        Meta::Delivered(home, key) => Stored::removed(b'k', &of_hint(*home, key)),
         Meta::Reaped(partition, bucket, generation) => {
             let words = [generation.pinned, generation.reaped, generation.epoch.0];
             Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
@@ -115,29 +114,17 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
     }
 }
 
-/// The stored form of a boot: it takes the place of one long ago.
-pub(crate) fn stored_boot((incarnation, nonce): (u64, u64)) -> Stored {
-    let slot = (incarnation % LINEAGE_MAX as u64) as u32;
-    Stored::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[])
-}
-
 /// The stored form of a clean marker, and of the trees that belong to it.
 pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
     let words = [marker.life.0, marker.birth, marker.hlc.0, marker.incarnation];
     Stored::new(b'm', &[], &words, trees)
 }
 
-/// That there is no clean marker any more.
-pub(crate) fn no_marker() -> Stored {
-    Stored::new(b'm', &[], &[], &[]).removed()
-}
-
 /// When a partition was cleared. It is written with the partition's head, so no damaged record can bring back what was cleared.
 pub(crate) fn stored_head(head: &Write) -> Stored {
-    let fact = |words: &[u64]| Stored::new(b'h', head.key.as_bytes(), words, &[]);
     match head.record.as_ref().and_then(|record| record.as_lww()) {
-        Some(record) if record.cleared_at > Hlc::ZERO => fact(&[record.cleared_at.0]),
-        Some(_) | None => fact(&[]).removed(),
+        Some(lww) if lww.cleared_at > Hlc::ZERO => Stored::new(b'h', head.key.as_bytes(), &[lww.cleared_at.0], &[]),
+        Some(_) | None => Stored::removed(b'h', head.key.as_bytes()),
     }
 }
 
@@ -161,10 +148,21 @@ pub(crate) struct Facts {
     /// What the core is to know.
     pub state: BootState,
     /// The last boots: their numbers and nonces.
-    pub boots: Vec<(u64, u64)>,
+    boots: Vec<(u64, u64)>,
 }
 
 impl Facts {
+    /// Counts a boot, which takes the place of one long ago, and takes the clean marker away. Gives what is to be stored for that.
+    pub fn boot(&mut self, nonce: u64) -> [Stored; 3] {
+        let incarnation = self.state.incarnation.saturating_add(1);
+        let earlier = self.boots.iter().sorted().map(|boot| boot.1).tail(LINEAGE_MAX - 1);
+        (self.state.incarnation, self.state.lineage) = (incarnation, earlier.chain([nonce]).collect());
+        let slot = (incarnation % LINEAGE_MAX as u64) as u32;
+        let boot = Stored::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
+        let no_marker = Stored::removed(b'm', &[]);
+        [stored(&Meta::Incarnation(incarnation)), boot, no_marker]
+    }
+
     /// Notes a fact; `None` if it is damaged.
     pub fn read(&mut self, name: &[u8], value: &[u8]) -> Option<()> {
         let (&kind, of_what) = name.strip_prefix(&FACTS)?.split_first()?;
@@ -194,16 +192,7 @@ impl Facts {
                 };
                 state.peers.push((NodeId(number()?), memory));
             }
-            (b'c', &[holding]) => {
-                let holding = match holding {
-                    1 => Holding::Complete,
-                    2 => Holding::Rebuilding,
-                    3 => Holding::Copying,
-                    4 => Holding::Clearing,
-                    _ => return None,
-                };
-                state.holdings.push((place(of_what)?, holding));
-            }
+            (b'c', &[at @ (1..)]) => state.holdings.push((place(of_what)?, *HOLDINGS.get(at as usize - 1)?)),
             (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
             (b'g', &[pinned, reaped, epoch]) => {
                 let (partition, bucket) = place(of_what)?;

@@ -233,11 +233,9 @@ fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild
         if consistent::can_read(&opened.boot.logs) {
             return Ok(opened);
         }
-        Err(OpenError::Damaged {
-            place: config.dir.clone(),
-            what: "this release can't read the log of a consistent bucket; if another release wrote it, start that one"
-                .into(),
-        })
+        let what =
+            "this release can't read the log of a consistent bucket; if another release wrote it, start that one";
+        Err(OpenError::Damaged(config.dir.clone(), what.into()))
     };
     let why = match (open(), rebuild) {
         (Ok(opened), Some(Rebuild::Always)) if !opened.boot.is_rebuilding() => {

@@ -16,7 +16,7 @@ fn a_directory_of_another_process_cluster_or_node_is_refused_and_left_as_it_is()
     other.refuses("of node `n1`");
     other.options.cluster = "other".into();
     other.refuses("of cluster `test`");
-    assert!(matches!(check(&other.options), Err(OpenError::NotOurs { .. })));
+    assert!(matches!(check(&other.options), Err(OpenError::NotOurs(..))));
     assert_eq!(dir.open().get(&key(1)), Ok(record(b"kept")));
 }
 
