@@ -16,6 +16,8 @@ use crate::tables::TablesError;
 use crate::unflushed::{Part, ROOM_IS_SHORT};
 use crate::watch::room_for_merges;
 
+/// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
+const NICENESS: i32 = 5;
 /// How long after a failure it is tried again.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// The flusher looks this often for segments that nobody needs any more.
@@ -33,6 +35,7 @@ const SEARCH_PAUSE: Duration = Duration::from_micros(300);
 /// Writes tables of what is handed to it, until nothing more can come; what is left then is found in the log. Tells the merger of
 /// each.
 pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Sender<()>) {
+    give_way();
     loop {
         match parts.recv_timeout(RELEASE_PERIOD) {
             Ok(part) => {
@@ -79,6 +82,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
 
 /// Merges tables that are due, until there will be no more flushes.
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
+    give_way();
     // What kind of failure the last merge has ended with.
     let mut told = None;
     let mut reclaim_at = Instant::now();
@@ -137,4 +141,10 @@ fn find_damage(shared: &Shared) -> bool {
     let spoiled = Scrubber::default().first_spoiled(&shared.tables, must_stop);
     shared.tables.add_spoiled(spoiled.clone());
     !spoiled.is_empty()
+}
+
+/// Gives way to those that serve clients when there are too few processors.
+fn give_way() {
+    // On Linux this concerns the calling thread alone.
+    let _ = rustix::process::setpriority_process(None, NICENESS);
 }

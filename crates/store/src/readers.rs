@@ -22,6 +22,8 @@ type Read = Box<dyn FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send>;
 #[derive(Default)]
 struct State {
     waiting: VecDeque<(Token, Read)>,
+    /// Those that have begun to run.
+    threads: usize,
     /// Threads that sleep, and that nobody has woken yet.
     idle: usize,
     is_closed: bool,
@@ -30,24 +32,16 @@ struct State {
 /// Some threads and the reads that wait for them, bounded by the operations that the core admits.
 #[derive(Default)]
 pub(crate) struct Readers {
-    pub threads: usize,
     state: Mutex<State>,
     arrived: Condvar,
 }
 
 impl Readers {
-    pub fn new(threads: usize) -> Self {
-        Self {
-            threads,
-            ..Self::default()
-        }
-    }
-
     /// Answers `token` with what is read.
     pub fn push(&self, token: Token, read: impl FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send + 'static) {
         let mut state = lock(&self.state);
         state.waiting.push_back((token, Box::new(read)));
-        let awake = self.threads.saturating_sub(state.idle);
+        let awake = state.threads.saturating_sub(state.idle);
         if state.idle > 0 && state.waiting.len() > awake * WAITING_EACH {
             state.idle -= 1;
             drop(state);
@@ -63,6 +57,7 @@ impl Readers {
 
     /// What one thread does until the end.
     pub fn run(&self, shared: &Shared) {
+        lock(&self.state).threads += 1;
         let mut answers = Vec::with_capacity(ANSWERS_MAX);
         while let Some(first) = self.take() {
             let begun = Instant::now();

@@ -93,8 +93,6 @@ pub(crate) fn is_before_end(name: &[u8], range: &Range) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
-
     use torc_core::id::BucketId;
 
     use super::*;
@@ -105,8 +103,7 @@ mod tests {
     fn a_scan_that_is_read_late_shows_no_half_of_a_later_commit() {
         let (_dir, shared, mut writer) = new_log();
         let tables = &shared.tables;
-        let mut unflushed = Unflushed::new(&shared, channel().0, usize::MAX, Vec::new(), 1);
-
+        let (mut unflushed, _) = Unflushed::new(&shared, usize::MAX, Vec::new());
         let start = RecordKey::range_start(BucketId(2), 0);
         let names = [b"a", b"b"].map(|field| Bytes::from([&start[..], field].concat()));
         let flush = |stored: &'static str| {

@@ -13,9 +13,6 @@ use crate::stats::StoreStats;
 use crate::store::Completions;
 use crate::tables::Tables;
 
-/// So many records are read at a time if they wait for the disk.
-const LOADERS: usize = 4;
-
 /// Shared state; everything in it may be read at any time.
 pub(crate) struct Shared {
     pub log: Log,
@@ -35,7 +32,8 @@ pub(crate) struct Shared {
     pub batch_since: Mutex<Option<Instant>>,
     /// The disk has too little room for all writes.
     pub is_room_short: AtomicBool,
-    out_of_service: AtomicBool,
+    /// Set by the writer, until the store is reopened.
+    pub out_of_service: AtomicBool,
 }
 
 impl Shared {
@@ -44,8 +42,8 @@ impl Shared {
             log,
             queue: Queue::default(),
             tables,
-            loaders: Readers::new(LOADERS),
-            reader: Readers::new(1),
+            loaders: Readers::default(),
+            reader: Readers::default(),
             scrubber: Mutex::default(),
             pace: ReadPace::default(),
             completions,
@@ -55,11 +53,6 @@ impl Shared {
             is_room_short: AtomicBool::new(false),
             out_of_service: AtomicBool::new(false),
         }
-    }
-
-    /// Takes the store out of service until it is reopened.
-    pub fn fail(&self) {
-        self.out_of_service.store(true, Ordering::Release);
     }
 
     pub fn is_out_of_service(&self) -> bool {

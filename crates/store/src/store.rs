@@ -2,7 +2,7 @@
 //! through [`Completions`] where a commit must become durable first.
 
 use std::io;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
@@ -35,8 +35,8 @@ use crate::watch::watch;
 /// between threads.
 const ON_THE_SPOT_RECORDS: u32 = 64;
 
-/// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
-const BACKGROUND_NICENESS: i32 = 5;
+/// So many records are read at a time if they wait for the disk.
+const LOADERS: usize = 4;
 
 /// Where answers go; called from the store's threads.
 pub trait Completions: Send + Sync + 'static {
@@ -67,8 +67,6 @@ pub struct Store {
     budget: Budget,
     /// Discards under way. When one ends, the cache is emptied.
     discards: Vec<Token>,
-    /// Dropped to end the watch.
-    watched: Option<Sender<()>>,
     writer: Option<JoinHandle<Writer>>,
     threads: Vec<JoinHandle<()>>,
     cache_hits: u64,
@@ -96,8 +94,7 @@ impl Store {
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let shared = Arc::new(Shared::new(found.log, tables, completions));
         let mut writer = Writer::new(&shared, options.sync_interval, found.end).map_err(OpenError::io(dir))?;
-        let (flusher, parts) = channel();
-        let mut unflushed = Unflushed::new(&shared, flusher, budget.names, found.segments, found.end.segment() + 1);
+        let (mut unflushed, parts) = Unflushed::new(&shared, budget.names, found.segments);
         let boot = boot(dir, &shared, &mut unflushed, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
@@ -109,7 +106,6 @@ impl Store {
             memory: MemoryRecords::default(),
             budget,
             discards: Vec::new(),
-            watched: None,
             writer: None,
             threads: Vec::new(),
             cache_hits: 0,
@@ -124,18 +120,10 @@ impl Store {
 
     fn begin_threads(&mut self, options: StoreOptions, writer: Writer, parts: Receiver<Arc<Part>>) -> io::Result<()> {
         let (to_merger, flushed) = channel();
-        let (watched, open) = channel();
-        self.watched = Some(watched);
-        self.spawn("torc-flusher", move |shared| {
-            give_way();
-            flusher::flush(shared, &parts, &to_merger);
-        })?;
-        self.spawn("torc-merger", move |shared| {
-            give_way();
-            flusher::merge(shared, &flushed);
-        })?;
-        self.spawn("torc-watch", move |shared| watch(shared, &options, &open))?;
-        for _ in 0..self.shared.loaders.threads {
+        self.spawn("torc-flusher", move |shared| flusher::flush(shared, &parts, &to_merger))?;
+        self.spawn("torc-merger", move |shared| flusher::merge(shared, &flushed))?;
+        self.spawn("torc-watch", move |shared| watch(shared, &options))?;
+        for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
@@ -171,8 +159,7 @@ impl Store {
         }
         self.unflushed.tidy();
         match op {
-            StoreOp::Get { key, .. } if is_in_memory => Some(StoreReply::Record(self.memory.get(&key).cloned())),
-            StoreOp::Get { key, .. } => self.read(token, key),
+            StoreOp::Get { key, class } => self.read(token, key, class),
             StoreOp::Scan {
                 range,
                 records_max,
@@ -343,8 +330,8 @@ impl Store {
     }
 
     /// On the spot as long as that is quick: it costs less than two thread hops.
-    fn read(&mut self, token: Token, key: RecordKey) -> Option<StoreReply> {
-        if let Some(record) = self.at_hand(&key, StorageClass::Disk) {
+    fn read(&mut self, token: Token, key: RecordKey, class: StorageClass) -> Option<StoreReply> {
+        if let Some(record) = self.at_hand(&key, class) {
             return Some(StoreReply::Record(record.cloned()));
         }
         self.cache_misses += 1;
@@ -382,7 +369,6 @@ impl Store {
         self.shared.reader.close();
         self.shared.tables.stop();
         self.unflushed.close();
-        self.watched = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
         writer.filter(|_| !self.shared.is_out_of_service())
     }
@@ -418,13 +404,9 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {
+            // The watch need not finish its pause.
+            thread.thread().unpark();
             thread.join().expect("no panic");
         }
     }
-}
-
-/// Gives way to those that serve clients when there are too few processors.
-fn give_way() {
-    // On Linux this concerns the calling thread alone.
-    let _ = rustix::process::setpriority_process(None, BACKGROUND_NICENESS);
 }

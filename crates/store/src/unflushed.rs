@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::Sender;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::Bytes;
 use itertools::Itertools;
@@ -62,8 +62,7 @@ impl Found {
 /// See the module.
 pub(crate) struct Unflushed {
     shared: Arc<Shared>,
-    /// `None`: the store is closed, and what is left stays in the log.
-    flusher: Option<Sender<Arc<Part>>>,
+    flusher: Sender<Arc<Part>>,
     names_bytes_max: usize,
     active: Part,
     /// Those that wait, the oldest first.
@@ -75,17 +74,14 @@ pub(crate) struct Unflushed {
 }
 
 impl Unflushed {
-    /// The names that a start has found, oldest segment first, wait for their flush. Segment `next` is written now.
-    pub fn new(
-        shared: &Arc<Shared>,
-        flusher: Sender<Arc<Part>>,
-        names_bytes_max: usize,
-        found: Vec<Part>,
-        next: u32,
-    ) -> Self {
+    /// The names that a start has found, oldest segment first, wait for their flush. The segment after them is written now. Also
+    /// gives what the flusher listens to.
+    pub fn new(shared: &Arc<Shared>, names_bytes_max: usize, found: Vec<Part>) -> (Self, Receiver<Arc<Part>>) {
+        let next = found.last().map_or(0, |part| part.segment.number) + 1;
+        let (flusher, parts) = channel();
         let mut unflushed = Self {
             shared: Arc::clone(shared),
-            flusher: Some(flusher),
+            flusher,
             names_bytes_max,
             active: Part::begun(shared, next),
             sealed: VecDeque::new(),
@@ -98,7 +94,7 @@ impl Unflushed {
             }
             unflushed.flush(part);
         }
-        unflushed
+        (unflushed, parts)
     }
 
     /// A commit is on its way that writes this name.
@@ -153,16 +149,14 @@ impl Unflushed {
 
     fn flush(&mut self, part: Part) {
         let part = Arc::new(part);
-        if let Some(flusher) = &self.flusher {
-            // A flusher that has ended leaves it in the log.
-            let _ = flusher.send(Arc::clone(&part));
-        }
+        // A flusher that has ended leaves it in the log.
+        let _ = self.flusher.send(Arc::clone(&part));
         self.sealed.push_back(part);
     }
 
-    /// Nothing is handed to the flusher any more.
+    /// Hangs up, so the flusher ends.
     pub fn close(&mut self) {
-        self.flusher = None;
+        self.flusher = channel().0;
     }
 
     /// Forgets what is in tables by now. Writes again what groups need of flushed segments, so that these can go.

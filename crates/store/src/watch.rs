@@ -2,7 +2,6 @@
 //! thread of its own, because a writer that hangs in a sync can't tell anybody.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use torc_core::storage::{DiskRoom, StoreHealth};
@@ -21,13 +20,12 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 /// For the log's next segment and small files: what was on its way when the last write was refused.
 const SPARE_BYTES: u64 = 32 << 20;
 
-/// Watches until the store drops the other end of `open`.
-pub(crate) fn watch(shared: &Shared, options: &StoreOptions, open: &Receiver<()>) {
+/// Watches until the store is closed.
+pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
     let mut told = StoreHealth::default();
     let mut slow_until = Instant::now();
-    loop {
-        let since = *lock(&shared.batch_since);
-        if since.is_some_and(|since| since.elapsed() > BATCH_LIMIT) {
+    while !shared.queue.is_closed() {
+        if lock(&shared.batch_since).is_some_and(|since| since.elapsed() > BATCH_LIMIT) {
             slow_until = Instant::now() + SLOW_FOR;
         }
         let now = StoreHealth {
@@ -39,15 +37,12 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions, open: &Receiver<()>
             told = now;
             shared.completions.health(now);
         }
-        if open.recv_timeout(PERIOD) != Err(RecvTimeoutError::Timeout) {
-            return;
-        }
+        std::thread::park_timeout(PERIOD);
     }
 }
 
 fn room_now(shared: &Shared, options: &StoreOptions, before: DiskRoom) -> DiskRoom {
-    let since = *lock(&shared.batch_since);
-    if shared.tables.are_full() || since.is_some_and(|since| since.elapsed() > WAIT_MAX) {
+    if shared.tables.are_full() || lock(&shared.batch_since).is_some_and(|since| since.elapsed() > WAIT_MAX) {
         if before != DiskRoom::Gone {
             tracing::error!("nothing can be written for now: earlier errors in this log say why");
         }

@@ -5,6 +5,7 @@
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use torc_core::id::Token;
@@ -151,7 +152,7 @@ impl Writer {
         }
         work(self).inspect_err(|error| {
             tracing::error!(%error, "the log can't be written: the store is out of service until it is reopened");
-            self.shared.fail();
+            self.shared.out_of_service.store(true, Ordering::Release);
         })
     }
 
