@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 use torc_core::id::Token;
 use torc_core::storage::{StoreError, StoreReply};
@@ -12,10 +11,6 @@ use crate::shared::{Shared, lock};
 /// So many reads may wait for each thread that is awake before another one is woken, which costs more than a read that finds
 /// its page in memory.
 const WAITING_EACH: usize = 2;
-/// Answers are handed over together, at most so many.
-const ANSWERS_MAX: usize = 8;
-/// Or once the first of them is this old.
-const ANSWER_AGE_MAX: Duration = Duration::from_micros(50);
 
 type Read = Box<dyn FnOnce(&Shared) -> Result<StoreReply, StoreError> + Send>;
 
@@ -58,16 +53,9 @@ impl Readers {
     /// What one thread does until the end.
     pub fn run(&self, shared: &Shared) {
         lock(&self.state).threads += 1;
-        let mut answers = Vec::with_capacity(ANSWERS_MAX);
-        while let Some(first) = self.take() {
-            let begun = Instant::now();
-            let mut next = Some(first);
-            while let Some((token, read)) = next {
-                answers.push((token, read(shared).unwrap_or_else(StoreReply::Failed)));
-                let is_enough = answers.len() >= ANSWERS_MAX || begun.elapsed() > ANSWER_AGE_MAX;
-                let waiting = || lock(&self.state).waiting.pop_front();
-                next = if is_enough { None } else { waiting() };
-            }
+        let mut answers = Vec::new();
+        while let Some((token, read)) = self.take() {
+            answers.push((token, read(shared).unwrap_or_else(StoreReply::Failed)));
             shared.completions.stored(&mut answers);
             answers.clear();
         }
