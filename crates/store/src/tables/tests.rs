@@ -28,11 +28,13 @@ use crate::shared::tests::{directory, new_log};
 
 const CACHE_BYTES: u64 = 1 << 20;
 
-/// The path is relative, as a node's is by default. With such a path all tables once counted as unfinished, and the disk filled up.
-fn new() -> (TempDir, Tables) {
+/// Tables with a flush of each text. The path is relative, as a node's is by default. With such a path all tables once counted as
+/// unfinished, and the disk filled up.
+fn new(texts: &[&str]) -> (TempDir, Tables) {
     let dir = directory();
     let up = "../".repeat(std::env::current_dir().expect("there").iter().count());
     let tables = Tables::open(Path::new(&format!("{up}{}", dir.path().display())), CACHE_BYTES).expect("opened");
+    texts.iter().for_each(|text| flush(&tables, text));
     (dir, tables)
 }
 
@@ -84,7 +86,7 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
 fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_replaced_leaves_it() {
     // Long ones lie outside the tables, each compressed by itself, and go once a quarter of their file is old.
     for (length, percent_max) in [(1_000, 60), (5_000, 90)] {
-        let (_dir, tables) = new();
+        let (_dir, tables) = new(&[]);
         for round in 0..40 {
             tables.flush(documents(round, length)).expect("flushed");
             while tables.merge().expect("merged") {}
@@ -105,7 +107,7 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
 /// Large values were deleted. Their bytes counted as what a merge would write, so a half-full node refused all writes for good.
 #[test]
 fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     (0..8).for_each(|round| tables.flush(documents(round, 5_000)).expect("flushed"));
     let reserve = tables.merge_bytes_max();
     assert!(tables.merge().expect("merged"));
@@ -120,7 +122,7 @@ fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room(
 
 #[test]
 fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_again() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     (0..2).for_each(|_| tables.flush(documents(0, 1_000)).expect("flushed"));
     let (names, room) = (documents(0, 1_000).count(), tables.disk_bytes() / 4);
     for (removed, left) in [(0, 2 * names), (names - 1, 1)] {
@@ -135,7 +137,7 @@ fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_
 #[test]
 fn what_was_written_and_removed_a_hundred_times_leaves_little() {
     for come_back in [true, false] {
-        let (_dir, tables) = new();
+        let (_dir, tables) = new(&[]);
         for round in 0..100_u8 {
             let (is_there, age) = (round % 2 == 0, if come_back { 0 } else { round / 2 });
             let items = documents(1, 100).map(|item| {
@@ -153,7 +155,7 @@ fn what_was_written_and_removed_a_hundred_times_leaves_little() {
 
 #[test]
 fn a_merge_goes_slower_while_somebody_waits() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     for round in 0..4 {
         tables.flush(documents(round, 100)).expect("flushed");
     }
@@ -167,8 +169,7 @@ fn a_merge_goes_slower_while_somebody_waits() {
 /// Whoever opened the tree anew let merges go on again. So a stop that came just before waited for a merge of all tables.
 #[test]
 fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
-    let (_dir, tables) = new();
-    flush(&tables, "a 1");
+    let (_dir, tables) = new(&["a 1"]);
     tables.stop();
     tables.records.move_values_in(2.0);
     assert!(!merge(&tables.records, PullDown(0, 6)).expect("stopped"));
@@ -177,8 +178,7 @@ fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
 /// Room got short, so the tree was opened anew. That deleted a replaced table which a scan had yet to read.
 #[test]
 fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
-    let (_dir, tables) = new();
-    flush(&tables, "a 1");
+    let (_dir, tables) = new(&["a 1"]);
     let scan = tables.range(b"", None, |_| true);
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
     std::thread::scope(|scope| {
@@ -194,9 +194,7 @@ fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
 /// A node crashed after it had dropped a table, and before it had removed the older records below it. They all came back.
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {
-    let (dir, tables) = new();
-    flush(&tables, "a 1, b 1, c 1, d 1");
-    flush(&tables, "b, c 2");
+    let (dir, tables) = new(&["a 1, b 1, c 1, d 1", "b, c 2"]);
     // A directory has the name of the next table.
     let obstacle = dir.path().join("records/tables/2");
     std::fs::create_dir(&obstacle).expect("made");
@@ -217,10 +215,7 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
 /// A second damaged table kept an old record from being removed. When both tables were gone, that record came back.
 #[test]
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
-    let (_dir, tables) = new();
-    flush(&tables, "a 1, b 1, c 1, z 1");
-    flush(&tables, "c 2, y 1");
-    flush(&tables, "b, d 1");
+    let (_dir, tables) = new(&["a 1, b 1, c 1, z 1", "c 2, y 1", "b, d 1"]);
     damage(&tables.files()[&1].path);
     tables.discard(&spoiled("b", "d")).expect("given up");
     tables.discard(&spoiled("c", "y")).expect("given up");
@@ -230,7 +225,7 @@ fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
 /// The manifest still counted the garbage of a file that was given up. A new file got its number, seemed dead, and was deleted.
 #[test]
 fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
-    let (dir, tables) = new();
+    let (dir, tables) = new(&[]);
     let long = format!("a {}", "long".repeat(2_000));
     flush(&tables, &long);
     damage(&dir.path().join("records/blobs/0"));
@@ -245,7 +240,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
 /// Such a record was merely unreadable. Nobody mended it, no scrub got past it, and no merge succeeded any more.
 #[test]
 fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     let items = [("a", 9_000), ("b", 1)];
     let items = items.map(|(name, bytes)| InternalValue::from_components(name, "1".repeat(bytes), 0, ValueType::Value));
     let without_values = tables.records.write(|tree| {
@@ -263,7 +258,7 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
 /// While a damaged table was given up, a merge carried older names that lay beside it into a table that stayed.
 #[test]
 fn no_merge_saves_what_is_to_be_given_up() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     let many: Vec<_> = (0..50_000).map(|number| format!("m{number:05} 1")).collect();
     for (text, level) in [(format!("a 1, {}, z 1", many.join(", ")), 6), ("c 1".to_owned(), 5)] {
         flush(&tables, &text);
@@ -282,7 +277,7 @@ fn no_merge_saves_what_is_to_be_given_up() {
 /// A merge ended together with a flush, and showed the tables as they had been before that: what was flushed was gone, or old again.
 #[test]
 fn whoever_changes_tables_at_the_same_time_hides_nothing() {
-    let (_dir, tables) = new();
+    let (_dir, tables) = new(&[]);
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for _ in 0..8 {
@@ -302,7 +297,7 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
 /// load, because they were merged only when no records were due.
 #[test]
 fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_records_are() {
-    let (dir, tables) = new();
+    let (dir, tables) = new(&[]);
     let items = [&b"\xff\xff\xff\xffi"[..], b"record"].map(|name| (Bytes::from(name), Some(Bytes::from("1"))));
     let flush = |tables: &Tables| items.clone().map(|item| tables.flush(once(Ok(item))).is_ok());
     assert!((0..256).any(|_| flush(&tables) == [false; 2]));
@@ -349,8 +344,7 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
 /// given up, and soon every commit waited for ever.
 #[test]
 fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
-    let (dir, tables) = new();
-    flush(&tables, "a 1, b 1");
+    let (dir, tables) = new(&["a 1, b 1"]);
     let table = &tables.files()[&0].path;
     let whole = std::fs::read(table).expect("readable");
     std::fs::write(table, &whole[..whole.len() - 100]).expect("writable");
@@ -368,8 +362,7 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
 #[test]
 fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
     for must_restart in [false, true] {
-        let (dir, mut tables) = new();
-        flush(&tables, "a 1");
+        let (dir, mut tables) = new(&["a 1"]);
         let records = dir.path().join("records");
         let both_fail = std::iter::once_with(|| {
             let mut current = std::fs::read(records.join("current"))?;
@@ -395,7 +388,7 @@ fn when_a_manifest_is_half_written_over_the_one_before_it_counts() {
 /// Whatever byte of the list of tables is wrong, it is noticed, and no file is removed that it fails to name.
 #[test]
 fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
-    let (dir, tables) = new();
+    let (dir, tables) = new(&[]);
     for stored in ["1", "2", "3"] {
         flush(&tables, &format!("a {stored}, b {}", stored.repeat(9_000)));
     }
@@ -467,7 +460,7 @@ fn without_file_handles_or_room_nothing_is_lost() {
 #[test]
 #[ignore = "a process of its own, started by `without_file_handles_or_room_nothing_is_lost`"]
 fn lacks_handles_and_room() {
-    let (dir, tables) = new();
+    let (dir, tables) = new(&[]);
     let long = "long".repeat(2_000);
     let limit_files = |current| setrlimit(Resource::Fsize, Rlimit { current, maximum: None }).expect("may be set");
     let mut failures = [0; 2];

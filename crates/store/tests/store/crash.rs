@@ -5,7 +5,6 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 
-use torc_core::bucket::StorageClass;
 use torc_core::key::RecordKey;
 use torc_core::storage::{StoreOp, StoreReply};
 
@@ -161,7 +160,7 @@ fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() 
     // No segment is given up while a directory has the name of the spare.
     let obstacle = tested.dir.join("store/log/00000001.spare");
     std::fs::create_dir(&obstacle).expect("made");
-    (1..=4).for_each(|round| tested.fill(StorageClass::Disk, 0..5_600, |_| vec![round]));
+    (1..=4).for_each(|round| tested.fill(0..5_600, |_| vec![round]));
     tested.until(|store| store.stats().flushes >= 3);
     let dir = tested.end();
     std::fs::remove_dir(obstacle).expect("removed");

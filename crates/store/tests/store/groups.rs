@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::bucket::StorageClass;
 use torc_core::id::GroupId;
 use torc_core::storage::{GroupLog, LogChange, StoreOp, StoreReply};
 
@@ -79,7 +78,7 @@ fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
             waiting.push(tested.submit(change(round * 400 + step, &mut model, group)));
             if step % 40 == 0 {
                 let first = (round * 400 + step) * 40;
-                tested.fill(StorageClass::Disk, first..first + 1_600, |_| vec![1; 9]);
+                tested.fill(first..first + 1_600, |_| vec![1; 9]);
             }
         }
         for token in waiting.drain(..) {

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::Durability;
+use torc_core::bucket::StorageClass::{self, Disk, Memory};
 use torc_core::causality::{LwwRecord, Payload, Record, Value};
 use torc_core::id::{BucketId, Life, Token};
 use torc_core::key::RecordKey;
@@ -21,6 +22,8 @@ use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const BUCKET: BucketId = BucketId(2);
+/// The only bucket that is not on disk.
+pub const IN_MEMORY: BucketId = BucketId(4);
 pub const MARKER: CleanMarker = CleanMarker {
     life: Life(77),
     birth: 5,
@@ -143,7 +146,7 @@ pub struct Tested {
     pub store: Store,
     pub boot: BootState,
     replies: Receiver<Vec<(Token, StoreReply)>>,
-    pub health: Receiver<StoreHealth>,
+    health: Receiver<StoreHealth>,
     /// Answers that nobody has waited for yet. Those given on the spot are here at once.
     pub answered: BTreeMap<Token, StoreReply>,
     next_token: u64,
@@ -204,9 +207,9 @@ impl Tested {
     }
 
     /// Writes records, 500 in each commit.
-    pub fn fill(&mut self, class: StorageClass, numbers: std::ops::Range<u64>, value: impl Fn(u64) -> Vec<u8>) {
+    pub fn fill(&mut self, numbers: std::ops::Range<u64>, value: impl Fn(u64) -> Vec<u8>) {
         for numbers in Vec::from_iter(numbers).chunks(500) {
-            let writes = numbers.iter().map(|&at| write(key(at), record(&value(at)), class));
+            let writes = numbers.iter().map(|&at| write(key(at), record(&value(at))));
             self.run([commit(writes, Durability::Buffered)]);
         }
     }
@@ -228,6 +231,11 @@ impl Tested {
         }
     }
 
+    /// Waits until the store tells of such a health.
+    pub fn tells(&self, is_so: impl Fn(StoreHealth) -> bool) {
+        while !is_so(self.health.recv_timeout(PATIENCE).expect("told in time")) {}
+    }
+
     /// Stops cleanly.
     pub fn stop(mut self) -> Dir {
         self.store.stop(Some(MARKER), b"trees").expect("a clean stop");
@@ -240,8 +248,13 @@ impl Tested {
     }
 }
 
+fn class_of(bucket: BucketId) -> StorageClass {
+    if bucket == IN_MEMORY { Memory } else { Disk }
+}
+
 /// Writes a record, or removes it.
-pub fn write(key: RecordKey, record: Option<Arc<Record>>, class: StorageClass) -> Write {
+pub fn write(key: RecordKey, record: Option<Arc<Record>>) -> Write {
+    let class = class_of(key.bucket());
     Write { key, record, class }
 }
 
@@ -254,18 +267,18 @@ pub fn commit(writes: impl IntoIterator<Item = Write>, durability: Durability) -
 }
 
 pub fn put(key: RecordKey, record: Option<Arc<Record>>) -> StoreOp {
-    commit([write(key, record, StorageClass::Disk)], Durability::Synced)
+    commit([write(key, record)], Durability::Synced)
 }
 
 pub fn get(key: &RecordKey) -> StoreOp {
-    let (key, class) = (key.clone(), StorageClass::Disk);
+    let (key, class) = (key.clone(), class_of(key.bucket()));
     StoreOp::Get { key, class }
 }
 
-pub fn scan(range: Range, class: StorageClass, records_max: u32, bytes_max: usize, may_wait: bool) -> StoreOp {
+pub fn scan(range: Range, records_max: u32, bytes_max: usize, may_wait: bool) -> StoreOp {
     StoreOp::Scan {
+        class: class_of(range.bucket),
         range,
-        class,
         records_max,
         bytes_max,
         may_wait,

@@ -12,7 +12,7 @@ const DELAY: Duration = Duration::from_millis(40);
 /// A store just opened on keys 0 to 499, whose reads have turned out to be slow.
 fn slow() -> Tested {
     let mut tested = Dir::in_memory().open();
-    tested.fill(StorageClass::Disk, 0..500, |_| b"old".to_vec());
+    tested.fill(0..500, |_| b"old".to_vec());
     let mut tested = tested.stop().open();
     tested.store.faults().read_delay = DELAY;
     tested.holds(0..5, |_| b"old".to_vec());

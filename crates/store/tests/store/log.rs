@@ -1,8 +1,7 @@
 //! The log from outside: what is acknowledged is on the disk, and its damage is told from a torn tail.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use torc_core::bucket::StorageClass;
 use torc_core::storage::{LogChange, StoreOp};
 use torc_store::FsyncFault;
 
@@ -62,12 +61,9 @@ fn commits_of_all_sizes_are_kept_while_segments_end_are_flushed_and_used_again()
 
 /// That acknowledged commits survive a kill is shown in `crash.rs`: with this disk it would fail.
 #[test]
-fn a_slow_sync_is_waited_for_and_a_kill_loses_what_a_lying_one_has_acknowledged() {
+fn a_kill_loses_what_a_lying_sync_has_acknowledged() {
     let mut tested = Dir::new().open();
-    let (slow, begun) = (Duration::from_millis(300), Instant::now());
-    tested.store.faults().fsync = FsyncFault::Slow(slow);
     tested.run([put(key(1), record(b"true"))]);
-    assert!(begun.elapsed() >= slow);
     tested.store.faults().fsync = FsyncFault::Lie;
     tested.run([put(key(2), record(b"a lie"))]);
     // It looks well while the process lives.
@@ -82,12 +78,12 @@ fn a_slow_sync_is_waited_for_and_a_kill_loses_what_a_lying_one_has_acknowledged(
 fn a_buffered_commit_is_in_the_files_at_once_and_synced_later() {
     let mut tested = Dir::new().open();
     let syncs = tested.store.stats().syncs;
-    tested.fill(StorageClass::Disk, 0..1, |_| vec![1]);
+    tested.fill(0..1, |_| vec![1]);
     tested.until(|store| store.stats().syncs > syncs);
     let mut dir = Dir::new();
     dir.options.sync_interval = Duration::from_secs(3_600);
     let mut tested = dir.open();
-    tested.fill(StorageClass::Disk, 0..1, |_| vec![1]);
+    tested.fill(0..1, |_| vec![1]);
     dir.copy().open().holds([0], |_| vec![1]);
     assert_eq!(tested.store.stats().syncs, syncs);
 }

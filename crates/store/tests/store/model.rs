@@ -1,17 +1,17 @@
-//! Random operations against a map, across restarts.
+//! Random operations against a map, across restarts: in three buckets on disk, and one in memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::Durability;
 use torc_core::causality::Record;
 use torc_core::id::BucketId;
 use torc_core::key::RecordKey;
 use torc_core::storage::{StoreOp, Write};
 
-use crate::harness::{Dir, Tested, all_of, record, scan, write};
+use crate::harness::{Dir, IN_MEMORY, Tested, all_of, record, scan, write};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -25,11 +25,11 @@ enum Step {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    let key = || (1_u32..4, 0_u64..60).prop_map(|(bucket, at)| RecordKey::new(BucketId(bucket), at << 58, b"k", b""));
+    let key = || (1_u32..5, 0_u64..60).prop_map(|(bucket, at)| RecordKey::new(BucketId(bucket), at << 58, b"k", b""));
     let bytes = prop_oneof![4 => 0_usize..200, 2 => 3_900_usize..4_300, 1 => 60_000_usize..70_000];
     let record = (any::<u8>(), bytes).prop_map(|(byte, bytes)| record(&vec![byte; bytes]));
     let record = prop_oneof![4 => record, 1 => Just(None)];
-    let write = (key(), record).prop_map(|(key, record)| write(key, record, StorageClass::Disk));
+    let write = (key(), record).prop_map(|(key, record)| write(key, record));
     let durability = prop_oneof![Just(Durability::Synced), Just(Durability::Buffered)];
     let commit = (vec(write, 1..6), durability, any::<bool>());
     let bytes_max = prop_oneof![Just(1_usize), Just(10_000), Just(1 << 20)];
@@ -44,9 +44,9 @@ fn step() -> impl Strategy<Value = Step> {
 /// The records of all buckets, read page by page.
 fn all(tested: &mut Tested, records_max: u32, bytes_max: usize) -> Vec<(RecordKey, Arc<Record>)> {
     let mut found = Vec::new();
-    for mut range in [1, 2, 3].map(BucketId).map(all_of) {
+    for mut range in [1, 2, 3, 4].map(BucketId).map(all_of) {
         loop {
-            let page = tested.page(scan(range.clone(), StorageClass::Disk, records_max, bytes_max, false));
+            let page = tested.page(scan(range.clone(), records_max, bytes_max, false));
             assert!(page.records.len() <= records_max as usize);
             found.extend(page.records);
             let Some(next) = page.next else { break };
@@ -80,6 +80,7 @@ proptest! {
                 }
                 Step::Restart { is_clean } => {
                     tested = if is_clean { tested.stop() } else { tested.end() }.open();
+                    model.retain(|key, _| key.bucket() != IN_MEMORY);
                     prop_assert_eq!(tested.boot.marker.is_some(), is_clean);
                 }
             }

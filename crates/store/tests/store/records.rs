@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use bytes::Bytes;
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::Durability;
 use torc_core::causality::Record;
 use torc_core::id::{BucketId, Epoch, NodeId, PartitionId};
 use torc_core::key::RecordKey;
@@ -13,7 +13,7 @@ use torc_core::storage::{
 use torc_core::time::{Hlc, Wall};
 use torc_store::FsyncFault;
 
-use crate::harness::{BUCKET, Dir, MARKER, all_of, commit, get, key, put, record, scan, write};
+use crate::harness::{BUCKET, Dir, IN_MEMORY, MARKER, all_of, commit, get, key, put, record, scan, write};
 
 /// Few sort keys are read on the spot, many by the reader, and all if the scan may wait: the page is the same.
 #[test]
@@ -27,14 +27,14 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
         let (start, end) = (names[0].to_bytes(), torc_core::key::after_prefix(names[0].group()));
         let range = Range { bucket, start, end };
         for may_wait in [false, true] {
-            let scan = scan(range.clone(), StorageClass::Disk, 1_000, usize::MAX, may_wait);
+            let scan = scan(range.clone(), 1_000, usize::MAX, may_wait);
             let token = tested.submit(scan.clone());
             assert_eq!(tested.answered.contains_key(&token), count == 64 && !may_wait);
             let page = tested.page(scan);
             let found: Vec<RecordKey> = page.records.into_iter().map(|record| record.0).collect();
             assert_eq!((&found, page.next), (&names, None));
         }
-        let page = tested.page(scan(range, StorageClass::Disk, 50, 1 << 20, false));
+        let page = tested.page(scan(range, 50, 1 << 20, false));
         assert_eq!((page.records.len(), page.next), (50, Some(names[50].to_bytes())));
     }
 }
@@ -47,34 +47,21 @@ fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
     tested.run([put(name(3_000), record(b"v"))]);
     let mut tested = tested.stop().flush().open();
     tested.run((0..3_000).map(|number| put(name(number), None)));
-    let page = tested.page(scan(all_of(BUCKET), StorageClass::Disk, 10, 1 << 20, false));
+    let page = tested.page(scan(all_of(BUCKET), 10, 1 << 20, false));
     assert_eq!((page.records.len(), page.next), (0, Some(name(1_010).to_bytes())));
 }
 
 #[test]
-fn memory_buckets_are_read_and_scanned_as_well_and_keep_nothing() {
+fn a_memory_bucket_leaves_nothing_on_disk() {
     let mut tested = Dir::new().open();
-    let text = b"in memory only";
-    let class = StorageClass::Memory;
-    tested.fill(class, 0..101, |_| text.to_vec());
-    let on_disk = write(key(200), record(b"on disk"), StorageClass::Disk);
-    tested.run([commit([write(key(100), None, class), on_disk], Durability::Synced)]);
-    let get = || StoreOp::Get { key: key(5), class };
-    assert_eq!(tested.ask(get()), StoreReply::Record(record(text)));
-    assert_eq!(tested.get(&key(5)), Ok(None), "the disk knows nothing of it");
-    let mut page = |records_max| tested.page(scan(all_of(BUCKET), class, records_max, usize::MAX, false));
-    assert_eq!(page(200).records.len(), 100);
-    let page = page(60);
-    assert_eq!(page.records.len(), 60);
-    assert!(page.records.is_sorted_by(|a, b| a.0 < b.0) && page.next.is_some());
+    let in_memory = write(RecordKey::new(IN_MEMORY, 0, b"k", b""), record(b"in memory only"));
+    let on_disk = write(key(1), record(b"on disk"));
+    tested.run([commit([in_memory, on_disk], Durability::Synced)]);
     let dir = tested.stop();
     for (text, is_found) in [("in memory only", false), ("on disk", true)] {
         let found = Command::new("grep").args(["-rq", text]).arg(dir.join("")).status();
         assert_eq!(found.expect("starts").success(), is_found);
     }
-    let mut tested = dir.open();
-    assert_eq!(tested.ask(get()), StoreReply::Record(None));
-    assert_eq!(tested.get(&key(200)), Ok(record(b"on disk")));
 }
 
 #[test]
@@ -150,7 +137,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
 #[test]
 fn a_record_that_is_written_a_hundred_thousand_times_has_one_name() {
     let mut tested = Dir::new().open();
-    let write = write(key(1), record(b"v"), StorageClass::Disk);
+    let write = write(key(1), record(b"v"));
     let [once, often] = [1, 100_000].map(|times| {
         tested.run([commit(vec![write.clone(); times], Durability::Buffered)]);
         tested.store.stats().names_bytes
@@ -182,7 +169,7 @@ fn after_a_failed_sync_everything_is_refused_until_the_store_is_opened_again() {
         put(key(3), record(b"after")),
         get(&key(1)),
         StoreOp::PutMeta(Meta::Incarnation(9)),
-        scan(all_of(BucketId(2)), StorageClass::Disk, 1, 1, false),
+        scan(all_of(BucketId(2)), 1, 1, false),
     ] {
         assert_eq!(tested.ask(op), failed);
     }

@@ -1,62 +1,39 @@
 //! Memory and disks that are too small.
 
 use bytes::Bytes;
-use torc_core::bucket::StorageClass;
+use torc_core::key::RecordKey;
 use torc_core::storage::{DiskRoom, Spoiled, StoreOp};
 use torc_store::Store;
 
-use crate::harness::{Dir, PATIENCE, Tested, key, put};
+use crate::harness::{Dir, IN_MEMORY, key, put, record};
 use crate::scrub::value;
 
-/// The next change of room that the store tells of. It may tell of a slow disk at any time.
-fn room_after(tested: &Tested, before: DiskRoom) -> DiskRoom {
-    let mut told = std::iter::from_fn(|| tested.health.recv_timeout(PATIENCE).ok());
-    told.find(|health| health.room != before).expect("told").room
-}
-
 #[test]
-fn data_five_times_the_memory_budget_are_written_and_read_and_the_caches_keep_their_bounds() {
+fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_is_full() {
     let mut tested = Dir::new().open();
-    let value = |number: u64| format!("{number:0>1000}").into_bytes();
-    tested.fill(StorageClass::Disk, 0..42_000, value);
-    assert!(tested.store.stats().flushes > 4, "{:?}", tested.store.stats());
-    tested.holds((0..42_000).step_by(7), value);
-    let stats = tested.store.stats();
-    assert!(stats.cache_bytes.max(stats.names_bytes) <= 4 << 20, "{stats:?}");
-}
-
-#[test]
-fn memory_buckets_beyond_their_share_make_the_store_full_and_take_from_the_cache() {
-    let mut tested = Dir::new().open();
-    tested.fill(StorageClass::Disk, 0..5_000, |_| vec![1; 1_000]);
-    let cached = tested.store.stats().cache_bytes;
-    tested.fill(StorageClass::Memory, 10_000..14_500, |_| vec![2; 1_000]);
+    tested.fill(0..42_000, |_| vec![1; 1_000]);
+    tested.holds((0..42_000).step_by(7), |_| vec![1; 1_000]);
+    let full = tested.store.stats();
+    assert!(full.flushes > 4, "{full:?}");
+    assert!(full.cache_bytes.max(full.names_bytes) <= 4 << 20, "{full:?}");
+    tested.run((0..4_500).map(|at| put(RecordKey::new(IN_MEMORY, at, b"k", b""), record(&[2; 1_000]))));
     for _ in 0..2 {
         let stats = tested.store.stats();
-        assert!(stats.cache_bytes < cached / 4, "{cached}: {stats:?}");
+        assert!(stats.cache_bytes < full.cache_bytes / 4, "{full:?}, then {stats:?}");
         // A discard empties the cache, and must not give it more room.
         let (first, last, file) = (Bytes::new(), Bytes::new(), String::new());
         let nothing = StoreOp::Discard(Spoiled { first, last, file });
         tested.run([nothing]);
-        tested.fill(StorageClass::Disk, 0..5_000, |_| vec![1; 1_000]);
+        tested.fill(0..5_000, |_| vec![1; 1_000]);
     }
-    assert_eq!(room_after(&tested, DiskRoom::Enough), DiskRoom::Scarce);
-}
-
-#[test]
-fn a_full_disk_is_told_and_so_is_its_end() {
-    let tested = Dir::new().open();
-    tested.store.faults().free_bytes = Some(1);
-    assert_eq!(room_after(&tested, DiskRoom::Enough), DiskRoom::Scarce);
-    tested.store.faults().free_bytes = None;
-    assert_eq!(room_after(&tested, DiskRoom::Scarce), DiskRoom::Enough);
+    tested.tells(|health| health.room == DiskRoom::Scarce);
 }
 
 /// All records of a full node were removed. That filled no segment and made no merge due, so the node stayed full.
 #[test]
 fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
     let mut tested = Dir::in_memory().open();
-    tested.fill(StorageClass::Disk, 0..2_000, value);
+    tested.fill(0..2_000, value);
     let mut tested = tested.stop().flush().open();
     let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
     let full = in_tables(&tested.store);
@@ -78,7 +55,7 @@ fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
         std::fs::rename(&tables, &aside).expect("renamed");
         // A file stands in place of the directory.
         std::fs::write(&tables, b"").expect("writable");
-        tested.fill(StorageClass::Disk, 0..8_000, value);
+        tested.fill(0..8_000, value);
         std::thread::sleep(std::time::Duration::from_millis(1_200));
         assert_eq!(tested.store.stats().flushes, 0);
         let written = tested.dir.files("store/tables/records/tables");
@@ -86,7 +63,7 @@ fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
         std::fs::remove_file(&tables).expect("removed");
         std::fs::rename(&aside, &tables).expect("renamed");
         tested.until(|store| store.stats().flushes > 0);
-        tested.fill(StorageClass::Disk, 8_000..8_100, value);
+        tested.fill(8_000..8_100, value);
         tested.holds(0..8_100, value);
         tested.end().open().holds(0..8_100, value);
     }

@@ -4,7 +4,6 @@ use std::path::Path;
 use std::time::Instant;
 
 use bytes::Bytes;
-use torc_core::bucket::StorageClass;
 use torc_core::causality::Record;
 use torc_core::key::RecordKey;
 use torc_core::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
@@ -25,7 +24,7 @@ pub fn value(number: u64) -> Vec<u8> {
 /// A directory whose records are in one table.
 fn filled() -> Dir {
     let mut tested = Dir::new().open();
-    tested.fill(StorageClass::Disk, 0..COUNT, value);
+    tested.fill(0..COUNT, value);
     tested.stop().flush()
 }
 
@@ -151,7 +150,7 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
     let damaged = failing(&mut tested, StoreError::Damaged);
     assert!((1..=100).contains(&damaged.len()), "a block holds a few dozen");
     assert_eq!(tested.store.stats().damaged_records, damaged.len() as u64);
-    let scan = scan(all_of(BUCKET), StorageClass::Disk, u32::MAX, usize::MAX, false);
+    let scan = scan(all_of(BUCKET), u32::MAX, usize::MAX, false);
     assert_eq!(tested.ask(scan), StoreReply::Failed(StoreError::Damaged), "no holes");
     let found = scrub(&mut tested, 1 << 20).expect("goes on");
     tested.run(found.spoiled.into_iter().map(StoreOp::Discard));
@@ -171,12 +170,11 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
         let until = Instant::now() + PATIENCE;
         while !is_enough(&tested.store) {
             assert!(Instant::now() < until, "{:?}", tested.store.stats());
-            tested.fill(StorageClass::Disk, 0..2 * COUNT, value);
+            tested.fill(0..2 * COUNT, value);
         }
     };
     write(&mut tested, &|store| store.stats().flushes >= 8);
-    let mut health = std::iter::from_fn(|| tested.health.recv_timeout(PATIENCE).ok());
-    assert!(health.any(|health| health.is_damaged), "the core is told");
+    tested.tells(|health| health.is_damaged);
     let (from, bytes_max) = (Bytes::from_static(&[2]), 1);
     let StoreReply::Scrubbed(mut part) = tested.ask(StoreOp::Scrub { from, bytes_max }) else {
         panic!("no part of a scrub")
