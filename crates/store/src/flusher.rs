@@ -1,6 +1,7 @@
 //! Two threads that carry what the log holds into tables. One writes a table of every segment that is full; one merges tables.
 //! What fails is tried again: until it succeeds the log holds everything. While room is short, the merger gets it back sooner.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -12,7 +13,6 @@ use torc_core::storage::StoreReply;
 use crate::meta;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
-use crate::tables::TablesError;
 use crate::unflushed::{Part, ROOM_IS_SHORT};
 use crate::watch::room_for_merges;
 
@@ -95,13 +95,13 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             failure = failure.or(reclaim(shared).err());
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
-        let kind = failure.as_ref().map(std::mem::discriminant);
+        let kind = failure.as_ref().map(io::Error::kind);
         let before = std::mem::replace(&mut told, kind);
         if let Some(error) = failure
             && kind != before
         {
             tracing::error!(%error, "tables can't be merged for now");
-            if !matches!(error, TablesError::System(_)) && find_damage(shared) {
+            if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) && find_damage(shared) {
                 // When that file is gone, the next failure has another cause.
                 told = None;
             }
@@ -109,7 +109,7 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     }
 }
 
-fn merge_due(shared: &Shared) -> Result<(), TablesError> {
+fn merge_due(shared: &Shared) -> io::Result<()> {
     while !shared.queue.is_closed() {
         shared.tables.fit_into(room_for_merges(shared));
         if !shared.tables.merge()? {
@@ -121,7 +121,7 @@ fn merge_due(shared: &Shared) -> Result<(), TablesError> {
 }
 
 /// Without writes no segment gets full and no merge is due. So a store that refuses writes must not wait for either.
-fn reclaim(shared: &Shared) -> Result<(), TablesError> {
+fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
     let room = room_for_merges(shared);
     if room > 0 {

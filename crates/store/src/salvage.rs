@@ -29,11 +29,11 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     }
     let new = Tables::open(&aside, CACHE_BYTES)?;
     let replace = || -> io::Result<usize> {
-        let unread = old.copy_readable(&new).map_err(io::Error::other)?;
+        let unread = old.copy_readable(&new)?;
         // A node that joins later learns of a FLUSHDB from the heads, so none may be missing.
         let head = |at| Some(codec::encode(&Record::partition_head(at)).into());
         let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
-        new.flush(heads).map_err(io::Error::other)?;
+        new.flush(heads)?;
         drop((old, new));
         // Before the exchange, so that no crash can make the loss a silent one.
         tracing::error!(

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, Read};
 
 use bytes::Bytes;
 use torc_core::causality::codec;
@@ -18,7 +18,7 @@ use twox_hash::xxhash3_128::Hasher;
 
 use crate::meta::{self, Facts};
 use crate::shared::lock;
-use crate::tables::{TableFile, Tables};
+use crate::tables::{TableFile, Tables, damaged, is_lost};
 
 const FILES: u8 = 1;
 const RECORDS: u8 = 2;
@@ -63,7 +63,7 @@ impl Scrubber {
                     part.bytes += count;
                     next = number;
                 }
-                Err(error) if is_damage(&error) => part.spoiled.extend(spoiled(tables, number, file, &error)),
+                Err(error) if is_lost(&error) => part.spoiled.extend(spoiled(tables, number, file, &error)),
                 Err(error) => {
                     tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
                     // That proves nothing of what is stored. What was found before is told first.
@@ -88,7 +88,7 @@ impl Scrubber {
             while !must_stop() {
                 match self.read_on(number, &file) {
                     Ok(Some(_)) => {}
-                    Err(error) if is_damage(&error) => return spoiled(tables, number, &file, &error),
+                    Err(error) if is_lost(&error) => return spoiled(tables, number, &file, &error),
                     Ok(None) | Err(_) => break,
                 }
             }
@@ -110,7 +110,7 @@ impl Scrubber {
         let count = reading.handle.read(&mut buffer)?;
         if count == 0 {
             let is_sound = reading.sum.finish_128() == file.sum;
-            let wrong = || io::Error::new(ErrorKind::InvalidData, "its sum is not the one in the manifest");
+            let wrong = || damaged("its sum is not the one in the manifest");
             return is_sound.then_some(None).ok_or_else(wrong);
         }
         reading.sum.write(&buffer[..count]);
@@ -176,10 +176,6 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
     let all: u64 = files.values().map(|file| file.bytes).sum();
     let done = files.iter().filter(|(number, file)| is_done(**number, file));
     (done.map(|(_, file)| file.bytes).sum::<u64>() * 1_000 / all.max(1)) as u16
-}
-
-fn is_damage(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidData)
 }
 
 /// All tables that rest on a damaged file; none if a merge has replaced it meanwhile.

@@ -10,9 +10,9 @@ use lsm_tree::compaction::MoveDown;
 use torc_core::key::RecordKey;
 use torc_core::storage::{Spoiled, StoreError};
 
-use super::error::guard;
+use super::error::{guard, is_lost};
 use super::runs::Among;
-use super::{Tables, TablesError, flush, merge};
+use super::{Item, Tables, flush, merge};
 use crate::meta;
 use crate::shared::lock;
 
@@ -42,7 +42,7 @@ impl Tables {
         given_up.map_err(|_| StoreError::Unreadable)
     }
 
-    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> Result<(), TablesError> {
+    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> io::Result<()> {
         let records = &self.records;
         // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
         records.brake.must_stop.store(true, Relaxed);
@@ -59,7 +59,7 @@ impl Tables {
             let item = all.next()?.and_then(|name| self.rescue(name));
             Some(item.inspect(|item| (saved, room) = (item.0.clone(), room.saturating_sub(weight(item)))))
         });
-        let mut items = items.map(|item| item.map_err(io::Error::other)).peekable();
+        let mut items = items.peekable();
         // No record has this name. A table that reaches up to it does not lie between the two, and stays.
         let beyond = Bytes::from([&last.max(&meta::range().start)[..], &[0]].concat());
         while items.peek().is_some() {
@@ -75,23 +75,23 @@ impl Tables {
     }
 
     /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.
-    pub fn copy_readable(&self, to: &Self) -> Result<usize, TablesError> {
+    pub fn copy_readable(&self, to: &Self) -> io::Result<usize> {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
         let names = current.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
         let items = distinct(names)
             .map(|name| self.rescue(name?))
             .filter_ok(|item| item.1.is_some());
-        flush(&to.records, items.map(|item| item.map_err(io::Error::other)))?;
+        flush(&to.records, items)?;
         // In the last level no merge has to take them all at once.
         merge(&to.records, MoveDown(0, 6))?;
         Ok(unread)
     }
 
     /// The name with its record; without one if it was removed or is lost.
-    fn rescue(&self, name: Bytes) -> Result<(Bytes, Option<Bytes>), TablesError> {
+    fn rescue(&self, name: Bytes) -> Item {
         match guard(|| self.records.read().get(&name)) {
-            Err(error) if error.is_lost() => {
+            Err(error) if is_lost(&error) => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
                 tracing::warn!(key, "a record can't be read and is removed from this node's tables");
                 Ok((name, None))
@@ -101,7 +101,7 @@ impl Tables {
     }
 }
 
-fn distinct<E>(names: impl Iterator<Item = Result<Bytes, E>>) -> impl Iterator<Item = Result<Bytes, E>> {
+fn distinct(names: impl Iterator<Item = io::Result<Bytes>>) -> impl Iterator<Item = io::Result<Bytes>> {
     names.dedup_by(|a, b| matches!((a, b), (Ok(a), Ok(b)) if a == b))
 }
 

@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use itertools::Itertools;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
 use lsm_tree::{AbstractTree, AnyTree, Cache, Guard, InternalValue, SeqNo, ValueType};
 use torc_core::storage::{Spoiled, StoreError};
@@ -28,9 +29,9 @@ use crate::error::OpenError;
 use crate::meta;
 use crate::scan::Read;
 use crate::shared::lock;
-pub(crate) use error::TablesError;
 pub use error::is_guarded;
-use error::{guard, guarded};
+pub(crate) use error::{damaged, is_lost};
+use error::{guard, guarded, of_open, of_read, unusable};
 pub(crate) use files::TableFile;
 use tree::Tree;
 use trickle::trickling;
@@ -71,7 +72,7 @@ impl Tables {
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
         let open = |name, open_files_max| {
             let dir = dir.join(name);
-            Tree::open(&dir, Arc::clone(&cache), open_files_max).map_err(|error| error.of_open(&dir))
+            Tree::open(&dir, Arc::clone(&cache), open_files_max).map_err(|error| of_open(error, &dir))
         };
         Ok(Self {
             records: open("records", OPEN_FILES_MAX - 128)?,
@@ -95,7 +96,7 @@ impl Tables {
 
     /// What is stored under a name: a copy of its exact size.
     pub fn get(&self, name: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        guard(|| self.tree_of(name).read().get(name)).map_err(TablesError::of_read)
+        guard(|| self.tree_of(name).read().get(name)).map_err(of_read)
     }
 
     /// The records or the facts from `from` up to `end`, as they are now. It reads nothing before it is asked, and no value of a name
@@ -112,10 +113,8 @@ impl Tables {
             let _held = &scan;
             item.into_inner_if(|name| is_wanted(name))
         }));
-        items.filter_map(|item| match item {
-            Ok((name, stored)) => Some(Ok((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?)))),
-            Err(error) => Some(Err(error.of_read())),
-        })
+        let items = items.map(|item| item.map_err(of_read));
+        items.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
     }
 
     /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records, or facts.
@@ -123,7 +122,7 @@ impl Tables {
     ///
     /// # Errors
     /// Nothing was written, or a part, or all of it: the caller has it still, and tries again before it writes anything else.
-    pub fn flush(&self, items: impl Iterator<Item = Item>) -> Result<(), TablesError> {
+    pub fn flush(&self, items: impl Iterator<Item = Item>) -> io::Result<()> {
         let _alone = lock(&self.flushing);
         let mut items = items.peekable();
         let tree = match items.peek() {
@@ -137,7 +136,7 @@ impl Tables {
     }
 
     /// Merges tables if it is due; false if there was nothing to do, or if it was stopped. One thread calls it.
-    pub fn merge(&self) -> Result<bool, TablesError> {
+    pub fn merge(&self) -> io::Result<bool> {
         // First: there may be records to merge without end.
         let facts = merge(&self.facts, Leveled::default());
         if !self.is_damaged.load(Relaxed) {
@@ -173,11 +172,11 @@ impl Tables {
     }
 }
 
-fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> Result<bool, TablesError> {
+fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync + 'static) -> io::Result<bool> {
     merge_by(tree, |tree| tree.compact(Arc::new(strategy), NEWEST))
 }
 
-fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>) -> Result<bool, TablesError> {
+fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>) -> io::Result<bool> {
     let _alone = lock(&tree.merging);
     let merged = tree.write(|tree| {
         let before = tree.current_version().id();
@@ -189,14 +188,14 @@ fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>)
         Ok(is_merged)
     });
     match merged {
-        Err(TablesError::System(error)) if error.kind() == ErrorKind::Interrupted => Ok(false),
+        Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
         merged => merged,
     }
 }
 
-fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> Result<(), TablesError> {
+fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Result<()> {
     if tree.brake.runs.load(Relaxed) >= MANIFEST_RUNS_MAX {
-        return Err(TablesError::Unusable("too many of them wait for a merge".to_owned()));
+        return Err(unusable("too many of them wait for a merge"));
     }
     let number = tree.numbers.next();
     let values = items.map(|item| {

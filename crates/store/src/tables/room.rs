@@ -1,12 +1,13 @@
 //! How merges make do with the room on the disk. Here `room` is what they may fill, in bytes.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, AnyTree, BlobTree, Guard};
 
-use super::{NEWEST, Tables, TablesError, Tree, merge_by};
+use super::{NEWEST, Tables, Tree, merge_by};
 use crate::shared::lock;
 
 /// The size of merged tables and of files with separated values.
@@ -50,7 +51,7 @@ impl Tables {
     }
 
     /// Merges what is not due, to get rid of garbage. False if nothing has changed since the last time.
-    pub fn reclaim(&self, room: u64) -> Result<bool, TablesError> {
+    pub fn reclaim(&self, room: u64) -> io::Result<bool> {
         let room = self.fit_into(room);
         let facts = reclaim(&self.facts, room);
         let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, room)?;
@@ -67,7 +68,7 @@ pub(super) struct Reclaimed {
 }
 
 /// Merges all tables into the last level, where removed names go too.
-fn reclaim(tree: &Tree, room: u64) -> Result<bool, TablesError> {
+fn reclaim(tree: &Tree, room: u64) -> io::Result<bool> {
     let all_fit = index_of(&tree.read().tree).disk_space() <= room;
     let values = (tree.read().tree.stale_blob_bytes(), tree.parts.load(Relaxed));
     let is_done = |last: Reclaimed| last.values == values && (last.was_merged_wholly || !all_fit);

@@ -1,6 +1,7 @@
 //! The tables of a tree as they were after its last change. `lsm-tree` has its own list, and keeps it locked while it syncs a new
 //! manifest to the disk: for a tenth of a second and more under load, in which every read would wait.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,9 +10,7 @@ use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{AbstractTree, AnyTree, KeyRange, Table, ValueType};
 
 use super::NEWEST;
-use super::error::{TablesError, guarded};
-
-type NameRead = Result<Bytes, TablesError>;
+use super::error::{guarded, is_lost};
 
 /// In which tables names are looked for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,7 +56,7 @@ impl Current {
     }
 
     /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost files.
-    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = NameRead> + use<> {
+    pub fn names(&self, first: &[u8], last: &[u8], among: Among) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
         let range = KeyRange::new((first.into(), last.into()));
         let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
         let items = self.runs.iter().flatten().filter(is_among).map(|table| {
@@ -66,7 +65,7 @@ impl Current {
             let mut errors = 0..table.metadata.data_block_count;
             let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
             let names = guarded(items).map_ok(|item| Bytes::copy_from_slice(&item.key.user_key));
-            names.filter(|name| !name.as_ref().is_err_and(TablesError::is_lost))
+            names.filter(|name| !name.as_ref().is_err_and(is_lost))
         });
         // An error comes first, so nothing is written behind a hole.
         items.kmerge_by(|a, b| a.as_ref().ok() < b.as_ref().ok())

@@ -19,8 +19,8 @@ use tempfile::TempDir;
 use torc_core::storage::{Spoiled, StoreError};
 
 use super::brake::PAUSE;
-use super::error::guard;
-use super::{Item, RUNS_MAX, Tables, TablesError, is_guarded, merge};
+use super::error::{guard, of_read};
+use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
 use crate::flusher;
 use crate::scrub::Scrubber;
 use crate::shared::lock;
@@ -425,7 +425,8 @@ fn a_panic_of_the_engine_is_an_error() {
         assert!(is_guarded());
         panic!("of the {}", "engine")
     });
-    assert!(matches!(panicked, Err(TablesError::Unusable(text)) if text == "of the engine"));
+    let error = panicked.expect_err("it panicked");
+    assert!(error.kind() == ErrorKind::Other && error.to_string().ends_with("of the engine"));
     assert!(!is_guarded());
 }
 
@@ -442,7 +443,8 @@ fn only_what_is_proven_is_damage() {
         (Error::Io(ErrorKind::Other.into()), false),
         (Error::Unrecoverable, false),
     ] {
-        assert_eq!(matches!(error.into(), TablesError::Damaged(_)), is_damage);
+        let found = guard(|| Err::<(), _>(error)).map_err(of_read);
+        assert_eq!(found == Err(StoreError::Damaged), is_damage);
     }
 }
 

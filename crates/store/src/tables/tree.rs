@@ -4,6 +4,7 @@
 //! write over it. So the tree is opened anew before anything else is written; half-written files go with that. Reads go on
 //! meanwhile, in the files that they know.
 
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -13,14 +14,13 @@ use lsm_tree::config::{
     BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, RestartIntervalPolicy,
 };
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, Error, KvSeparationOptions,
-    SequenceNumberCounter,
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions, SequenceNumberCounter,
 };
 use twox_hash::XxHash3_128;
 
 use super::NEWEST;
 use super::brake::Brake;
-use super::error::{TablesError, guard};
+use super::error::{damaged, guard};
 use super::files::numbers_in;
 use super::room::Reclaimed;
 use super::runs::Current;
@@ -40,7 +40,7 @@ pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
     /// Is given `parts`.
-    open: Box<dyn Fn(u64) -> Result<AnyTree, TablesError> + Send + Sync>,
+    open: Box<dyn Fn(u64) -> io::Result<AnyTree> + Send + Sync>,
     /// Each flush takes a number: of two states of a name, the one with the higher number counts.
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
@@ -64,7 +64,7 @@ pub(super) struct Tree {
 
 impl Tree {
     /// So many of its files stay open for later reads.
-    pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize) -> Result<Self, TablesError> {
+    pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize) -> io::Result<Self> {
         if exists(dir)? {
             verify_manifest(dir)?;
         }
@@ -129,7 +129,7 @@ impl Tree {
     }
 
     /// Writes tables.
-    pub fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> Result<T, TablesError> {
+    pub fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
         let _writing = loop {
             let writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
             if !self.must_reopen.load(Relaxed) {
@@ -139,7 +139,7 @@ impl Tree {
             let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
-                    Err(TablesError::System(error)) if is_for_want_of_room(&error) => return Err(error.into()),
+                    Err(error) if is_for_want_of_room(&error) => return Err(error),
                     // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}
@@ -163,7 +163,7 @@ impl Tree {
         done
     }
 
-    fn reopen(&self) -> Result<(), TablesError> {
+    fn reopen(&self) -> io::Result<()> {
         verify_manifest(&self.dir)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;
@@ -186,9 +186,7 @@ impl Tree {
 
     /// True if the manifest on the disk is the one that is known in memory.
     fn is_newest(&self) -> bool {
-        let known = self.read().tree.current_version().id().to_le_bytes();
-        let current = std::fs::read(self.dir.join(CURRENT));
-        verify_manifest(&self.dir).is_ok() && current.is_ok_and(|current| current.starts_with(&known))
+        verify_manifest(&self.dir).is_ok_and(|number| number == self.read().tree.current_version().id())
     }
 
     fn forget_before(&self) {
@@ -218,7 +216,7 @@ fn forget_gone_blobs(tree: &AnyTree) -> lsm_tree::Result<()> {
 }
 
 /// True if a tree was made in `dir`, completely.
-pub(super) fn exists(dir: &Path) -> std::io::Result<bool> {
+pub(super) fn exists(dir: &Path) -> io::Result<bool> {
     dir.join(CURRENT).try_exists()
 }
 
@@ -239,25 +237,25 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
 }
 
 /// `lsm-tree` believes whatever its manifest says, and removes the files that are not in it. If two changes have failed, one of them
-/// half written over the other, the state before them counts.
-fn verify_manifest(dir: &Path) -> Result<(), TablesError> {
+/// half written over the other, the state before them counts. Gives the number of the manifest that is in force.
+fn verify_manifest(dir: &Path) -> io::Result<u64> {
     match verify(dir, CURRENT) {
-        Err(TablesError::Damaged(_)) if verify(dir, BEFORE).is_ok() => {
-            std::fs::rename(dir.join(BEFORE), dir.join(CURRENT)).map_err(TablesError::from)
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            let number = verify(dir, BEFORE).or(Err(error))?;
+            std::fs::rename(dir.join(BEFORE), dir.join(CURRENT))?;
+            Ok(number)
         }
         verified => verified,
     }
 }
 
-/// `name` is a file that names a manifest, and has its sum.
-fn verify(dir: &Path, name: &str) -> Result<(), TablesError> {
+/// `name` is a file that has the number of a manifest, and its sum.
+fn verify(dir: &Path, name: &str) -> io::Result<u64> {
+    let wrong = || damaged("the list of tables does not have its sum");
     let current = std::fs::read(dir.join(name))?;
-    let Some((number, sum)) = current.split_first_chunk::<8>() else {
-        return Err(Error::InvalidHeader("current").into());
-    };
-    let manifest = std::fs::read(dir.join(format!("v{}", u64::from_le_bytes(*number))))?;
-    if !sum.starts_with(&XxHash3_128::oneshot(&manifest).to_le_bytes()) {
-        return Err(Error::InvalidHeader("manifest").into());
-    }
-    Ok(())
+    let (number, sum) = current.split_first_chunk().ok_or_else(wrong)?;
+    let number = u64::from_le_bytes(*number);
+    let manifest = std::fs::read(dir.join(format!("v{number}")))?;
+    let is_sound = sum.starts_with(&XxHash3_128::oneshot(&manifest).to_le_bytes());
+    is_sound.then_some(number).ok_or_else(wrong)
 }
