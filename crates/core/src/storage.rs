@@ -332,6 +332,9 @@ pub enum StoreError {
 pub trait AtHand {
     /// The record, or that there is none; `None` if that may take long, or if the store can't say.
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
+
+    /// These records will be asked for next. Only speed may depend on it.
+    fn look_ahead(&self, _keys: &[RecordKey]) {}
 }
 
 /// What the clean marker of the last shutdown says.

@@ -397,6 +397,10 @@ impl AtHand for Store {
         self.cache.fill(key, self.shown.clone());
         Some(self.shown.as_ref())
     }
+
+    fn look_ahead(&self, keys: &[RecordKey]) {
+        self.cache.look_ahead(keys);
+    }
 }
 
 impl Drop for Store {

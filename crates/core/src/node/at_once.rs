@@ -67,6 +67,16 @@ impl Node {
         self.site.stats.requests += 1;
         Some(value)
     }
+
+    /// Tells `storage` which keys the next commands will probably name. It finds many records together faster than one by one.
+    pub fn look_ahead<'a>(&self, bucket: BucketId, keys: impl Iterator<Item = &'a [u8]>, storage: &impl AtHand) {
+        let Some(bucket) = self.site.catalog.bucket(bucket) else {
+            return;
+        };
+        let legal = keys.filter(|key| key.len() <= PARTITION_KEY_BYTES_MAX);
+        let names: Vec<_> = legal.map(|key| self.site.record_key(bucket, key, &[])).collect();
+        storage.look_ahead(&names);
+    }
 }
 
 /// The value of a string, borrowed from where it lies: `Some(None)` if there is none, `None`: it takes a get.

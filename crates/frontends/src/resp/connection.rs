@@ -33,6 +33,8 @@ use jobs::Gathered;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;
+/// For fewer commands it does not pay to look ahead.
+const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
 /// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
 const LARGE_BYTES: usize = 256 << 10;
 /// A bulk string may be this much longer than the longest value: then it is refused by name, not by closing.
@@ -199,17 +201,22 @@ impl Connection {
     fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
         let spans = self.parser.lend();
         let turn = std::mem::take(&mut self.turn);
-        let (mut base, mut used) = (0, 0);
-        for &(bytes, arguments) in &turn {
-            let args = Args::new(frame, base, &spans[used..used + arguments]);
+        let commands = turn.iter().scan((0, 0), |(base, used), &(bytes, arguments)| {
+            let args = Args::new(frame, *base, &spans[*used..][..arguments]);
+            (*base, *used) = (*base + bytes, *used + arguments);
+            Some((args, bytes))
+        });
+        if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
+            self.look_ahead(commands.clone().map(|(args, _)| args), host);
+        }
+        for (args, bytes) in commands {
             if !self.backlog.is_empty() {
                 self.backlog.push(args.to_owned());
             } else if !self.is_closing {
                 self.dispatch(args, bytes, host);
             }
-            base += bytes;
-            used += arguments;
         }
+        let used = turn.iter().map(|(_, arguments)| arguments).sum();
         self.turn = turn;
         self.parser.give_back(spans, used);
         self.run_backlog(host);

@@ -30,6 +30,8 @@ pub trait Host {
         options: &Options,
         show: &mut dyn FnMut(Option<&Bytes>),
     ) -> bool;
+    /// The next commands will probably name these keys. Only speed may depend on it.
+    fn look_ahead(&self, _bucket: BucketId, _keys: &mut dyn Iterator<Item = &[u8]>) {}
     /// The buckets.
     fn catalog(&self) -> &Arc<Catalog>;
     /// What the cluster seals contexts with.

@@ -420,6 +420,10 @@ impl Host for TalkHost<'_> {
         self.shard.show_now(bucket, key, options, show)
     }
 
+    fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
+        self.shard.look_ahead(bucket, keys);
+    }
+
     fn catalog(&self) -> &Arc<Catalog> {
         self.ring.catalog()
     }

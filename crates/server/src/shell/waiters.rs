@@ -1,5 +1,6 @@
 //! Who waits for the outcome of which request.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
@@ -104,18 +105,19 @@ impl Subject {
     }
 }
 
-/// Those who wait, by number. Numbers are used again.
+/// Those who wait, by number. Numbers are used again in the order in which they became free: the processor then
+/// sees which memory comes next, and fetches it in time.
 #[derive(Debug)]
 pub struct Slots<T> {
     slots: Vec<Option<T>>,
-    free: Vec<u32>,
+    free: VecDeque<u32>,
 }
 
 impl<T> Default for Slots<T> {
     fn default() -> Self {
         Self {
             slots: Vec::new(),
-            free: Vec::new(),
+            free: VecDeque::new(),
         }
     }
 }
@@ -123,12 +125,12 @@ impl<T> Default for Slots<T> {
 impl<T> Slots<T> {
     /// The number that the next one gets.
     pub fn next_number(&self) -> u32 {
-        self.free.last().copied().unwrap_or(self.slots.len() as u32)
+        self.free.front().copied().unwrap_or(self.slots.len() as u32)
     }
 
     /// Numbers somebody who waits.
     pub fn insert(&mut self, waiting: T) -> u32 {
-        match self.free.pop() {
+        match self.free.pop_front() {
             Some(slot) => {
                 self.slots[slot as usize] = Some(waiting);
                 slot
@@ -143,7 +145,11 @@ impl<T> Slots<T> {
     /// Whoever waits there, and is answered now: each is answered once.
     pub fn take(&mut self, slot: u32) -> Option<T> {
         let waiting = self.slots.get_mut(slot as usize)?.take()?;
-        self.free.push(slot);
+        self.free.push_back(slot);
+        if self.len() == 0 {
+            self.slots.clear();
+            self.free.clear();
+        }
         Some(waiting)
     }
 

@@ -1,5 +1,7 @@
 //! Where a command goes: into a transaction, into a job, back to wait for its turn, or to its handler.
 
+use torc_core::bucket::Mode;
+
 use super::Connection;
 use super::backlog::Step;
 use crate::resp::absent;
@@ -25,6 +27,16 @@ impl Connection {
     #[must_use]
     pub fn must_pause(&self) -> bool {
         self.session.steps > TURN_STEPS_MAX
+    }
+
+    /// Tells the node which keys a pipeline will name. Most commands have their key first, and a wrong guess costs one look-up.
+    pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
+        if let Ok(bucket) = self.session.bucket(host.catalog())
+            && bucket.mode == Mode::Available
+        {
+            let mut keys = commands.filter(|args| args.len() > 1).map(|args| args.at(1));
+            host.look_ahead(bucket.id, &mut keys);
+        }
     }
 
     /// Takes a command that came in so many bytes.

@@ -146,6 +146,14 @@ impl Shard {
         }
     }
 
+    /// The next commands will probably name these keys. That helps only the thread that holds the records.
+    pub fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
+        if let Way::Here(shell) = &self.way {
+            let engine = shell.engine.borrow();
+            engine.node().look_ahead(bucket, keys, engine.store());
+        }
+    }
+
     /// What the node answers by itself.
     pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
         match &self.way {
