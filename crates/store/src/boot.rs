@@ -7,18 +7,17 @@ use std::path::Path;
 use torc_core::storage::{BootState, StoreError};
 
 use crate::error::OpenError;
+use crate::groups::Groups;
 use crate::log::Writer;
 use crate::meta::{self, Facts};
 use crate::scan::Scan;
 use crate::shared::Shared;
-use crate::tables::Tables;
-use crate::unflushed::Unflushed;
 
 /// Reads the facts, counts this boot and takes the marker.
 pub(crate) fn boot(
     dir: &Path,
     shared: &Shared,
-    unflushed: &mut Unflushed,
+    groups: &mut Groups,
     writer: &mut Writer,
 ) -> Result<BootState, OpenError> {
     // A read that merely fails is no damage: `--rebuild` would set sound data aside.
@@ -26,21 +25,19 @@ pub(crate) fn boot(
         StoreError::Damaged => OpenError::damaged(dir, what),
         error => OpenError::io(dir)(io::Error::other(error)),
     };
-    let mut facts = facts(&shared.tables, unflushed).map_err(|error| unread(error, "what the node knows of itself"))?;
+    let mut facts = facts(shared).map_err(|error| unread(error, "what the node knows of itself"))?;
     let nonce = getrandom::u64().map_err(|error| OpenError::io(dir)(error.into()))?;
     let changed = facts.boot(nonce | 1);
-    let written = writer.write_now(|batch| changed.map(|fact| fact.write(batch)));
-    for written in written.map_err(OpenError::io(dir))? {
-        unflushed.insert(written);
-    }
-    let logs = unflushed.groups.read_all();
+    let written = writer.write_now(|batch| changed.iter().for_each(|fact| fact.write(batch)));
+    written.map_err(OpenError::io(dir))?;
+    let logs = groups.read_all();
     facts.state.logs = logs.map_err(|error| unread(error, "the log of a group"))?;
     Ok(facts.state)
 }
 
-fn facts(tables: &Tables, unflushed: &Unflushed) -> Result<Facts, StoreError> {
+fn facts(shared: &Shared) -> Result<Facts, StoreError> {
     let mut facts = Facts::default();
-    for item in Scan::new(meta::range(), u32::MAX, unflushed, tables).items {
+    for item in Scan::new(meta::range(), usize::MAX, shared).items {
         let (name, value) = item?;
         facts.read(&name, &value).ok_or(StoreError::Damaged)?;
     }

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use torc_core::storage::StoreReply;
 
+use crate::groups::FLUSHED;
 use crate::meta;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
-use crate::unflushed::{Part, ROOM_IS_SHORT};
+use crate::unflushed::Part;
 use crate::watch::room_for_merges;
 
 /// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
@@ -43,7 +44,9 @@ pub(crate) fn flush(shared: &Shared, parts: &Receiver<Arc<Part>>, flushed: &Send
                     return;
                 }
                 lock(&shared.stats).flushes += 1;
+                lock(&shared.unflushed).parts.pop_front();
                 part.segment.flushed();
+                shared.completions.stored(&mut vec![(FLUSHED, StoreReply::Done)]);
                 // Without a merger nothing needs to be merged any more.
                 let _ = flushed.send(());
             }
@@ -124,8 +127,11 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
 fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
     let room = room_for_merges(shared);
-    if room > 0 {
-        shared.completions.stored(&mut vec![(ROOM_IS_SHORT, StoreReply::Done)]);
+    if let [only] = lock(&shared.unflushed).parts.make_contiguous()
+        && only.names.bytes > 0
+        && room > 0
+    {
+        shared.queue.end_segment(only.segment.number);
     }
     let is_merged = shared.tables.reclaim(room)?;
     lock(&shared.stats).merges += u64::from(is_merged);

@@ -3,14 +3,17 @@
 //! that has nothing to say holds no segment back. Used by the node's thread alone.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::id::GroupId;
-use torc_core::storage::{GroupLog, LogChange, StoreError};
+use itertools::Itertools;
+use torc_core::id::{GroupId, Token};
+use torc_core::storage::{GroupLog, LogChange, StoreError, StoreReply};
 
-use crate::log::{Batch, Spot};
+use crate::log::{Batch, SEGMENT_BYTES, Segment, Spot};
 use crate::meta::without_sum;
 use crate::names::Name;
+use crate::shared::Shared;
 use crate::unflushed::Found;
 
 /// What the names of their parts begin with.
@@ -21,13 +24,27 @@ use crate::unflushed::Found;
 ///
 /// kind 0  the head: start u64 LE and what the core says     kind 1  the page     kind 2  an entry
 /// ```
-pub(crate) const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
+const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
 const HEAD: u8 = 0;
 const PAGE: u8 = 1;
 const ENTRY: u8 = 2;
 /// So much is written again at a time, or one thing that is longer: it is read on the node's thread. Clients may write fifty times as
 /// much meanwhile.
 const COPY_BYTES: usize = 1 << 20;
+/// The token of the commits that write something again. The core uses neither this one nor the next.
+const COPIED: Token = Token(0);
+/// The flusher tells the node's thread with this answer that a segment is in tables.
+pub(crate) const FLUSHED: Token = Token(u64::MAX);
+
+/// A commit of a group that has no answer yet.
+#[derive(Debug)]
+struct Commit {
+    token: Token,
+    /// One item at least.
+    written: Vec<(Name, Spot)>,
+    /// It is written to this segment or a later one. None of them may go before the answer is seen.
+    _held: Arc<Segment>,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -38,6 +55,8 @@ pub(crate) struct Groups {
     extents: BTreeMap<GroupId, (u64, u64)>,
     /// What is in segments that nothing else needs, the oldest first.
     left: VecDeque<Name>,
+    /// In order.
+    on_their_way: VecDeque<Commit>,
 }
 
 /// True if it is the name of something that a group keeps.
@@ -59,13 +78,14 @@ fn parts_of(name: &[u8]) -> Option<(GroupId, u8, u64)> {
 }
 
 /// Adds an item to a batch, with its sum.
-pub(crate) fn store(batch: &mut Batch, name: &[u8], parts: &[&[u8]]) -> (Name, Spot) {
-    batch.store(name, |stored| {
+fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Spot) {
+    let place = batch.store(&name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
         let sum = crc_fast::crc32_iscsi(&stored[begin..]);
         stored.extend_from_slice(&sum.to_le_bytes());
-    })
+    });
+    (name, place)
 }
 
 /// What was stored there, without its sum.
@@ -75,65 +95,94 @@ fn read(found: &Found) -> Result<Bytes, StoreError> {
 }
 
 impl Groups {
-    /// Writes a change to a batch, and says what it has written where.
-    pub fn change(&mut self, change: &LogChange, batch: &mut Batch) -> Vec<(Name, Spot)> {
+    /// Commits a change.
+    pub fn change(&mut self, token: Token, change: &LogChange, shared: &Shared) {
         let LogChange { group, start, .. } = *change;
         let last = change.after + change.entries.len() as u64;
         let (old_start, old_last) = self.extents.insert(group, (start, last)).unwrap_or_default();
         let dropped = (old_start + 1..=old_last.min(start)).chain(old_start.max(last) + 1..=old_last);
-        let mut written = Vec::from_iter(dropped.map(|number| batch.remove(&name_of(group, ENTRY, number))));
-        let head = name_of(group, HEAD, 0);
-        written.push(store(batch, &head, &[&start.to_le_bytes(), &change.head]));
-        if let Some(page) = &change.page {
-            written.push(store(batch, &name_of(group, PAGE, 0), &[page]));
-        }
-        for (number, entry) in (change.after + 1..).zip(&change.entries) {
-            written.push(store(batch, &name_of(group, ENTRY, number), &[entry]));
-        }
-        written
+        self.commit(token, shared, |batch| {
+            let dropped = dropped.map(|number| name_of(group, ENTRY, number));
+            let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
+            let head = name_of(group, HEAD, 0);
+            written.push(store(batch, head, &[&start.to_le_bytes(), &change.head]));
+            if let Some(page) = &change.page {
+                written.push(store(batch, name_of(group, PAGE, 0), &[page]));
+            }
+            for (number, entry) in (change.after + 1..).zip(&change.entries) {
+                written.push(store(batch, name_of(group, ENTRY, number), &[entry]));
+            }
+            written
+        });
     }
 
-    /// Notes an item whose commit is durable.
-    pub fn insert(&mut self, name: Name, found: Found) {
-        if found.place.is_removal() {
-            self.needed.remove(&name);
-        } else {
-            self.needed.insert(name, found);
+    fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut Batch) -> Vec<(Name, Spot)>) {
+        let _held = shared.log.newest();
+        let written = shared.queue.push(token, true, encode);
+        self.on_their_way.push_back(Commit { token, written, _held });
+    }
+
+    /// To be told of every answer. A segment's commits are answered before it is flushed.
+    pub fn answered(&mut self, token: Token, reply: &StoreReply, shared: &Shared) {
+        if let Some(commit) = self.on_their_way.pop_front_if(|commit| commit.token == token)
+            && *reply == StoreReply::Done
+        {
+            let segment = shared.log.segment(commit.written[0].1.at.segment());
+            self.note(commit.written, &segment.expect("the commit holds it"));
+        }
+        if token == FLUSHED {
+            self.look_for_left(shared);
+        }
+        if !self.left.is_empty() && self.on_their_way.iter().all(|commit| commit.token != COPIED) {
+            self.copy_left(shared);
         }
     }
 
-    /// A segment was flushed. Lists what groups still need of all flushed segments.
-    pub fn look_for_left(&mut self) {
+    /// Notes items that are durable in this segment, in the order in which they were written.
+    pub fn note(&mut self, items: Vec<(Name, Spot)>, segment: &Arc<Segment>) {
+        for (name, place) in items {
+            match place.is_removal() {
+                true => self.needed.remove(&name),
+                false => self.needed.insert(name, Found::new(segment, place)),
+            };
+        }
+    }
+
+    /// Lists what is needed of flushed segments, if to copy it frees more than it writes. Else long logs would be copied for ever.
+    fn look_for_left(&mut self, shared: &Shared) {
         let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
-        let mut left: Vec<_> = left.map(|(name, found)| (found.segment.number, name.clone())).collect();
-        left.sort_unstable();
-        self.left = left.into_iter().map(|(_, name)| name).collect();
+        let bytes: u64 = left.clone().map(|(_, found)| u64::from(found.place.bytes)).sum();
+        if 2 * bytes < shared.log.bytes_of(Segment::is_flushed).max(SEGMENT_BYTES) {
+            let left = left.sorted_by_key(|(_, found)| found.segment.number);
+            self.left = left.map(|(name, _)| name.clone()).collect();
+        }
     }
 
-    /// Whether something is to be written again.
-    pub fn has_left(&self) -> bool {
-        !self.left.is_empty()
-    }
-
-    /// Reads the next items to copy. Skips names with a commit on its way: the copy would undo that commit.
-    pub fn next_copies(&mut self, is_on_its_way: impl Fn(&Name) -> bool) -> Vec<(Name, Bytes)> {
+    /// Writes the next items again, so that their segments can go. Skips names with a commit on its way: the copy would undo it.
+    fn copy_left(&mut self, shared: &Shared) {
         let (mut copies, mut bytes) = (Vec::new(), 0);
         while bytes < COPY_BYTES
             && let Some(name) = self.left.pop_front()
         {
+            let mut coming = self.on_their_way.iter().flat_map(|commit| &commit.written);
             let found = self.needed.get(&name).filter(|found| found.segment.is_flushed());
-            if let Some(found) = found.filter(|_| !is_on_its_way(&name)) {
-                match read(found) {
-                    Ok(body) => {
-                        bytes += body.len();
-                        copies.push((name, body));
-                    }
-                    // Its segment stays for now. If it is damaged, the next start says so.
-                    Err(error) => tracing::error!(%error, "an entry of a group can't be copied"),
+            match found.filter(|_| coming.all(|(other, _)| *other != name)).map(read) {
+                Some(Ok(body)) => {
+                    bytes += body.len();
+                    copies.push((name, body));
                 }
+                // Its segment stays for now. If it is damaged, the next start says so.
+                Some(Err(error)) => tracing::error!(%error, "an entry of a group can't be copied"),
+                None => {}
             }
         }
-        copies
+        if !copies.is_empty() {
+            let copies = copies.into_iter();
+            self.commit(COPIED, shared, |batch| {
+                copies.map(|(name, body)| store(batch, name, &[&body])).collect()
+            });
+            shared.queue.write_out();
+        }
     }
 
     /// Everything, as a start finds it. `Damaged` also if something is missing.

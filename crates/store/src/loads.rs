@@ -12,7 +12,6 @@ use torc_core::map::FastMap;
 use torc_core::storage::StoreError;
 
 use crate::shared::{Shared, lock};
-use crate::unflushed::Found;
 
 /// Who else waits for a record.
 pub(crate) type Others = SmallVec<[Token; 2]>;
@@ -54,9 +53,6 @@ impl Loads {
     /// A load has come back: whose record it is, if it is to be kept, and who else waits for it. `None`: the token is of something
     /// else.
     pub fn loaded(&mut self, token: Token) -> Option<(Option<RecordKey>, Others)> {
-        if self.loads.is_empty() {
-            return None;
-        }
         let (key, others) = self.loads.remove(&token)?;
         let is_newest = self.newest.get(&key) == Some(&token);
         if is_newest {
@@ -66,10 +62,11 @@ impl Loads {
     }
 }
 
-/// Reads a record, and notes how long that took. `found` is what the log holds of it.
-pub(crate) fn load(shared: &Shared, key: &RecordKey, found: Option<&Found>) -> Result<Option<Arc<Record>>, StoreError> {
+/// Reads a record, and notes how long that took.
+pub(crate) fn load(shared: &Shared, key: &RecordKey) -> Result<Option<Arc<Record>>, StoreError> {
+    let found = lock(&shared.unflushed).find(key.as_bytes());
     let begun = Instant::now();
-    let stored = found.map_or_else(|| shared.tables.get(key.as_bytes()), Found::read);
+    let stored = found.map_or_else(|| shared.tables.get(key.as_bytes()), |found| found.read());
     let delay = lock(&shared.faults).read_delay;
     std::thread::sleep(delay);
     shared.pace.note(begun.elapsed());

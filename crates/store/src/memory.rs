@@ -17,7 +17,8 @@ use crate::scan::{is_before_end, within_bucket};
 pub(crate) struct MemoryRecords {
     /// By the bytes of their names, so that a scan may begin at bytes that are no name.
     records: BTreeMap<Bytes, Arc<Record>>,
-    bytes: u64,
+    /// What the records weigh.
+    pub bytes: u64,
 }
 
 impl MemoryRecords {
@@ -36,11 +37,6 @@ impl MemoryRecords {
             None => self.records.remove(key.as_bytes()),
         };
         self.bytes -= replaced.map_or(0, |record| weight_of(key, Some(&record)));
-    }
-
-    /// What the records weigh, in bytes.
-    pub fn bytes(&self) -> u64 {
-        self.bytes
     }
 
     pub fn scan(&self, range: Range, records_max: u32, bytes_max: usize) -> ScanPage {

@@ -13,8 +13,7 @@ use torc_core::storage::{
 };
 use torc_core::time::{Hlc, Wall};
 
-use crate::log::{Batch, Spot};
-use crate::names::Name;
+use crate::log::Batch;
 
 /// The version that is written.
 const VERSION: u8 = 1;
@@ -64,8 +63,8 @@ impl Stored {
     }
 
     /// Adds it to a batch of the log.
-    pub fn write(&self, batch: &mut Batch) -> (Name, Spot) {
-        batch.store(&self.name, |stored| stored.extend_from_slice(&self.value))
+    pub fn write(&self, batch: &mut Batch) {
+        batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
     }
 }
 

@@ -9,8 +9,7 @@ use torc_core::key::{RecordKey, after_prefix};
 use torc_core::storage::{Range, ScanPage, StoreError};
 
 use crate::names::Name;
-use crate::tables::Tables;
-use crate::unflushed::Unflushed;
+use crate::shared::{Shared, lock};
 
 /// A scan takes at most so many more names from the log than it needs records. They may all be removals; then the page ends early.
 const REMOVED_MAX: usize = 1_000;
@@ -28,8 +27,9 @@ pub(crate) struct Scan {
 
 impl Scan {
     /// Reads nothing from the disk yet.
-    pub fn new(range: Range, records_max: u32, unflushed: &Unflushed, tables: &Tables) -> Self {
-        let (range, records_max) = (within_bucket(range), records_max as usize);
+    pub fn new(range: Range, records_max: usize, shared: &Shared) -> Self {
+        let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
+        let newest = unflushed.newest_number();
         let names = unflushed.from(&range.start);
         let mut names = names.take_while(|(name, _)| is_before_end(name, &range));
         // One record more than the page holds shows where the next page begins.
@@ -38,9 +38,17 @@ impl Scan {
         let in_log = in_log.take_while_inclusive(|(_, found)| found.place.is_removal() || records.next().is_some());
         let in_log: Arc<[_]> = in_log.map(|(name, found)| (Name::from_slice(name), found)).collect();
         let rest = names.next().map(|(name, _)| Bytes::copy_from_slice(name));
+        // The tables may wait for the disk. The writer must not wait with them.
+        drop(names);
+        drop(unflushed);
         let newer = Arc::clone(&in_log);
         let is_current = move |name: &[u8]| newer.binary_search_by(|entry| entry.0[..].cmp(name)).is_err();
-        let in_tables = tables.range(&range.start, rest.as_deref().or(range.end.as_deref()), is_current);
+        let end = rest.as_deref().or(range.end.as_deref());
+        let in_tables = shared.tables.range(&range.start, end, is_current);
+        if lock(&shared.unflushed).newest_number() != newest {
+            // The tables may hold a later commit than the names.
+            return Self::new(range.clone(), records_max, shared);
+        }
         let in_log = (0..in_log.len()).filter_map(move |at| {
             let (name, found) = &in_log[at];
             let stored = found.read().transpose()?;
@@ -102,19 +110,17 @@ mod tests {
     #[test]
     fn a_scan_that_is_read_late_shows_no_half_of_a_later_commit() {
         let (_dir, shared, mut writer) = new_log();
-        let tables = &shared.tables;
-        let (mut unflushed, _) = Unflushed::new(&shared, usize::MAX, Vec::new());
         let start = RecordKey::range_start(BucketId(2), 0);
         let names = [b"a", b"b"].map(|field| Bytes::from([&start[..], field].concat()));
         let flush = |stored: &'static str| {
             let items = names.iter().map(|name| Ok((name.clone(), Some(stored.into()))));
-            tables.flush(items).expect("flushed");
+            shared.tables.flush(items).expect("flushed");
         };
         flush("old");
         let written = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
-        unflushed.insert(written.expect("written"));
+        written.expect("written");
         let (bucket, end) = (BucketId(2), None);
-        let scan = Scan::new(Range { bucket, start, end }, 10, &unflushed, tables);
+        let scan = Scan::new(Range { bucket, start, end }, 10, &shared);
         flush("new");
         assert_eq!(scan.items.flatten().map(|item| item.1).collect_vec(), ["old"; 2]);
     }

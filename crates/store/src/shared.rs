@@ -12,11 +12,13 @@ use crate::scrub::Scrubber;
 use crate::stats::StoreStats;
 use crate::store::Completions;
 use crate::tables::Tables;
+use crate::unflushed::Unflushed;
 
-/// Shared state; everything in it may be read at any time.
+/// See the module. Whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
 pub(crate) struct Shared {
     pub log: Log,
     pub queue: Queue,
+    pub unflushed: Mutex<Unflushed>,
     pub tables: Tables,
     /// Where records are read that wait for the disk.
     pub loaders: Readers,
@@ -41,6 +43,7 @@ impl Shared {
         Self {
             log,
             queue: Queue::default(),
+            unflushed: Mutex::default(),
             tables,
             loaders: Readers::default(),
             reader: Readers::default(),
@@ -97,7 +100,7 @@ pub(crate) mod tests {
         let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
         let shared = Arc::new(Shared::new(found.log, tables, Arc::new(Nobody)));
-        let writer = Writer::new(&shared, Duration::ZERO, found.end);
+        let writer = Writer::new(&shared, Duration::ZERO, usize::MAX, found.end);
         (dir, shared, writer.expect("writable"))
     }
 }

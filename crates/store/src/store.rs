@@ -19,6 +19,7 @@ use crate::cache::RecordCache;
 use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
+use crate::groups::Groups;
 use crate::loads::{self, Loads, Others};
 use crate::log::{self, Writer};
 use crate::memory::MemoryRecords;
@@ -28,7 +29,7 @@ use crate::scan::Scan;
 use crate::shared::{Shared, lock};
 use crate::stats::StoreStats;
 use crate::tables::Tables;
-use crate::unflushed::{Part, Unflushed};
+use crate::unflushed::Part;
 use crate::watch::watch;
 
 /// A scan of one key reads this many records on the spot before it is handed over: that is cheaper than two hops
@@ -41,7 +42,7 @@ const LOADERS: usize = 4;
 /// Where answers go; called from the store's threads.
 pub trait Completions: Send + Sync + 'static {
     /// Answers to operations for which [`Store::submit`] gave `None`: all of one batch at once. Whatever is left in
-    /// `batch` is dropped.
+    /// `batch` is dropped. The store's own news come this way too, so [`Store::answered`] must see them all, in order.
     fn stored(&self, batch: &mut Vec<(Token, StoreReply)>);
     /// The store's health has changed.
     fn health(&self, health: StoreHealth);
@@ -57,8 +58,8 @@ pub struct Opened {
 
 /// See the module. Used by one thread.
 pub struct Store {
-    unflushed: Unflushed,
     shared: Arc<Shared>,
+    groups: Groups,
     cache: RecordCache,
     loads: Loads,
     /// Keeps the record that `at_hand` has lent out: the cache may drop it.
@@ -93,13 +94,18 @@ impl Store {
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let shared = Arc::new(Shared::new(found.log, tables, completions));
-        let mut writer = Writer::new(&shared, options.sync_interval, found.end).map_err(OpenError::io(dir))?;
-        let (mut unflushed, parts) = Unflushed::new(&shared, budget.names, found.segments);
-        let boot = boot(dir, &shared, &mut unflushed, &mut writer)?;
+        let ((flusher, parts), mut groups) = (channel(), found.groups);
+        lock(&shared.unflushed).flusher = Some(flusher);
+        for part in found.segments {
+            lock(&shared.unflushed).begin(part);
+        }
+        let writer = Writer::new(&shared, options.sync_interval, budget.names, found.end);
+        let mut writer = writer.map_err(OpenError::io(dir))?;
+        let boot = boot(dir, &shared, &mut groups, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
         let mut store = Self {
-            unflushed,
             shared,
+            groups,
             cache: RecordCache::new(budget.record_cache),
             loads: Loads::default(),
             shown: None,
@@ -157,7 +163,6 @@ impl Store {
         if self.shared.is_out_of_service() && !is_in_memory {
             return Some(StoreReply::Failed(StoreError::OutOfService));
         }
-        self.unflushed.tidy();
         match op {
             StoreOp::Get { key, class } => self.read(token, key, class),
             StoreOp::Scan {
@@ -179,17 +184,11 @@ impl Store {
             } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
                 let fact = meta::stored(&meta);
-                let written = self.shared.queue.push(token, true, |batch| fact.write(batch));
-                self.unflushed.committing(token, written);
+                self.shared.queue.push(token, true, |batch| fact.write(batch));
                 None
             }
             StoreOp::ChangeLog(change) => {
-                let unflushed = &mut self.unflushed;
-                self.shared.queue.push(token, true, |batch| {
-                    for written in unflushed.groups.change(&change, batch) {
-                        unflushed.committing(token, written);
-                    }
-                });
+                self.groups.change(token, &change, &self.shared);
                 None
             }
             StoreOp::Scrub { from, bytes_max } => {
@@ -235,6 +234,7 @@ impl Store {
     #[must_use]
     pub fn stats(&self) -> StoreStats {
         let log_bytes = self.shared.log.disk_bytes();
+        let names_bytes = lock(&self.shared.unflushed).bytes() as u64;
         StoreStats {
             disk_bytes: self.shared.tables.disk_bytes() + log_bytes,
             log_bytes,
@@ -242,7 +242,7 @@ impl Store {
             cache_entries: self.cache.len() as u64,
             cache_hits: self.cache_hits,
             cache_misses: self.cache_misses,
-            names_bytes: self.unflushed.bytes() as u64,
+            names_bytes,
             records_written: self.records_written,
             queue_depth: self.shared.queue.len() as u64,
             out_of_service: self.shared.is_out_of_service(),
@@ -266,16 +266,14 @@ impl Store {
             return Some(StoreReply::Done);
         }
         let must_sync = durability == Durability::Synced;
-        let unflushed = &mut self.unflushed;
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {
-                let written = match &write.record {
+                match &write.record {
                     Some(record) => batch.store(write.key.as_bytes(), |stored| codec::encode_into(record, stored)),
                     None => batch.remove(write.key.as_bytes()),
                 };
-                unflushed.committing(token, written);
                 if write.key.is_partition_head() {
-                    unflushed.committing(token, meta::stored_head(write).write(batch));
+                    meta::stored_head(write).write(batch);
                 }
             }
         });
@@ -297,7 +295,7 @@ impl Store {
         for write in writes {
             self.memory.put(&write.key, write.record.as_deref());
         }
-        let bytes = self.memory.bytes();
+        let bytes = self.memory.bytes;
         lock(&self.shared.stats).memory_bytes = bytes;
         // Both live on one half of the budget; the records must stay, the cache gives way.
         let share = self.budget.record_cache;
@@ -317,13 +315,13 @@ impl Store {
         // Names begin with bucket and hash.
         if !may_wait && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
-            let page = Scan::new(range.clone(), few, &self.unflushed, &self.shared.tables).page(bytes_max);
+            let page = Scan::new(range.clone(), few as usize, &self.shared).page(bytes_max);
             let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
         }
-        let scan = Scan::new(range, records_max, &self.unflushed, &self.shared.tables);
+        let scan = Scan::new(range, records_max as usize, &self.shared);
         let read = move |_: &Shared| scan.page(bytes_max).map(StoreReply::Page);
         self.shared.reader.push(token, read);
         None
@@ -336,18 +334,17 @@ impl Store {
         }
         self.cache_misses += 1;
         if self.loads.wait(token, &key) {
-            let found = self.unflushed.find(key.as_bytes());
-            let load = move |shared: &Shared| loads::load(shared, &key, found.as_ref()).map(StoreReply::Record);
+            let load = move |shared: &Shared| loads::load(shared, &key).map(StoreReply::Record);
             self.shared.loaders.push(token, load);
         }
         None
     }
 
-    /// To be told of every answer of [`Completions::stored`] before anybody else is: a record that was loaded is kept.
-    /// Gives the other operations that have the same answer.
+    /// To be told of every answer of [`Completions::stored`] before anybody else is: a record that was loaded is kept, and
+    /// groups let go of their segments. Gives the other operations that have the same answer.
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
-        self.unflushed.answered(token, *reply == StoreReply::Done);
+        self.groups.answered(token, reply, &self.shared);
         if let Some(at) = self.discards.iter().position(|discard| *discard == token) {
             self.discards.swap_remove(at);
             self.cache.clear();
@@ -368,7 +365,7 @@ impl Store {
         self.shared.loaders.close();
         self.shared.reader.close();
         self.shared.tables.stop();
-        self.unflushed.close();
+        lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
         writer.filter(|_| !self.shared.is_out_of_service())
     }
@@ -391,9 +388,8 @@ impl AtHand for Store {
             return None;
         }
         self.cache_misses += 1;
-        let found = self.unflushed.find(key.as_bytes());
         // What can't be read is left to a loader, which says why.
-        self.shown = loads::load(&self.shared, key, found.as_ref()).ok()?;
+        self.shown = loads::load(&self.shared, key).ok()?;
         self.cache.fill(key, self.shown.clone());
         Some(self.shown.as_ref())
     }

@@ -11,8 +11,6 @@ use bytes::{Buf, BufMut};
 use torc_core::id::Token;
 use torc_core::storage::StoreReply;
 
-use crate::names::{Name, Names};
-
 /// A batch's head names its own position, so no batch from an earlier use of the file is taken for a part of the log. It also says
 /// how far the log was on the disk before the batch was written: nothing below that can be torn.
 pub(super) const BATCH_HEAD_BYTES: usize = 24;
@@ -95,7 +93,7 @@ impl Batch {
     }
 
     /// Adds a name and what is stored under it, and says where that is.
-    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> (Name, Spot) {
+    pub fn store(&mut self, name: &[u8], encode: impl FnOnce(&mut Vec<u8>)) -> Spot {
         let head = self.bytes.len();
         self.bytes.extend_from_slice(&[0; ITEM_HEAD_BYTES]);
         self.bytes.extend_from_slice(name);
@@ -106,11 +104,11 @@ impl Batch {
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
         head.put_u32_le(bytes);
-        (name.into(), Spot { at, bytes })
+        Spot { at, bytes }
     }
 
     /// Adds that nothing is stored under a name any more.
-    pub fn remove(&mut self, name: &[u8]) -> (Name, Spot) {
+    pub fn remove(&mut self, name: &[u8]) -> Spot {
         self.store(name, |_| ())
     }
 
@@ -142,15 +140,15 @@ pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[
     (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, Position(durable)))
 }
 
-/// Notes the names of the items that end at `end`. `None` if one makes no sense.
-pub(super) fn read_items(mut items: &[u8], end: Position, names: &mut Names) -> Option<()> {
+/// Shows the items that end at `end`. `None` if one makes no sense.
+pub(super) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Spot)) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
         let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
         let name = items.split_off(..usize::from(name_bytes))?;
         let at = Position(end.0 - items.len() as u64);
         items = items.get(bytes as usize..).filter(|_| kind == kind_of(bytes))?;
-        names.insert(name.into(), Spot { at, bytes });
+        show(name, Spot { at, bytes });
     }
     Some(())
 }

@@ -2,8 +2,8 @@
 //! written them to tables. Then the segment is used again.
 //!
 //! ```text
-//! node's thread ──encodes──▶ Queue ──a batch──▶ Writer ──write, sync──▶ segment ──▶ answers
-//!                                                                          └─names─▶ flush ─▶ segment is free
+//! node's thread ──encodes──▶ Queue ──a batch──▶ Writer ──write, sync──▶ segment ──▶ names ──▶ answers
+//!                                                                                     └──▶ flush ──▶ segment is free
 //! ```
 
 mod format;
@@ -32,14 +32,14 @@ use crate::directory::open;
 use crate::shared::lock;
 
 /// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start longer.
-const SEGMENT_BYTES: u64 = 64 << 20;
+pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 
 /// A segment that is written, or holds what is in no table yet. Whoever may read it holds it.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub number: u32,
     file: File,
-    /// Its tables are on the disk: nobody will ask for it again but those who hold it now.
+    /// Its tables are on the disk. It goes once nobody holds it or an older one.
     is_flushed: AtomicBool,
 }
 
@@ -106,8 +106,7 @@ impl Log {
         file.sync_all()?;
         self.directory.sync_all()?;
         let segment = Arc::new(Segment::new(number, file));
-        let before = lock(&self.segments).back().cloned();
-        if let Some(before) = before {
+        if let Some(before) = self.segment(number - 1) {
             // With this mark a start notices if the new file is lost.
             self.mark(&before.file, end_before, Position::first_of(number))?;
             before.file.sync_data()?;
@@ -126,6 +125,11 @@ impl Log {
     pub fn segment(&self, number: u32) -> Option<Arc<Segment>> {
         let segments = lock(&self.segments);
         segments.iter().find(|segment| segment.number == number).cloned()
+    }
+
+    /// The segment that is being written. Whoever holds it keeps all later ones too.
+    pub fn newest(&self) -> Arc<Segment> {
+        Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
     }
 
     /// Gives up the segments that are in tables and that nobody reads any more. They go one after the other, the oldest first,
@@ -167,12 +171,6 @@ impl Log {
     pub fn remove_spare(&self) {
         let spare = lock(&self.spare).take();
         let _ = spare.map(std::fs::remove_file);
-    }
-
-    /// The segments that are not in tables, with the one that is being written.
-    fn unflushed(&self) -> usize {
-        let segments = lock(&self.segments);
-        segments.iter().filter(|segment| !segment.is_flushed()).count()
     }
 
     /// The length of these segments' files together.

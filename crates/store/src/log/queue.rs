@@ -77,10 +77,12 @@ impl Queue {
         }
     }
 
-    /// The open batch is the last one of its segment, if that is `number` still.
+    /// The open batch is the last one of its segment, if that is `number` still. The writer takes it even if it is empty.
     pub fn end_segment(&self, number: u32) {
         let mut state = lock(&self.state);
         state.open.ends_segment |= state.open.at.segment() == number;
+        state.is_due |= state.open.ends_segment;
+        self.arrived.notify_one();
     }
 
     /// Nothing more will come; what waits is still written.

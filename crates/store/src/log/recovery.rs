@@ -11,10 +11,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, read_items};
-use super::{Log, Segment};
+use super::{Log, Segment, Spot};
 use crate::directory::open;
 use crate::error::OpenError;
-use crate::names::Names;
+use crate::groups::{Groups, is_of_group};
+use crate::names::{Name, Names};
 use crate::unflushed::Part;
 
 /// What was found.
@@ -22,6 +23,7 @@ pub(crate) struct Recovered {
     pub log: Log,
     /// The names that each segment wrote last, the oldest segment first.
     pub segments: Vec<Part>,
+    pub groups: Groups,
     /// Where the last one ends. The next segment has the next number.
     pub end: Position,
 }
@@ -33,7 +35,7 @@ pub(crate) struct Recovered {
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
-    let mut segments: Vec<Part> = Vec::with_capacity(numbers.len());
+    let (mut segments, mut groups) = (Vec::<Part>::new(), Groups::default());
     // Where the log ends, and up to where it was on the disk, as far as it is read.
     let (mut end, mut durable) = (Position::default(), Position::default());
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
@@ -74,6 +76,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             written.map_err(OpenError::io(&path))?;
         }
         let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
+        groups.note(found.of_groups, &segment);
         segments.push(Part { segment, names });
     }
     let log = Log {
@@ -83,7 +86,12 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         segments: Mutex::new(segments.iter().map(|part| Arc::clone(&part.segment)).collect()),
         spare: Mutex::default(),
     };
-    Ok(Recovered { log, segments, end })
+    Ok(Recovered {
+        log,
+        segments,
+        groups,
+        end,
+    })
 }
 
 /// The numbers of the segments in `dir`, in order. Files that were kept for later segments are removed.
@@ -106,6 +114,7 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
 #[derive(Default)]
 struct Found {
     names: Names,
+    of_groups: Vec<(Name, Spot)>,
     /// Where the segment before it ended.
     begin: Position,
     end: Position,
@@ -121,7 +130,11 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<Found, u64> {
     };
     while let Some((items, durable)) = read_batch(segment, found.end, salt) {
         let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
-        read_items(items, end, &mut found.names).ok_or(found.end.offset())?;
+        let note = |name: &[u8], place| match is_of_group(name) {
+            true => found.of_groups.push((Name::from_slice(name), place)),
+            false => found.names.insert(name, place),
+        };
+        read_items(items, end, note).ok_or(found.end.offset())?;
         if found.end.offset() == 0 {
             found.begin = durable;
         }

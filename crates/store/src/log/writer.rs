@@ -11,11 +11,14 @@ use std::time::{Duration, Instant};
 use torc_core::id::Token;
 use torc_core::storage::{StoreError, StoreReply};
 
-use super::format::{BATCH_HEAD_BYTES, Batch, Position};
+use super::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use super::{SEGMENT_BYTES, Segment};
 use crate::error::is_for_want_of_room;
+use crate::groups::is_of_group;
+use crate::names::Names;
 use crate::options::FsyncFault;
 use crate::shared::{Shared, lock};
+use crate::unflushed::Part;
 
 /// An alarm is due above this.
 const SLOW_BATCH: Duration = Duration::from_millis(50);
@@ -37,6 +40,8 @@ static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     sync_interval: Duration,
+    /// A segment ends when its names take so much memory.
+    names_bytes_max: usize,
     segment: Arc<Segment>,
     /// The length of its file.
     laid: u64,
@@ -56,13 +61,19 @@ pub(crate) struct Writer {
 
 impl Writer {
     /// Begins the log's next segment, which the first batch of the queue stands in.
-    pub fn new(shared: &Arc<Shared>, sync_interval: Duration, end_before: Position) -> io::Result<Self> {
-        let segment = shared.log.begin(end_before)?;
+    pub fn new(
+        shared: &Arc<Shared>,
+        sync_interval: Duration,
+        names_bytes_max: usize,
+        end_before: Position,
+    ) -> io::Result<Self> {
+        let segment = begin(shared, end_before)?;
         let begin = Position::first_of(segment.number);
         shared.queue.begin(begin);
         let mut writer = Self {
             shared: Arc::clone(shared),
             sync_interval,
+            names_bytes_max,
             laid: segment.file.metadata()?.len(),
             segment,
             written: begin,
@@ -78,11 +89,11 @@ impl Writer {
 
     /// Writes one commit durably: before the first that comes through the queue, or after the last. If it fails, the store is out of
     /// service.
-    pub fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<T> {
-        let encoded = self.shared.queue.push(Token(0), true, encode);
+    pub fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
+        self.shared.queue.push(Token(0), true, encode);
         let mut batch = Batch::default();
         self.shared.queue.take(&mut batch, Duration::ZERO);
-        self.try_to(|writer| writer.write(&mut batch)).map(|()| encoded)
+        self.try_to(|writer| writer.write(&mut batch))
     }
 
     /// Writes until the queue is closed and empty.
@@ -112,11 +123,9 @@ impl Writer {
         // A wait counts as part of the batch for the store's health: nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
         self.wait_for_flushes();
-        self.shared.tables.somebody_waits(true);
         let begun = Instant::now();
         let written = self.try_to(|writer| writer.write(batch));
         let took = begun.elapsed();
-        self.shared.tables.somebody_waits(false);
         if took > SLOW_BATCH {
             lock(&self.shared.stats).slow_batches += 1;
             tracing::warn!(
@@ -181,7 +190,23 @@ impl Writer {
         if batch.must_sync || batch.ends_segment || self.unsynced_since.is_some_and(is_due) {
             self.sync()?;
         }
+        self.note_names(batch);
         Ok(())
+    }
+
+    /// Reads see the batch from now on. Groups note their own items.
+    fn note_names(&self, batch: &Batch) {
+        let mut unflushed = lock(&self.shared.unflushed);
+        let names = unflushed.newest();
+        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), |name, place| {
+            if !is_of_group(name) {
+                names.insert(name, place);
+            }
+        });
+        noted.expect("this program has encoded them");
+        if names.bytes > self.names_bytes_max {
+            self.shared.queue.end_segment(self.segment.number);
+        }
     }
 
     /// Makes all that was written durable. A failure is final, even for want of space: the system may have dropped the pages, and a
@@ -220,7 +245,7 @@ impl Writer {
         if self.durable != self.written {
             self.tell_the_truth()?;
         }
-        self.segment = self.retry(|writer| writer.shared.log.begin(writer.written))?;
+        self.segment = self.retry(|writer| begin(&writer.shared, writer.written))?;
         self.laid = self.retry(|writer| writer.segment.file.metadata())?.len();
         self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
@@ -259,7 +284,7 @@ impl Writer {
 
     /// Waits while flushes or merges are behind.
     fn wait_for_flushes(&self) {
-        let is_behind = || self.shared.log.unflushed() > SEALED_MAX || self.shared.tables.is_behind();
+        let is_behind = || lock(&self.shared.unflushed).parts.len() > SEALED_MAX || self.shared.tables.is_behind();
         if !is_behind() {
             return;
         }
@@ -271,6 +296,13 @@ impl Writer {
         stats.stalls += 1;
         stats.stalled_us += begun.elapsed().as_micros() as u64;
     }
+}
+
+/// Begins the next segment, and its names.
+fn begin(shared: &Shared, end_before: Position) -> io::Result<Arc<Segment>> {
+    let (segment, names) = (shared.log.begin(end_before)?, Names::default());
+    lock(&shared.unflushed).begin(Part { segment, names });
+    Ok(shared.log.newest())
 }
 
 #[cfg(test)]
@@ -302,7 +334,7 @@ mod tests {
             std::thread::yield_now();
         }
         std::thread::sleep(RETRY_PERIOD);
-        let found = (*lock(&shared.batch_since), commit().1);
+        let found = (*lock(&shared.batch_since), commit());
         shared.queue.close();
         writer.join().expect("no panic");
         found

@@ -153,17 +153,12 @@ impl Tables {
     /// True if commits are to wait for merges: each read may look into every table that none has taken yet.
     pub fn is_behind(&self) -> bool {
         let are_merged = !self.is_damaged.load(Relaxed) && !self.merges_fail.load(Relaxed);
-        are_merged && self.records.brake.runs.load(Relaxed) >= RUNS_MAX
+        are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
     /// True if there is no room for more tables before some are merged.
     pub fn are_full(&self) -> bool {
-        self.records.brake.runs.load(Relaxed) >= UNMERGED_RUNS_MAX
-    }
-
-    /// While somebody waits for the disk or a processor, merges go slower.
-    pub fn somebody_waits(&self, waits: bool) {
-        self.records.brake.somebody_waits.store(waits, Relaxed);
+        self.records.read().unmerged >= UNMERGED_RUNS_MAX
     }
 
     /// Ends the merge that is under way, and all later ones. To be called when no tables will be written any more.
@@ -194,7 +189,7 @@ fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>)
 }
 
 fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Result<()> {
-    if tree.brake.runs.load(Relaxed) >= MANIFEST_RUNS_MAX {
+    if tree.read().unmerged >= MANIFEST_RUNS_MAX {
         return Err(unusable("too many of them wait for a merge"));
     }
     let number = tree.numbers.next();

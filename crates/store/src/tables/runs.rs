@@ -25,6 +25,8 @@ pub(super) struct Current {
     pub tree: AnyTree,
     /// Tables whose names don't overlap, in order, for each run; the newest run first.
     runs: Vec<Vec<Table>>,
+    /// How many of them no merge has taken yet.
+    pub unmerged: usize,
 }
 
 impl Current {
@@ -32,7 +34,8 @@ impl Current {
         let version = tree.current_version();
         let runs = version.iter_levels().flat_map(|level| level.iter());
         let runs = runs.map(|run| run.iter().cloned().collect()).collect();
-        Arc::new(Self { tree, runs })
+        let unmerged = version.l0().run_count();
+        Arc::new(Self { tree, runs, unmerged })
     }
 
     /// What is stored under a name: a copy of its exact size.

@@ -18,7 +18,6 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
 use torc_core::storage::{Spoiled, StoreError};
 
-use super::brake::PAUSE;
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
 use crate::flusher;
@@ -151,19 +150,6 @@ fn what_was_written_and_removed_a_hundred_times_leaves_little() {
             assert!(left <= 4 * names, "round {round}: {left}");
         }
     }
-}
-
-#[test]
-fn a_merge_goes_slower_while_somebody_waits() {
-    let (_dir, tables) = new(&[]);
-    for round in 0..4 {
-        tables.flush(documents(round, 100)).expect("flushed");
-    }
-    tables.somebody_waits(true);
-    let begun = Instant::now();
-    assert!(tables.merge().expect("merged"));
-    let names = (0..4).flat_map(|round| documents(round, 100)).count();
-    assert!(begun.elapsed() > PAUSE * names as u32 / 2);
 }
 
 /// Whoever opened the tree anew let merges go on again. So a stop that came just before waited for a merge of all tables.
@@ -323,7 +309,7 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
         let begun = Instant::now();
         while !is_so() {
             assert!(begun.elapsed() < Duration::from_secs(20));
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(Duration::from_micros(50));
         }
     };
     let merging = Arc::clone(&shared);

@@ -77,7 +77,6 @@ impl Tree {
         };
         let tree = open(1)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        brake.runs.store(tree.l0_run_count(), Relaxed);
         Ok(Self {
             dir: tree.tree_config().path.clone(),
             open: Box::new(open),
@@ -120,7 +119,6 @@ impl Tree {
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
-        self.brake.runs.store(tree.l0_run_count(), Relaxed);
         let now = Current::new(tree);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         drop(alone);

@@ -1,6 +1,7 @@
 //! Logs of groups outlast crashes, and the segments that they were written to.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use torc_core::id::GroupId;
@@ -92,4 +93,21 @@ fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
     assert!(dir.segments()[0] > dir.join("store/log/00000003.log"));
     tested.until(|_| dir.segments().len() <= 2);
     assert_eq!(logs(&tested.end().open()), model);
+}
+
+/// The copies filled a segment. Its flush began the next round of copies, and so on without end.
+#[test]
+fn a_log_that_is_longer_than_a_segment_is_not_copied_again_and_again() {
+    let mut tested = Dir::in_memory().open();
+    tested.run([StoreOp::ChangeLog(Box::new(LogChange {
+        group: GroupId(1),
+        head: Bytes::new(),
+        page: None,
+        start: 0,
+        after: 0,
+        entries: vec![vec![1; 1 << 20].into(); 65],
+    }))]);
+    let until = Instant::now() + Duration::from_secs(1);
+    tested.until(|store| store.stats().flushes > 0 && Instant::now() > until);
+    assert_eq!(tested.store.stats().commits, 1);
 }
