@@ -33,6 +33,6 @@ pub fn why_not_opened(error: &OpenError) -> Problem {
     Problem::new(
         "the data directory can't be opened",
         error.to_string(),
-        "nothing in it was changed",
+        "its data were left as they are",
     )
 }
