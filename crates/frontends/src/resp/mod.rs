@@ -24,7 +24,7 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use channels::Channels;
+pub use channels::{Channels, SHORT_INBOX_BYTES};
 pub use connection::Connection;
 pub use host::{Host, ServerFacts, Ticket};
 pub use scope::Scope;

@@ -48,8 +48,8 @@ pub struct Session {
     pub subscriber: Option<Subscriber>,
     /// The work of this turn. A step takes some nanoseconds, like matching one byte of a pattern.
     pub steps: usize,
-    /// The weight of its latest messages, once for each subscriber.
-    pub published_bytes: usize,
+    /// What it has published for subscribers that were behind, since it last waited for them.
+    pub lead_bytes: usize,
     choice: Choice,
     /// The bucket in the catalog where it was last looked up: a catalog is replaced as a whole, rarely.
     bucket: Option<(Arc<Catalog>, Arc<Bucket>)>,
@@ -149,7 +149,7 @@ impl Session {
             channels,
             subscriber: None,
             steps: 0,
-            published_bytes: 0,
+            lead_bytes: 0,
             choice: Choice::Database(0),
             bucket: None,
         }

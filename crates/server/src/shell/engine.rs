@@ -77,7 +77,7 @@ impl Engine {
             measures: Measures::default(),
             hot_keys: HotKeys::default(),
             decisions: Decisions::default(),
-            published: Rc::new(Published::new(Arc::clone(&common.clients.channels))),
+            published: Rc::new(Published::new(Arc::clone(&common.clients))),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),

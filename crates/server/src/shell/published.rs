@@ -1,6 +1,8 @@
 //! Messages from jobs and other nodes, on their way to this node's subscribers. Matching them against patterns may take long,
 //! and the node's thread must go on. So what exceeds a turn's work waits here, in order. A message that has waited for too
 //! much matching is not matched itself, so that subscribers of its channel need not wait for patterns without end.
+//!
+//! Messages also wait here while subscribers catch up, as a client does that publishes much.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -9,7 +11,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::sync::Notify;
-use torc_frontends::resp::Channels;
+
+use super::clients::{Clients, LEAD_BYTES_MAX};
 
 /// Steps of matching in one turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
@@ -24,8 +27,10 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 
 /// See the module.
 pub struct Published {
-    channels: Arc<Channels>,
+    clients: Arc<Clients>,
     steps: Cell<usize>,
+    /// What was delivered to subscribers that were behind, since the last wait for them.
+    lead_bytes: Cell<usize>,
     /// All steps of matching so far.
     matched: Cell<u64>,
     /// Messages that not all patterns were tried on.
@@ -44,10 +49,11 @@ struct Waiting {
 
 impl Published {
     /// Nothing waits.
-    pub fn new(channels: Arc<Channels>) -> Self {
+    pub fn new(clients: Arc<Clients>) -> Self {
         Self {
-            channels,
+            clients,
             steps: Cell::new(0),
+            lead_bytes: Cell::new(0),
             matched: Cell::new(0),
             unmatched: Cell::new(0),
             waiting: RefCell::default(),
@@ -63,7 +69,7 @@ impl Published {
 
     /// Delivers a message now or later.
     pub fn put(&self, channel: &Bytes, message: &Bytes) {
-        if self.waiting_bytes.get() == 0 && self.steps.get() < TURN_STEPS_MAX {
+        if self.waiting_bytes.get() == 0 && self.may_deliver() {
             self.deliver(channel, message, WAITED_STEPS_MAX);
         } else if self.waiting_bytes.get() < WAITING_BYTES_MAX {
             self.waiting_bytes
@@ -82,15 +88,24 @@ impl Published {
         loop {
             self.wake.notified().await;
             while self.waiting_bytes.get() > 0 {
-                tokio::task::yield_now().await;
+                if self.lead_bytes.get() < LEAD_BYTES_MAX {
+                    tokio::task::yield_now().await;
+                } else {
+                    self.clients.let_subscribers_pass().await;
+                    self.lead_bytes.set(0);
+                }
                 self.turn();
             }
         }
     }
 
+    fn may_deliver(&self) -> bool {
+        self.steps.get() < TURN_STEPS_MAX && self.lead_bytes.get() < LEAD_BYTES_MAX
+    }
+
     fn turn(&self) {
         self.begin_turn();
-        while self.steps.get() < TURN_STEPS_MAX
+        while self.may_deliver()
             && let Some(Waiting {
                 channel,
                 message,
@@ -106,7 +121,8 @@ impl Published {
 
     fn deliver(&self, channel: &[u8], message: &[u8], steps_max: usize) {
         let mut left = steps_max;
-        let subscribers = self.channels.deliver_within(channel, message, &mut left);
+        let delivered = self.clients.channels.deliver_within(channel, message, &mut left);
+        self.lead_bytes.update(|before| before + delivered.lead_bytes);
         let matched = steps_max - left;
         self.unmatched.update(|before| before + u64::from(left == 0));
         if left == 0 && self.unmatched.get().is_power_of_two() {
@@ -117,6 +133,6 @@ impl Published {
         }
         self.matched.update(|before| before + matched as u64);
         self.steps
-            .update(|before| before + matched + DELIVERY_STEPS * (1 + subscribers));
+            .update(|before| before + matched + DELIVERY_STEPS * (1 + delivered.subscribers));
     }
 }

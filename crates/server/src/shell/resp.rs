@@ -1,7 +1,7 @@
 //! Connections of Redis clients: bytes to the protocol's state machine and back, one task each.
 
 use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -11,7 +11,6 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::task::{JoinHandle, spawn_local};
 use torc_core::bucket::Catalog;
 use torc_core::command::{Command, Options};
 use torc_core::id::BucketId;
@@ -19,10 +18,11 @@ use torc_core::outcome::Outcome;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
-use torc_frontends::resp::{Connection, Host, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, Host, SHORT_INBOX_BYTES, Scope, ServerFacts, Ticket};
 
 use super::clients::{
-    Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, operations_of_messages,
+    Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
+    operations_of_messages,
 };
 use super::notices;
 use super::shards::Shard;
@@ -61,8 +61,9 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         is_stalled: false,
         looks: 0,
         pipelined: 0,
-        queued: None,
-        delivery: None,
+        queued: Wait::default(),
+        delivery: Wait::default(),
+        granted: 0,
         outcomes: Vec::new(),
         client: Rc::clone(client),
         shard: Rc::clone(shard),
@@ -98,10 +99,12 @@ struct Talk {
     looks: u32,
     /// The operations that the last read began. The next read may bring as many.
     pipelined: usize,
-    /// Its wait among the pipelines. That is a task of its own, so a connection that gets stuck holds up no other.
-    queued: Option<JoinHandle<()>>,
-    /// Its wait among the subscribers, and for how many operations.
-    delivery: Option<(JoinHandle<()>, usize)>,
+    /// Its wait among the pipelines.
+    queued: Wait,
+    /// Its wait among the subscribers.
+    delivery: Wait,
+    /// For how many operations it waits there, or has waited before this turn.
+    granted: usize,
     /// Empty between turns.
     outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
@@ -121,6 +124,9 @@ impl Talk {
         }
         self.connection.may_hold(self.client.may_hold());
         let polled = self.talk(context);
+        if !self.delivery.is_in_line() {
+            self.granted = 0;
+        }
         if self.connection.is_blocked() && (self.client.ending() != Ending::Never || self.has_hung_up(context)) {
             self.connection.give_up_wait();
             self.shard.abandon(&self.client);
@@ -135,7 +141,7 @@ impl Talk {
             State::Reading
         } else if self.connection.is_blocked() {
             State::Listening
-        } else if self.connection.in_flight() > 0 || self.queued.as_ref().is_some_and(|wait| !wait.is_finished()) {
+        } else if self.connection.in_flight() > 0 || self.queued.is_in_line() || self.delivery.is_in_line() {
             State::Waiting
         } else if !self.input.is_empty() || self.connection.queued_bytes() > OWN_BYTES {
             State::Sending
@@ -154,12 +160,16 @@ impl Talk {
                 break;
             }
             self.take_outcomes();
-            if round == 0 {
+            // A client that does not take its output needs no turn: nothing more is copied for it.
+            let is_stuck = self.write(context)?.is_pending();
+            let keeps_up = if is_stuck {
+                self.connection.listen(context.waker())
+            } else {
                 ready!(self.poll_delivery(context));
-            }
-            let keeps_up = self.connection.take_messages(context.waker());
-            let is_unsent = self.write(context)?.is_pending();
-            // Publishers don't wait, so nothing else bounds what a subscriber holds.
+                self.connection.take_messages(context.waker())
+            };
+            let is_unsent = is_stuck || self.write(context)?.is_pending();
+            // Publishers don't wait for a client to read, so a subscriber that has no room can only be closed.
             if !keeps_up || (is_unsent && self.connection.is_subscribed() && self.held() > self.client.may_hold()) {
                 tracing::warn!(address = %self.client.address(), "a subscriber is closed: it reads its messages too slowly");
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
@@ -325,29 +335,36 @@ impl Talk {
             // The read reports an error of the socket.
             let _ = ready!(self.stream.poll_read_ready(context));
             let (shard, operations) = (Rc::clone(&self.shard), self.pipelined);
-            let queue = || spawn_local(async move { shard.pipelines.turn(operations).await });
-            let _ = ready!(Pin::new(self.queued.get_or_insert_with(queue)).poll(context));
+            self.queued.begin(async move { shard.pipelines.turn(operations).await });
         }
-        self.queued = None;
-        Poll::Ready(())
+        self.queued.poll(context)
     }
 
-    /// Waits among the subscribers if messages have come. Who has published much waits there too, or it would outrun them.
+    /// Waits among the subscribers if it has published much for them, or if much has come for it.
     fn poll_delivery(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            if let Some((wait, _)) = &mut self.delivery {
-                let _ = ready!(Pin::new(wait).poll(context));
-            }
-            let granted = self.delivery.take().map_or(0, |(_, operations)| operations);
-            let has_published = self.connection.take_published_bytes() > OWN_BYTES;
-            let operations = operations_of_messages(self.connection.message_bytes()).max(has_published.into());
-            // If much more has come meanwhile, the turn is too short for it.
-            if operations <= 2 * granted {
+            ready!(self.delivery.poll(context));
+            let bytes = self.connection.message_bytes();
+            let operations = operations_of_messages(bytes);
+            // If much more has come during the wait, the turn is too short for it.
+            if operations > 2 * self.granted {
+                self.granted = operations;
+                let shard = Rc::clone(&self.shard);
+                self.delivery.begin(async move {
+                    let line = if bytes > SHORT_INBOX_BYTES {
+                        &shard.common.clients.behind[shard.number]
+                    } else {
+                        &shard.deliveries
+                    };
+                    line.turn(operations).await;
+                });
+            } else if *self.connection.lead_bytes() >= LEAD_BYTES_MAX {
+                *self.connection.lead_bytes() = 0;
+                let clients = Arc::clone(&self.shard.common.clients);
+                self.delivery.begin(async move { clients.let_subscribers_pass().await });
+            } else {
                 return Poll::Ready(());
             }
-            let shard = Rc::clone(&self.shard);
-            let wait = spawn_local(async move { shard.deliveries.turn(operations).await });
-            self.delivery = Some((wait, operations));
         }
     }
 

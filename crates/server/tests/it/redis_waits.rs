@@ -1,7 +1,7 @@
 //! Redis clients that wait for other clients: blocking commands and subscriptions, across shards and nodes.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
@@ -166,37 +166,99 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     assert!((1..COUNT / 10).contains(&matched), "{matched}");
 }
 
-/// One message woke all its subscribers, and each copied and wrote mebibytes before any other client was heard.
-#[test]
-fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
+/// A node with 100 subscribers of `c`. After one long message each is closed in its turn, because it would hold too much.
+fn with_deaf_subscribers() -> (Cluster, [Resp; 100]) {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
         tables: "[limits]\nin_flight_bytes_max = \"16MiB\"",
         ..Settings::default()
     });
     let patterns: String = (0..30).map(|stars| format!(" c{}", "*".repeat(stars))).collect();
-    let _deaf = [(); 100].map(|()| {
+    let deaf = [(); 100].map(|()| {
         let mut listener = cluster[0].resp();
         listener.call("SUBSCRIBE c");
         listener.call(&format!("PSUBSCRIBE{patterns}"));
         listener
     });
+    (cluster, deaf)
+}
+
+fn subscribers_left(client: &mut Resp) -> i64 {
+    let Reply::Array(answer) = client.call("PUBSUB NUMSUB c") else {
+        panic!("no array")
+    };
+    let Reply::Integer(left) = answer[1] else {
+        panic!("{answer:?}")
+    };
+    left
+}
+
+/// One message woke all its subscribers, and each copied and wrote mebibytes before any other client was heard.
+#[test]
+fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
+    let (cluster, _deaf) = with_deaf_subscribers();
     let (mut publisher, mut other) = (cluster[0].resp(), cluster[0].resp());
     let publish = format!(
         "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1000000\r\n{}\r\n",
         "x".repeat(1_000_000)
     );
     publisher.send_raw(publish.as_bytes()).expect("sent");
-    // Each is closed in its turn, because it would hold too much. So their number shows how far the node is.
     let mut seen = BTreeSet::new();
     while !seen.contains(&0) {
-        let Reply::Array(answer) = other.call("PUBSUB NUMSUB c") else {
-            panic!("no array")
-        };
-        let Reply::Integer(left) = answer[1] else {
-            panic!("{answer:?}")
-        };
-        seen.insert(left);
+        seen.insert(subscribers_left(&mut other));
     }
     assert!(seen.len() > 8, "{seen:?}");
+}
+
+/// Messages of scripts and other nodes came as fast as they could, while subscribers that read well waited for their turn.
+/// These fell behind and were closed.
+#[test]
+fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() {
+    let (cluster, _deaf) = with_deaf_subscribers();
+    let (mut late, mut other) = (strong(&cluster[0]), strong(&cluster[0]));
+    let script = "redis.call('publish', 'c', string.rep('x', 1000000)) redis.call('publish', 'late', 'first')";
+    // The PUBLISH holds back the SUBSCRIBE until the script has run.
+    let commands = format!("EVAL \"{script}\" 0\r\nPUBLISH none m\r\nSUBSCRIBE late\r\n");
+    late.send_raw(commands.as_bytes()).expect("sent");
+    assert_eq!([(); 3].map(|()| late.reply().expect("a reply"))[0], Reply::Nil);
+    other.call("EVAL redis.call('publish','late','second') 0");
+    assert_eq!(late.reply().expect("a message"), words("message late first"));
+    assert!(subscribers_left(&mut other) < 50);
+}
+
+/// Each of them took a whole turn for every message, and did nothing in it.
+#[test]
+fn subscribers_that_do_not_read_hold_up_no_other() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let mut deaf = [(); 20].map(|()| cluster[0].resp());
+    for listener in &mut deaf {
+        listener.call("SUBSCRIBE c");
+    }
+    let mut publisher = cluster[0].resp();
+    for _ in 0..10 {
+        let published = publisher.try_call(&[b"PUBLISH", b"c", &vec![b'x'; 1_000_000]]);
+        assert_eq!(published.expect("a reply"), Reply::Integer(20));
+    }
+    // Beside these patterns, each PUBLISH is a turn's work. So messages count the turns between the replies to a subscriber.
+    let mut costly = cluster[0].resp();
+    costly.call(&format!("PSUBSCRIBE *{:01000} *{:01000}", 0, 1));
+    let mut prompt = TcpStream::connect(cluster[0].resp_address()).expect("connected");
+    let lines = BufReader::new(prompt.try_clone().expect("cloned")).lines();
+    let mut lines = lines.map(|line| line.expect("a line"));
+    write!(prompt, "HELLO 3\r\nSUBSCRIBE c\r\n").expect("sent");
+    lines.find(|line| line == "c");
+    let ticks = "PUBLISH c tick\r\n".repeat(3_000);
+    publisher.send_raw(ticks.as_bytes()).expect("sent");
+    lines.find(|line| line == "tick");
+    let commands = "PUBLISH none m\r\n".repeat(11);
+    prompt.write_all(commands.as_bytes()).expect("sent");
+    let mut ticks_to_reply = || {
+        let before = lines.by_ref().take_while(|line| line != ":0");
+        before.filter(|line| line == "tick").count()
+    };
+    let waits = [(); 11].map(|()| ticks_to_reply());
+    assert!(waits[1..].iter().sum::<usize>() < 50, "{waits:?}");
 }

@@ -1,5 +1,5 @@
 //! Publish and subscribe within one node: which connection listens to what. All threads share it. A publisher leaves its
-//! message in each listener's inbox and waits for none of them.
+//! message in each listener's inbox, and learns how far it is ahead of them. What waits is bounded for each inbox, and for all together.
 
 mod subscriber;
 
@@ -25,11 +25,22 @@ const PATTERN_STEPS: usize = 16;
 const SUBSCRIPTION_BYTES: usize = 384;
 
 /// What a message holds in memory beside its words.
-pub const MESSAGE_BYTES: usize = 128;
+const MESSAGE_BYTES: usize = 128;
 /// Most bytes of messages that a subscriber has not read. Then its connection is closed, so that it knows of its loss.
 const UNREAD_BYTES_MAX: usize = 32 << 20;
-/// The same while all messages together hold too much.
-const UNREAD_BYTES_SHORT: usize = 16 << 10;
+/// All messages may exceed their bound by so much. So the inboxes are searched only once for so many bytes.
+const UNREAD_BYTES_SLACK: usize = 4 << 20;
+/// A subscriber for which no more bytes wait is not behind. Neither it nor its publishers wait for those that are.
+pub const SHORT_INBOX_BYTES: usize = 16 << 10;
+
+/// What became of a message.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Delivered {
+    /// How many subscriptions got it.
+    pub subscribers: usize,
+    /// The most that it has added for a subscriber that is behind.
+    pub lead_bytes: usize,
+}
 
 /// What a connection can subscribe to. Each kind has its own names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,7 +56,9 @@ pub enum Kind {
 /// The subscriptions of all connections of a node.
 #[derive(Debug)]
 pub struct Channels {
+    /// Of all subscriptions.
     bytes_max: usize,
+    unread_bytes_max: usize,
     table: Mutex<Table>,
     /// What the messages in all inboxes hold. Each counts once.
     unread: Arc<AtomicUsize>,
@@ -57,33 +70,37 @@ struct Table {
     listeners: [BTreeMap<Bytes, BTreeMap<u64, Arc<Inbox>>>; 3],
     bytes: usize,
     patterns_weight: usize,
+    /// What all messages so far have held. It tells their age.
+    position: u64,
 }
 
 impl Channels {
-    /// None yet. All subscriptions together may hold so many bytes: a quarter of what all clients may.
+    /// None yet, at a node whose clients may hold so many bytes. Subscriptions may hold a quarter of that. Unread messages may hold
+    /// all of it, and what one subscriber may be behind.
     #[must_use]
-    pub fn new(bytes_max: usize) -> Self {
+    pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
-            bytes_max,
+            bytes_max: in_flight_bytes_max / 4,
+            unread_bytes_max: in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX),
             table: Mutex::default(),
             unread: Arc::default(),
         }
     }
 
-    /// Gives a message to this node's subscribers, and counts them.
-    pub fn deliver(&self, channel: &[u8], text: &[u8]) -> usize {
+    /// Gives a message to this node's subscribers.
+    pub fn deliver(&self, channel: &[u8], text: &[u8]) -> Delivered {
         self.deliver_within(channel, text, &mut { usize::MAX })
     }
 
     /// The same, but patterns are tried only while there are steps, which it counts off.
-    pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> usize {
+    pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
         let (kind, channel) = channel
             .strip_prefix(SHARD_CHANNEL_PREFIX)
             .map_or((Kind::Channel, channel), |name| (Kind::Shard, name));
         if channel.len() > NAME_BYTES_MAX {
-            return 0;
+            return Delivered::default();
         }
-        let table = self.table();
+        let table = &mut *self.table();
         let exact = table.listeners[kind as usize]
             .get_key_value(channel)
             .map(|found| (kind, found));
@@ -93,30 +110,47 @@ impl Channels {
             Some((found, glob::matches_within(found.0, channel, steps)?))
         });
         let matching = tried.filter_map(|(found, is_match)| is_match.then_some(found));
+        let found: Vec<_> = exact
+            .into_iter()
+            .chain(matching.map(|found| (Kind::Pattern, found)))
+            .collect();
+        if found.is_empty() {
+            return Delivered::default();
+        }
+        let subscribers = found.iter().map(|(_, (_, inboxes))| inboxes.len()).sum();
+        let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + subscribers * size_of::<Arc<Message>>();
         // One copy for all: a slice would keep the whole buffer that the message came in.
-        let mut copy = None;
-        let (mut count, unread_max) = (0, self.unread_max());
-        for (kind, (name, inboxes)) in exact.into_iter().chain(matching.map(|found| (Kind::Pattern, found))) {
-            let content = copy.get_or_insert_with(|| Arc::new(Content::new(channel, text, &self.unread)));
+        let content = Arc::new(Content::new(channel, text, table.position, bytes, &self.unread));
+        table.position += bytes as u64;
+        let mut lead_bytes = 0;
+        for (kind, (name, inboxes)) in found {
             let message = Arc::new(Message {
                 kind,
                 name: name.clone(),
-                content: Arc::clone(content),
+                content: Arc::clone(&content),
             });
-            inboxes.values().for_each(|inbox| inbox.put(&message, unread_max));
-            count += inboxes.len();
+            let longest = inboxes.values().map(|inbox| inbox.put(&message)).max();
+            if longest > Some(SHORT_INBOX_BYTES) {
+                lead_bytes += message.weight();
+            }
         }
-        count
+        self.make_room(table);
+        Delivered {
+            subscribers,
+            lead_bytes,
+        }
     }
 
-    /// How far a subscriber may be behind. Messages that wait for their subscriber's turn count for no client, so their sum has a
-    /// bound here. It lies above what clients may hold, so those that don't read can't reach it.
-    fn unread_max(&self) -> usize {
-        let of_clients = self.bytes_max.saturating_mul(4);
-        if self.unread.load(Ordering::Relaxed) > of_clients.saturating_add(UNREAD_BYTES_MAX) {
-            UNREAD_BYTES_SHORT
-        } else {
-            UNREAD_BYTES_MAX
+    /// If all messages hold too much, the subscribers of the oldest lose theirs. Who reads promptly has only new ones, however long.
+    fn make_room(&self, table: &Table) {
+        if self.unread.load(Ordering::Relaxed) > self.unread_bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
+            let oldest = table.position.saturating_sub(self.unread_bytes_max as u64);
+            let inboxes = table
+                .listeners
+                .iter()
+                .flat_map(BTreeMap::values)
+                .flat_map(BTreeMap::values);
+            inboxes.for_each(|inbox| inbox.lose_if_before(oldest));
         }
     }
 

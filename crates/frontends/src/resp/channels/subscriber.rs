@@ -16,28 +16,29 @@ use crate::resp::writer::Writer;
 pub(super) struct Content {
     channel: Box<[u8]>,
     text: Box<[u8]>,
+    /// Less for older ones.
+    position: u64,
+    /// What it holds, with its places in all inboxes.
+    bytes: usize,
     sum: Arc<AtomicUsize>,
 }
 
 impl Content {
-    pub fn new(channel: &[u8], text: &[u8], sum: &Arc<AtomicUsize>) -> Self {
-        let content = Self {
+    pub fn new(channel: &[u8], text: &[u8], position: u64, bytes: usize, sum: &Arc<AtomicUsize>) -> Self {
+        sum.fetch_add(bytes, Ordering::Relaxed);
+        Self {
             channel: channel.into(),
             text: text.into(),
+            position,
+            bytes,
             sum: Arc::clone(sum),
-        };
-        sum.fetch_add(content.weight(), Ordering::Relaxed);
-        content
-    }
-
-    fn weight(&self) -> usize {
-        MESSAGE_BYTES + self.channel.len() + self.text.len()
+        }
     }
 }
 
 impl Drop for Content {
     fn drop(&mut self) {
-        self.sum.fetch_sub(self.weight(), Ordering::Relaxed);
+        self.sum.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -51,8 +52,9 @@ pub(super) struct Message {
 }
 
 impl Message {
-    fn weight(&self) -> usize {
-        self.name.len() + self.content.weight()
+    /// What it counts for each of them.
+    pub fn weight(&self) -> usize {
+        MESSAGE_BYTES + self.name.len() + self.content.channel.len() + self.content.text.len()
     }
 }
 
@@ -69,6 +71,18 @@ struct Mail {
 }
 
 impl Mail {
+    /// The connection will be closed, so nobody will read what waits.
+    fn lose(&mut self) {
+        (self.messages, self.bytes, self.has_lost) = (VecDeque::new(), 0, true);
+        self.wake();
+    }
+
+    fn wake(&mut self) {
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
+    }
+
     /// Takes the first messages until they weigh so much.
     fn take(&mut self, bytes: usize) -> VecDeque<Arc<Message>> {
         let left = self.bytes.saturating_sub(bytes);
@@ -88,15 +102,28 @@ impl Mail {
 }
 
 impl Inbox {
-    pub fn put(&self, message: &Arc<Message>, unread_max: usize) {
+    /// Leaves a message, and says how many bytes wait now.
+    pub fn put(&self, message: &Arc<Message>) -> usize {
         let mut waiting = self.waiting();
-        waiting.has_lost |= waiting.bytes > unread_max;
-        if !waiting.has_lost {
+        if waiting.bytes > UNREAD_BYTES_MAX {
+            waiting.lose();
+        } else if !waiting.has_lost {
             waiting.bytes += message.weight();
             waiting.messages.push_back(Arc::clone(message));
+            waiting.wake();
         }
-        if let Some(waker) = waiting.waker.take() {
-            waker.wake();
+        waiting.bytes
+    }
+
+    /// Loses all messages if the first lies before this position.
+    pub fn lose_if_before(&self, position: u64) {
+        let mut waiting = self.waiting();
+        if waiting
+            .messages
+            .front()
+            .is_some_and(|first| first.content.position < position)
+        {
+            waiting.lose();
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use torc_redis::SHARD_CHANNEL_PREFIX;
 
 use crate::resp::call::{Call, Plan};
-use crate::resp::channels::{Kind, MESSAGE_BYTES, NAME_BYTES_MAX, Subscriber, VISIT_STEPS};
+use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, VISIT_STEPS};
 use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
 
@@ -98,10 +98,10 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "BUSY messages come faster than the node passes them on; send it again in a moment",
         ));
     }
-    let count = call.session.channels.deliver(&channel, call.args.at(2));
-    call.session.steps += call.session.channels.delivery_steps(count);
-    call.session.published_bytes += count * (MESSAGE_BYTES + channel.len() + call.args.at(2).len());
-    call.reply.integer(count as i64);
+    let delivered = call.session.channels.deliver(&channel, call.args.at(2));
+    call.session.steps += call.session.channels.delivery_steps(delivered.subscribers);
+    call.session.lead_bytes += delivered.lead_bytes;
+    call.reply.integer(delivered.subscribers as i64);
     Ok(Plan::Replied)
 }
 

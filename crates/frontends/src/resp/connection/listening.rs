@@ -16,15 +16,20 @@ impl Connection {
         self.session.subscriber.is_some()
     }
 
-    /// What the messages weigh that have come and are not written yet.
+    /// What the messages weigh that could be written now.
     #[must_use]
     pub fn message_bytes(&self) -> usize {
-        self.session.subscriber.as_ref().map_or(0, Subscriber::waiting_bytes)
+        let subscriber = self
+            .session
+            .subscriber
+            .as_ref()
+            .filter(|_| !self.is_closing && !self.backlog.is_in_transaction());
+        subscriber.map_or(0, Subscriber::waiting_bytes)
     }
 
-    /// What it has left for all subscribers of this node together since this was asked last.
-    pub fn take_published_bytes(&mut self) -> usize {
-        std::mem::take(&mut self.session.published_bytes)
+    /// What it has published for subscribers that were behind. The caller clears it when it waits for them.
+    pub fn lead_bytes(&mut self) -> &mut usize {
+        &mut self.session.lead_bytes
     }
 
     /// True if [`Self::take_messages`] has left some. They come before the replies to further commands.
@@ -33,15 +38,26 @@ impl Connection {
         self.has_more_messages
     }
 
-    /// Writes the first messages that have come; the next one calls `waker`. False if the client reads too slowly and must be closed.
+    /// Has the next message call `waker`. False if the client reads too slowly and must be closed.
+    #[must_use]
+    pub fn listen(&mut self, waker: &Waker) -> bool {
+        // Its last replies may take for ever, and no message will be written.
+        if self.is_closing {
+            self.session.subscriber = None;
+        }
+        let subscriber = self.session.subscriber.as_ref();
+        subscriber.is_none_or(|subscriber| subscriber.listen(waker, self.output.len()))
+    }
+
+    /// Does what [`Self::listen`] does, and writes the first messages that have come.
     #[must_use]
     pub fn take_messages(&mut self, waker: &Waker) -> bool {
         self.has_more_messages = false;
-        let Some(subscriber) = self.session.subscriber.as_ref().filter(|_| !self.is_closing) else {
-            return true;
-        };
-        let keeps_up = subscriber.listen(waker, self.output.len());
-        if keeps_up && !self.backlog.is_in_transaction() {
+        let keeps_up = self.listen(waker);
+        if let Some(subscriber) = &self.session.subscriber
+            && keeps_up
+            && !self.backlog.is_in_transaction()
+        {
             let (out, protocol) = (&mut self.output, self.session.protocol);
             let bytes = COPIED_BYTES_MAX.saturating_sub(out.len());
             self.has_more_messages = subscriber.write_messages(&mut Writer { out, protocol }, bytes);

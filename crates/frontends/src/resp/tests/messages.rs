@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::node::Client;
+use crate::resp::channels::{Kind, Subscriber};
 use crate::resp::{Channels, Connection};
 
-fn two_clients(bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
-    let channels = Arc::new(Channels::new(bytes_max));
+fn two_clients(in_flight_bytes_max: usize) -> (Arc<Channels>, [Client; 2]) {
+    let channels = Arc::new(Channels::new(in_flight_bytes_max));
     let clients = [1, 2].map(|id| {
         let mut client = Client::new();
         client.connection = Connection::among(Arc::clone(&channels), id, String::new());
@@ -65,7 +66,7 @@ fn no_message_lands_inside_the_reply_to_exec() {
 
 #[test]
 fn subscriptions_are_bounded_and_end_with_their_connection() {
-    let (_, [mut first, mut second]) = two_clients(1_000);
+    let (_, [mut first, mut second]) = two_clients(4_000);
     first.ask("SUBSCRIBE a");
     assert!(second.ask("SUBSCRIBE b c").starts_with("-BUSY "));
     second.story("PUBSUB CHANNELS => *1|$1|a");
@@ -145,19 +146,59 @@ fn messages_are_copied_as_the_subscriber_reads_them_and_count_while_it_does_not(
     assert_eq!(heard(&mut listener), "");
 }
 
-/// Subscribers wait for their turn with nothing in their output, so their messages count for no client.
+/// Messages that wait for their subscriber's turn, or for the end of its EXEC, count for no client. While they were too many, every
+/// subscriber was closed that fell 16 KiB behind, and those who held them stayed.
 #[test]
-fn the_messages_that_wait_for_all_subscribers_together_are_bounded() {
-    let (channels, [mut first, mut second]) = two_clients(1 << 20);
-    first.ask("SUBSCRIBE a");
-    second.ask("SUBSCRIBE b");
-    let publish = |channel: &[u8]| (0..20).for_each(|_| assert_eq!(channels.deliver(channel, &vec![0; 1 << 20]), 1));
-    publish(b"a");
-    publish(b"b");
-    assert!(first.connection.take_messages(Waker::noop()));
-    assert!(!second.connection.take_messages(Waker::noop()));
-    drop(second);
-    first.connection.output().clear();
-    channels.deliver(b"a", b"there is room again");
-    assert!(first.connection.take_messages(Waker::noop()));
+fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_closed() {
+    let (channels, [mut stuck, mut prompt]) = two_clients(1 << 20);
+    stuck.ask("HELLO 3\r\nSUBSCRIBE a\r\nMULTI\r\nSET k v");
+    stuck.give(b"EXEC\r\n");
+    prompt.ask("SUBSCRIBE b");
+    for (channel, count) in [(b"a", 10), (b"b", 30)] {
+        for _ in 0..count {
+            channels.deliver(channel, &vec![0; 1 << 20]);
+        }
+    }
+    assert!(prompt.connection.take_messages(Waker::noop()), "it has more, but newer");
+    assert!(!stuck.connection.take_messages(Waker::noop()));
+}
+
+/// A short message counted once, though it took a place in each of thousands of inboxes.
+#[test]
+fn the_places_of_a_message_in_all_inboxes_count() {
+    let channels = Arc::new(Channels::new(2 << 20));
+    let stuck = (0..1_000).map(|id| {
+        let mut subscriber = Subscriber::new(id, Arc::clone(&channels));
+        assert!(subscriber.add(Kind::Channel, b"c").is_ok());
+        subscriber
+    });
+    let stuck: Vec<_> = stuck.collect();
+    for _ in 0..5_200 {
+        channels.deliver(b"c", b"");
+    }
+    assert!(stuck.iter().all(|subscriber| !subscriber.listen(Waker::noop(), 0)));
+}
+
+/// It kept 32 MiB that nobody would read, until its turn came.
+#[test]
+fn a_subscriber_that_has_lost_a_message_holds_no_others() {
+    let (channels, [mut listener, _]) = two_clients(usize::MAX);
+    listener.ask("SUBSCRIBE c");
+    for _ in 0..33 {
+        channels.deliver(b"c", &vec![0; 1 << 20]);
+    }
+    assert_eq!(listener.connection.message_bytes(), 0);
+    assert!(!listener.connection.take_messages(Waker::noop()));
+}
+
+/// Behind a BLPOP without end, it collected messages that were never written.
+#[test]
+fn a_connection_that_only_waits_for_its_last_replies_has_no_subscriptions() {
+    for end in ["QUIT", "*x"] {
+        let (_, [mut listener, mut speaker]) = two_clients(usize::MAX);
+        listener.ask("HELLO 3\r\nSUBSCRIBE c");
+        listener.give(format!("SET k v\r\n{end}\r\n").as_bytes());
+        assert_eq!(heard(&mut listener), "");
+        speaker.story("PUBLISH c m => :0");
+    }
 }

@@ -20,7 +20,7 @@ pub use files::{connections_max, raise_files_limit};
 pub use patience::{Patience, ROUND};
 pub use room::{LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, Room, Share};
 pub use stream::Watched;
-pub use turns::{PIPELINE_OPERATIONS_MIN, Turns, operations_of_messages};
+pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
 use crate::config::LimitsConfig;
 
@@ -34,6 +34,8 @@ pub struct Clients {
     pub patience: Patience,
     /// What they have subscribed to.
     pub channels: Arc<Channels>,
+    /// By shard, the subscribers that are behind and wait for their turn.
+    pub behind: Box<[Turns]>,
     /// How many wait in a blocking command.
     pub blocked: AtomicU64,
     /// By this, Redis clients tell one start of a node from another.
@@ -73,7 +75,8 @@ impl Clients {
             max: AtomicUsize::new(max),
             room: Room::new(limits.in_flight_bytes_max.0 as usize),
             patience: Patience::new(limits),
-            channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize / 4)),
+            channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize)),
+            behind: (0..shards).map(|_| Turns::default()).collect(),
             blocked: AtomicU64::new(0),
             run_id: (0..5)
                 .map(|part| format!("{:08x}", RandomState::new().hash_one(part) as u32))
@@ -119,6 +122,15 @@ impl Clients {
         (first..self.open.len())
             .min_by_key(|&shard| self.open[shard].load(Ordering::Relaxed))
             .unwrap_or(0)
+    }
+
+    /// A publisher waits until the subscribers that are behind have had their turn.
+    pub async fn let_subscribers_pass(&self) {
+        // Those that it has just woken get in line first.
+        tokio::task::yield_now().await;
+        for line in &self.behind {
+            line.let_pass().await;
+        }
     }
 
     /// Keeps a Redis client in the list, under this name.

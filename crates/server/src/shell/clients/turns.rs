@@ -3,10 +3,14 @@
 //! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are answered at
 //! once don't count, and commands that a consistent bucket runs together count as one.
 //!
-//! Subscribers take turns too, in a line of their own, because one message wakes all of them at once.
+//! Subscribers take turns too, because one message wakes all of them at once. Those that are behind have a line of their own, so
+//! they hold up no others. Whoever publishes for them waits in that line too, or it would outrun them.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 use tokio::sync::Semaphore;
-use tokio::task::yield_now;
+use tokio::task::{JoinHandle, spawn_local, yield_now};
 
 /// A connection whose last read began so many operations waits for a turn before it is read again.
 pub const PIPELINE_OPERATIONS_MIN: usize = 4;
@@ -14,13 +18,21 @@ pub const PIPELINE_OPERATIONS_MIN: usize = 4;
 const OPERATIONS_MAX: usize = 128;
 /// Copying and writing so many bytes of messages counts as one operation.
 const OPERATION_BYTES: usize = 16 << 10;
+/// Writing so many bytes of messages costs little more than any reply.
+const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
+/// A publisher waits when it has left so many bytes for subscribers that are behind. In its turn, each of them takes many times that.
+pub const LEAD_BYTES_MAX: usize = 256 << 10;
 
-/// The operations that a subscriber counts for the messages that wait for it.
+/// The operations that a subscriber counts for the messages that wait for it. With none it needs no turn.
 pub fn operations_of_messages(bytes: usize) -> usize {
+    if bytes <= UNCOUNTED_BYTES_MAX {
+        return 0;
+    }
     bytes.div_ceil(OPERATION_BYTES).min(OPERATIONS_MAX)
 }
 
 /// Connections of one shard that wait, in the order in which they came.
+#[derive(Debug)]
 pub struct Turns(Semaphore);
 
 impl Default for Turns {
@@ -35,6 +47,38 @@ impl Turns {
         let _share = self.0.acquire_many(operations.min(OPERATIONS_MAX) as u32).await;
         // The runtime looks at the sockets before it goes on here.
         yield_now().await;
+    }
+
+    /// Waits until all who are in the line now have had their turn.
+    pub async fn let_pass(&self) {
+        if self.0.available_permits() < OPERATIONS_MAX {
+            self.turn(1).await;
+        }
+    }
+}
+
+/// A connection's wait in a line. That is a task of its own, so a connection that gets stuck holds up no other.
+#[derive(Default)]
+pub struct Wait(Option<JoinHandle<()>>);
+
+impl Wait {
+    /// Begins to wait, unless it has begun.
+    pub fn begin(&mut self, turn: impl Future<Output = ()> + 'static) {
+        self.0.get_or_insert_with(|| spawn_local(turn));
+    }
+
+    /// Ready if it does not wait, or no longer.
+    pub fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        if let Some(task) = &mut self.0 {
+            let _ = ready!(Pin::new(task).poll(context));
+            self.0 = None;
+        }
+        Poll::Ready(())
+    }
+
+    /// True if its turn is still to come.
+    pub fn is_in_line(&self) -> bool {
+        self.0.as_ref().is_some_and(|task| !task.is_finished())
     }
 }
 

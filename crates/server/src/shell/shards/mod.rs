@@ -69,6 +69,7 @@ impl Shards {
         let common = &shell.common;
         let first = Rc::new(Shard::new(
             Arc::clone(common),
+            0,
             Way::Here(Rc::clone(shell)),
             seeds.next_u64(),
         ));
@@ -87,7 +88,7 @@ impl Shards {
                     Ok(runtime) => {
                         // The first shard waits for this.
                         let _ = started.send(Ok(()));
-                        runtime.block_on(run(common, line, arrived, seed));
+                        runtime.block_on(run(common, number.into(), line, arrived, seed));
                     }
                     Err(error) => drop(started.send(Err(error))),
                 }
@@ -165,11 +166,17 @@ impl Shards {
 }
 
 /// What the thread of a shard does.
-async fn run(common: Arc<Common>, line: Arc<Line>, mut arrived: mpsc::UnboundedReceiver<Arrival>, seed: u64) {
+async fn run(
+    common: Arc<Common>,
+    number: usize,
+    line: Arc<Line>,
+    mut arrived: mpsc::UnboundedReceiver<Arrival>,
+    seed: u64,
+) {
     let near = Rc::new(Near::new(line, Arc::clone(&common)));
     tokio::task::spawn_local(Rc::clone(&near).hand_over());
     tokio::task::spawn_local(Rc::clone(&near).deliver());
-    let shard = Rc::new(Shard::new(Arc::clone(&common), Way::Across(near), seed));
+    let shard = Rc::new(Shard::new(Arc::clone(&common), number, Way::Across(near), seed));
     look_after(&shard);
     loop {
         let arrival = tokio::select! {

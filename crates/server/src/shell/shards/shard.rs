@@ -40,8 +40,10 @@ pub struct Shard {
     pub common: Arc<Common>,
     /// Its pipelines that wait for their turn.
     pub pipelines: Turns,
-    /// Its subscribers that do, and publishers behind them.
+    /// Its subscribers that do, and are not behind.
     pub deliveries: Turns,
+    /// Which of the node's shards it is.
+    pub number: usize,
     way: Way,
     /// The ring that it saw last, and what tells of the next one.
     ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
@@ -52,13 +54,14 @@ pub struct Shard {
 
 impl Shard {
     /// A shard without clients.
-    pub fn new(common: Arc<Common>, way: Way, seed: u64) -> Self {
+    pub fn new(common: Arc<Common>, number: usize, way: Way, seed: u64) -> Self {
         let rings = common.rings();
         Self {
             ring: RefCell::new((common.ring(), rings)),
             common,
             pipelines: Turns::default(),
             deliveries: Turns::default(),
+            number,
             way,
             random: RefCell::new(Random::new(seed)),
             clients: RefCell::default(),
