@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 
@@ -14,6 +15,8 @@ use crate::client::Client;
 /// Of the nodes in the order in which they join. The last ones leave first.
 pub const CAPACITIES: [u64; 9] = [4, 4, 1, 4, 4, 1, 4, 4, 1];
 const COPIED: &str = "torc_copied_bytes_total";
+/// Long enough for a p99 that says something.
+const REST: Duration = Duration::from_secs(15);
 
 /// What clients saw for a while.
 struct Phase {
@@ -27,8 +30,8 @@ struct Phase {
 struct Step {
     from: usize,
     to: usize,
-    before: Phase,
-    during: Phase,
+    /// Which phase it is. Those beside it are rests under the same load.
+    during: usize,
     copied: u64,
 }
 
@@ -37,6 +40,7 @@ pub struct Meter<'a> {
     cluster: &'a Cluster,
     writers: &'a mut [Writer],
     tally: &'a Mutex<Totals>,
+    phases: Vec<Phase>,
     steps: Vec<Step>,
     /// Of all copies together, when the nodes were weighed last.
     bytes: f64,
@@ -48,6 +52,7 @@ impl<'a> Meter<'a> {
             cluster,
             writers,
             tally,
+            phases: Vec::new(),
             steps: Vec::new(),
             bytes: 0.0,
         }
@@ -60,25 +65,35 @@ impl<'a> Meter<'a> {
         change: impl FnOnce() -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let cluster = self.cluster;
-        let (earlier, began_s) = (copied(cluster)?, cluster.seconds());
-        under_load(self.writers, |_| {}, rest)?;
-        let (from, rested_s) = (earlier.len(), cluster.seconds());
-        let before = Phase::take(&format!("{from} nodes at rest"), rested_s - began_s, self.tally);
-        under_load(self.writers, |_| {}, || change().and_then(|()| cluster.await_rest()))?;
+        let earlier = copied(cluster)?;
+        self.measure(rest)?;
+        self.measure(|| change().and_then(|()| cluster.await_rest()))?;
         let to = cluster.members().len();
-        let during = Phase::take(
-            &format!("{from} to {to} nodes"),
-            cluster.seconds() - rested_s,
-            self.tally,
-        );
-        let copied = copied(cluster)?.iter().sum::<u64>() - earlier.iter().take(to).sum::<u64>();
         self.steps.push(Step {
-            from,
+            from: earlier.len(),
             to,
-            before,
-            during,
-            copied,
+            during: self.phases.len() - 1,
+            copied: copied(cluster)?.iter().sum::<u64>() - earlier.iter().take(to).sum::<u64>(),
         });
+        Ok(())
+    }
+
+    /// Clients work while nothing changes. It ends a row of steps under the same load.
+    pub fn rest(&mut self) -> anyhow::Result<()> {
+        self.measure(rest)
+    }
+
+    fn measure(&mut self, task: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
+        let (from, began_s, began) = (self.cluster.members().len(), self.cluster.seconds(), ticks()?);
+        under_load(self.writers, |_| {}, task)?;
+        let (to, seconds, ended) = (self.cluster.members().len(), self.cluster.seconds() - began_s, ticks()?);
+        let name = match from == to {
+            true => format!("{from} nodes at rest"),
+            false => format!("{from} to {to} nodes"),
+        };
+        let stolen = 100 * (ended.stolen - began.stolen) / (ended.all - began.all).max(1);
+        let name = format!("{name}: {seconds:.1} s, {stolen} % stolen");
+        self.phases.push(Phase::take(&name, self.tally));
         Ok(())
     }
 
@@ -103,24 +118,48 @@ impl<'a> Meter<'a> {
         for Step {
             from,
             to,
-            before,
             during,
             copied,
         } in &self.steps
         {
             let gained: f64 = (0..*to).map(|at| (share(at, *to) - share(at, *from)).max(0.0)).sum();
-            let (slower, more) = (during.p99_ms / before.p99_ms, *copied as f64 / (gained * self.bytes));
-            println!("{from} to {to}: p99 is {slower:.2} times that at rest before (goal: at most 2)");
+            let more = *copied as f64 / (gained * self.bytes);
+            let [before, after] =
+                [during - 1, during + 1].map(|rest| self.phases[*during].p99_ms / self.phases[rest].p99_ms);
+            println!(
+                "{from} to {to}: p99 is {before:.2} times that at rest before, {after:.2} times that after (goal: at most 2)"
+            );
             println!("{from} to {to}: {copied} bytes moved, {more:.2} times the least (goal: at most 1.1)");
         }
         all_at_once(self.writers, Writer::check_everything);
-        let mut phases = self.steps.iter().flat_map(|step| [&step.before, &step.during]);
-        let is_clean = phases.all(|phase| phase.failed + phase.broken == 0);
+        let is_clean = self.phases.iter().all(|phase| phase.failed + phase.broken == 0);
         let is_all_there = self.tally.lock().expect("no holder panics").broken_count == 0;
         ensure!(is_clean && is_all_there, "requests failed, or promises were broken");
         println!("no request has failed, and no promise was broken");
         Ok(())
     }
+}
+
+/// A task that only waits.
+pub fn rest() -> anyhow::Result<()> {
+    std::thread::sleep(REST);
+    Ok(())
+}
+
+/// The time of all processors since the machine started.
+struct Ticks {
+    all: u64,
+    /// What the host of a virtual machine gave to others. Requests wait meanwhile, whatever the nodes do.
+    stolen: u64,
+}
+
+fn ticks() -> anyhow::Result<Ticks> {
+    let stat = std::fs::read_to_string("/proc/stat")?;
+    let ticks: Vec<u64> = stat.split_whitespace().skip(1).take(8).flat_map(str::parse).collect();
+    Ok(Ticks {
+        all: ticks.iter().sum(),
+        stolen: *ticks.get(7).context("/proc/stat has no stolen time")?,
+    })
 }
 
 /// What a node is to hold of all bytes, among so many nodes. Each of three holds a whole copy.
@@ -134,7 +173,7 @@ fn share(at: usize, count: usize) -> f64 {
 
 impl Phase {
     /// Empties the tally, and prints it.
-    fn take(name: &str, seconds: f64, tally: &Mutex<Totals>) -> Self {
+    fn take(name: &str, tally: &Mutex<Totals>) -> Self {
         let mut tally = std::mem::take(&mut *tally.lock().expect("no holder panics"));
         tally.times_us.sort_unstable();
         let count = tally.times_us.len();
@@ -142,7 +181,7 @@ impl Phase {
             let us = tally.times_us.get(count.saturating_sub(1) * percent / 100);
             f64::from(us.copied().unwrap_or(0)) / 1_000.0
         });
-        println!("{name}: {seconds:.1} s, {count} requests; p50 {p50_ms:.1}, p99 {p99_ms:.1}, slowest {most_ms:.0} ms");
+        println!("{name}, {count} requests; p50 {p50_ms:.1}, p99 {p99_ms:.1}, slowest {most_ms:.0} ms");
         for (kind, count) in &tally.errors {
             println!("  {count:>7} {kind}");
         }

@@ -37,6 +37,7 @@ pub fn run(cluster: &Cluster, mut meter: Meter, program: &Path, dir: &Path) -> a
     while cluster.members().len() > NODES_MIN {
         meter.step(|| patiently(REST_TIME_MAX, || find_leavers(cluster)), || Ok(()))?;
     }
+    meter.rest()?;
     meter.weigh()?;
     meter.finish()
 }
@@ -73,7 +74,7 @@ fn grow(cluster: &Cluster, meter: &mut Meter, order: &Path) -> anyhow::Result<()
             || cluster.add(&CAPACITIES[count..ordered()?]).map(drop),
         )?;
     }
-    Ok(())
+    meter.rest()
 }
 
 fn find_leavers(cluster: &Cluster) -> anyhow::Result<()> {
