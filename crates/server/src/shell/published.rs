@@ -2,7 +2,8 @@
 //! and the node's thread must go on. So what exceeds a turn's work waits here, in order. A message that has waited for too
 //! much matching is not matched itself, so that subscribers of its channel need not wait for patterns without end.
 //!
-//! Messages also wait here while subscribers catch up, as a client does that publishes much.
+//! Messages also wait here while subscribers catch up, as a client does that publishes much. But nothing slows their sources
+//! down. So a crowded queue goes on without that wait: subscribers that can't keep up are closed, and the others lose nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -35,9 +36,12 @@ pub struct Published {
     matched: Cell<u64>,
     /// Messages that not all patterns were tried on.
     unmatched: Cell<u64>,
+    /// Messages that found no room.
+    dropped: Cell<u64>,
     waiting: RefCell<VecDeque<Waiting>>,
     waiting_bytes: Cell<usize>,
     wake: Notify,
+    crowded: Notify,
 }
 
 struct Waiting {
@@ -56,9 +60,11 @@ impl Published {
             lead_bytes: Cell::new(0),
             matched: Cell::new(0),
             unmatched: Cell::new(0),
+            dropped: Cell::new(0),
             waiting: RefCell::default(),
             waiting_bytes: Cell::new(0),
             wake: Notify::new(),
+            crowded: Notify::new(),
         }
     }
 
@@ -80,6 +86,17 @@ impl Published {
                 since: self.matched.get(),
             });
             self.wake.notify_one();
+            if self.is_crowded() {
+                self.crowded.notify_waiters();
+            }
+        } else {
+            self.dropped.update(|before| before + 1);
+            if self.dropped.get().is_power_of_two() {
+                tracing::warn!(
+                    so_far = self.dropped.get(),
+                    "subscribers miss messages, because 64 MiB wait to be delivered; publish less, or use fewer patterns"
+                );
+            }
         }
     }
 
@@ -88,11 +105,13 @@ impl Published {
         loop {
             self.wake.notified().await;
             while self.waiting_bytes.get() > 0 {
-                if self.lead_bytes.get() < LEAD_BYTES_MAX {
-                    tokio::task::yield_now().await;
+                if self.is_ahead() {
+                    tokio::select! {
+                        () = self.clients.let_subscribers_pass() => self.lead_bytes.set(0),
+                        () = self.crowded.notified() => {}
+                    }
                 } else {
-                    self.clients.let_subscribers_pass().await;
-                    self.lead_bytes.set(0);
+                    tokio::task::yield_now().await;
                 }
                 self.turn();
             }
@@ -100,7 +119,16 @@ impl Published {
     }
 
     fn may_deliver(&self) -> bool {
-        self.steps.get() < TURN_STEPS_MAX && self.lead_bytes.get() < LEAD_BYTES_MAX
+        self.steps.get() < TURN_STEPS_MAX && !self.is_ahead()
+    }
+
+    /// True if subscribers are to have their turn first.
+    fn is_ahead(&self) -> bool {
+        self.lead_bytes.get() >= LEAD_BYTES_MAX && !self.is_crowded()
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.waiting_bytes.get() > WAITING_BYTES_MAX / 2
     }
 
     fn turn(&self) {
@@ -134,5 +162,35 @@ impl Published {
         self.matched.update(|before| before + matched as u64);
         self.steps
             .update(|before| before + matched + DELIVERY_STEPS * (1 + delivered.subscribers));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::runtime::LocalRuntime;
+    use tokio::task::{spawn_local, yield_now};
+
+    use super::*;
+    use crate::config::LimitsConfig;
+
+    /// Scripts went on publishing while their messages waited for a long line of subscribers. Then messages of all channels were dropped.
+    #[test]
+    fn no_message_is_dropped_because_subscribers_are_behind() {
+        LocalRuntime::new().expect("starts").block_on(async {
+            let clients = Arc::new(Clients::new(1, 1, &LimitsConfig::default()));
+            for _ in 0..1_000 {
+                let clients = Arc::clone(&clients);
+                spawn_local(async move { clients.behind[0].turn(usize::MAX).await });
+            }
+            let published = Rc::new(Published::new(clients));
+            published.lead_bytes.set(LEAD_BYTES_MAX);
+            spawn_local(Rc::clone(&published).go_on());
+            let message = Bytes::from(vec![0; 1 << 20]);
+            for _ in 0..100 {
+                published.put(&"channel".into(), &message);
+                yield_now().await;
+            }
+            assert_eq!(published.dropped.get(), 0);
+        });
     }
 }
