@@ -1,8 +1,8 @@
-//! A node that leaves closes its clients' ports just before it is removed. Afterwards it has no links, and requests in flight
+//! When a node takes clients. One that leaves closes its clients' ports just before it is removed. Afterwards it has no links, and requests in flight
 //! would fail or stay in doubt. If the removal does not come, the ports open again.
 
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 use tokio::time::{sleep, timeout};
@@ -10,7 +10,7 @@ use torc_core::cluster::Member;
 
 use super::common::Stage;
 use super::shards::{Protocol, Shards};
-use super::{Shell, bind};
+use super::{Shell, answers, bind};
 use crate::config::{HTTP_PORT, RESP_PORT};
 
 /// How often a leaver looks whether it is about to be removed. The steward gives it a second.
@@ -18,9 +18,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is ready, but no longer than this.
+const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
+const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Accepts clients, except while this node is about to be removed.
 pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut http: TcpListener, mut redis: TcpListener) {
+    let until = Instant::now() + FIRST_WAIT_MAX;
+    while answers::readiness(&shell).is_err() && Instant::now() < until {
+        sleep(FIRST_LOOK_EVERY).await;
+    }
     loop {
         tokio::select! {
             () = Rc::clone(&shards).accept(http, Protocol::Http) => {}

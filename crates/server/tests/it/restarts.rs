@@ -2,7 +2,7 @@
 //! if each node is ready before the next one stops.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::harness::{Cluster, Node, Reply, Resp, eventually};
 
@@ -168,4 +168,22 @@ fn first_writes(address: &str, key: &str) -> Vec<String> {
         written >= 20
     });
     in_doubt
+}
+
+/// A node served clients before it had called its peers. It told the first of them that not enough nodes were there.
+#[test]
+fn the_first_client_of_a_restarted_node_is_served() {
+    let mut cluster = Cluster::with_quick_syncs();
+    // A busy machine may make any start too slow.
+    let served = (0..6).filter(|_| {
+        cluster[0].stop();
+        cluster[0].start();
+        let (address, until) = (cluster[0].resp_address(), Instant::now() + Duration::from_secs(20));
+        let mut tries = std::iter::repeat_with(|| Resp::connect(&address)).take_while(|_| Instant::now() < until);
+        let mut client = tries.find_map(Result::ok).expect("it listens");
+        let reply = client.call("GET k");
+        cluster[0].await_ready();
+        reply == Reply::Nil
+    });
+    assert!(served.take(3).count() == 3);
 }
