@@ -167,3 +167,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees partitions that can't move"
           action: "Run torc cluster status: its BLOCKED lines name the nodes, and say what to do."
+      - alert: TorcOrdersFail
+        expr: increase(torc_scaling_orders_total{outcome="failed"}[5m]) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The autoscaler's executor fails at {{ $labels.instance }}"
+          action: "Run torc status at that node: scaling.failure says why."
