@@ -17,7 +17,7 @@ use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
 use crate::watch::room_for_merges;
 
-/// Flushes and merges get a third of the processor time of other threads. With less they would fall behind and hold up commits.
+/// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.
 const NICENESS: i32 = 5;
 /// How long after a failure it is tried again.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
@@ -150,7 +150,7 @@ fn find_damage(shared: &Shared) -> bool {
 }
 
 /// Gives way to those that serve clients when there are too few processors.
-fn give_way() {
+pub(crate) fn give_way() {
     // On Linux this concerns the calling thread alone.
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }

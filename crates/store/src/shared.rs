@@ -22,8 +22,10 @@ pub(crate) struct Shared {
     pub tables: Tables,
     /// Where records are read that wait for the disk.
     pub loaders: Readers,
-    /// Where long reads go: one after the other.
+    /// Where the long reads of requests go: one after the other.
     pub reader: Readers,
+    /// Where those of background work go. No request waits behind them, and their thread gives way.
+    pub background: Readers,
     pub scrubber: Mutex<Scrubber>,
     pub pace: ReadPace,
     pub completions: Arc<dyn Completions>,
@@ -47,6 +49,7 @@ impl Shared {
             tables,
             loaders: Readers::default(),
             reader: Readers::default(),
+            background: Readers::default(),
             scrubber: Mutex::default(),
             pace: ReadPace::default(),
             completions,

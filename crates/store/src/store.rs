@@ -133,6 +133,10 @@ impl Store {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
         self.spawn("torc-reader", |shared| shared.reader.run(shared))?;
+        self.spawn("torc-background", |shared| {
+            flusher::give_way();
+            shared.background.run(shared);
+        })?;
         self.writer = Some(Builder::new().name("torc-writer".into()).spawn(|| writer.run())?);
         Ok(())
     }
@@ -192,7 +196,7 @@ impl Store {
                 None
             }
             StoreOp::Scrub { from, bytes_max } => {
-                self.shared.reader.push(token, move |shared| {
+                self.shared.background.push(token, move |shared| {
                     let part = lock(&shared.scrubber).part(&shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
@@ -201,7 +205,7 @@ impl Store {
             StoreOp::Discard(spoiled) => {
                 self.discards.push(token);
                 let discard = move |shared: &Shared| shared.tables.discard(&spoiled).map(|()| StoreReply::Done);
-                self.shared.reader.push(token, discard);
+                self.shared.background.push(token, discard);
                 None
             }
         }
@@ -323,7 +327,9 @@ impl Store {
         }
         let scan = Scan::new(range, records_max as usize, &self.shared);
         let read = move |_: &Shared| scan.page(bytes_max).map(StoreReply::Page);
-        self.shared.reader.push(token, read);
+        let Shared { background, reader, .. } = &*self.shared;
+        let readers = if may_wait { background } else { reader };
+        readers.push(token, read);
         None
     }
 
@@ -364,6 +370,7 @@ impl Store {
         self.shared.queue.close();
         self.shared.loaders.close();
         self.shared.reader.close();
+        self.shared.background.close();
         self.shared.tables.stop();
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));

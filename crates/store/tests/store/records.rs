@@ -39,6 +39,18 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
     }
 }
 
+/// One thread read for both. So a client's listing waited behind the pages of moves, trees and the scrub.
+#[test]
+fn a_request_does_not_wait_behind_the_scans_of_background_work() {
+    let mut tested = Dir::new().open();
+    tested.fill(0..2_000, |_| b"v".to_vec());
+    tested = tested.stop().flush().open();
+    let page = |may_wait| scan(all_of(BUCKET), 2_000, usize::MAX, may_wait);
+    let background: Vec<_> = (0..300).map(|_| tested.submit(page(true))).collect();
+    assert_eq!(tested.page(page(false)).records.len(), 2_000);
+    assert!(!tested.answered.contains_key(&background[299]));
+}
+
 /// The node's thread stood still while it copied a hundred thousand removed names.
 #[test]
 fn a_scan_of_many_removed_names_comes_forward_page_by_page() {
