@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::causality::codec::record_hash;
 use crate::id::{Place, Token};
 use crate::key::RecordKey;
-use crate::limits::SHORT_PAGE;
+use crate::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::mutants::{Mutant, active};
 use crate::reaping::Copies;
 use crate::site::Site;
@@ -25,8 +25,6 @@ const PAGE_RECORDS_MAX: u32 = 250;
 const PAGE_BYTES_MAX: usize = 1 << 20;
 /// How soon to look whether a page is removed, in milliseconds. Clients have the node's thread meanwhile.
 const AGAIN_MS: u64 = 4;
-/// Beside clients, pages are so many microseconds apart.
-const GAP_US: u64 = 8_000;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 
@@ -91,7 +89,7 @@ impl Leftovers {
         }
         // A node with old records serves nobody until they are gone. A partition that it has left can wait.
         let (records_max, bytes_max) = if site.traffic.has_clients && !site.is_unsettled {
-            self.due = site.background.transfers.after_gap(GAP_US, site.now.time);
+            self.due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
             SHORT_PAGE
         } else {
             (PAGE_RECORDS_MAX, PAGE_BYTES_MAX)

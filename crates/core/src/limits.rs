@@ -131,8 +131,10 @@ pub const FRAME_BYTES_MAX: usize = 32 << 20;
 pub const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
-/// Records and payload bytes of a page that is copied or cleared out beside clients. It takes about as long as a request.
+/// Records and payload bytes of a page that is copied, counted or cleared out beside clients. It takes about as long as a request.
 pub const SHORT_PAGE: (u32, usize) = (64, 24 << 10);
+/// Such pages are counted or cleared out so many microseconds apart.
+pub const SHORT_GAP_US: u64 = 8_000;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
 pub const PULLS_MAX: usize = 4;
 /// The same for a rebuild. The node counts for no read meanwhile, and even an empty partition takes a round trip.

@@ -17,7 +17,7 @@ use crate::time::Time;
 /// Steps that become ready within so many milliseconds share an entry of the group's log.
 const GATHER_MS: u64 = 100;
 /// Each entry costs every node two syncs and a new ring. So beside clients, nodes propose when their wall clocks show a multiple of
-/// so many milliseconds, and their entries share that work. Clocks that differ only cost the sharing.
+/// so many milliseconds, and the leader makes one entry of that. Clocks that differ only cost the sharing.
 pub const BEAT_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;

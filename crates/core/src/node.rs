@@ -177,7 +177,7 @@ impl Node {
                 self.site.background.change(work, change);
                 self.timed_at = Time(0);
             }
-            Input::Propose(command) => self.group.propose(&command, &mut self.site),
+            Input::Propose(command) => self.group.propose(*command, &mut self.site),
             Input::Leave => self.on_leave(),
             Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
@@ -410,7 +410,7 @@ impl Node {
                 self.mend();
             }
             while let Some(command) = self.consistent.proposals.pop() {
-                self.group.propose(&command, &mut self.site);
+                self.group.propose(command, &mut self.site);
             }
             for spoiled in std::mem::take(&mut self.site.spoiled) {
                 self.give_up(spoiled);

@@ -4,14 +4,14 @@
 
 use std::fmt;
 
-use bytes::Bytes;
-
+use crate::cluster::gathering::Gathering;
 pub use crate::cluster::ledger::CLUSTER_GROUP;
 use crate::cluster::ledger::Ledger;
 use crate::cluster::rescue::era_of;
 use crate::cluster::talk::ClusterTalk;
 use crate::cluster::{Cluster, Command, NoRescue, Page};
 use crate::id::{NodeId, Token};
+use crate::limits::FRAME_BYTES_MAX;
 use crate::liveness::Liveness;
 use crate::message::Message;
 use crate::mutants::{Mutant, active};
@@ -27,6 +27,8 @@ const ASK_MS: u64 = 1_000;
 const ASK_AGAIN_MS: u64 = 20;
 /// A node tells so many peers at once that it has a new ring. Each of them does the same.
 const TOLD_MAX: usize = 16;
+/// A longer proposal of a peer is dropped. Its entry might fit into no frame, and nothing could be decided after it.
+const PROPOSAL_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
 /// A voter that is dead for this long is replaced, in milliseconds: most nodes are back before.
 const AWAY_MS: u64 = 600_000;
 /// A group may be rescued when no leader was heard of for so long, in milliseconds: several elections.
@@ -39,6 +41,7 @@ pub struct Group {
     ledger: Ledger,
     /// A log that replaces the ledger once it is on the disk. Until then the ledger does nothing.
     next: Option<(Token, GroupLog)>,
+    gathering: Gathering,
     ask_at: Time,
     /// After which entry this node asked for news last, and when.
     asked: (u64, Time),
@@ -82,6 +85,7 @@ impl Group {
             ledger,
             random,
             next: None,
+            gathering: Gathering::default(),
             ask_at: now,
             asked: (0, now),
             led_at: now,
@@ -135,7 +139,7 @@ impl Group {
         match self.next {
             Some(_) => Time::NEVER,
             None if !self.is_confirmed => self.ask_at,
-            None => self.ask_at.min(self.ledger.raft().deadline()),
+            None => self.ask_at.min(self.ledger.raft().deadline()).min(self.gathering.due()),
         }
     }
 
@@ -147,6 +151,9 @@ impl Group {
         }
         if self.is_confirmed {
             self.act(site, |raft, now, out| raft.on_time(now, out));
+        }
+        if let Some(steps) = self.gathering.take_due(now) {
+            self.write(&steps, site);
         }
         if self.leader().is_some() {
             self.led_at = now;
@@ -225,7 +232,15 @@ impl Group {
                 }
             }
             // A disk that has not been recognised may be an old one, and hold less than its node believes.
-            ClusterTalk::Propose(command) if site.peers.is_introduced(from) => self.write(command, site),
+            ClusterTalk::Propose(command) if site.peers.is_introduced(from) => {
+                // Other voters pass nothing on: the sender has asked them all.
+                if self.is_leading()
+                    && command.len() <= PROPOSAL_BYTES_MAX
+                    && let Some(command) = Command::from_bytes(&command)
+                {
+                    self.propose(command, site);
+                }
+            }
             ClusterTalk::Level { is_led } => {
                 self.is_confirmed = true;
                 if is_led {
@@ -270,22 +285,26 @@ impl Group {
     }
 
     /// Wants a command to be written, here or by whoever leads. It may get lost, and may be proposed again.
-    pub fn propose(&mut self, command: &Command, site: &mut Site) {
-        let command = command.to_bytes();
-        if self.is_leading() {
-            return self.write(command, site);
+    pub fn propose(&mut self, command: Command, site: &mut Site) {
+        if !self.is_leading() {
+            let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();
+            if !voters.is_empty() {
+                site.send(&voters, Message::Cluster(ClusterTalk::Propose(command.to_bytes())));
+            }
+            return;
         }
-        let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();
-        if !voters.is_empty() {
-            site.send(&voters, Message::Cluster(ClusterTalk::Propose(command)));
+        let entry = match command {
+            Command::Steps(steps) => self.gathering.add(steps, site.now.time),
+            other => Some(other),
+        };
+        if let Some(entry) = entry {
+            self.write(&entry, site);
         }
     }
 
-    /// Writes a command if this node leads, can read it, and is not busy.
-    fn write(&mut self, command: Bytes, site: &mut Site) {
-        if self.is_leading() && Command::from_bytes(&command).is_some() {
-            let _ = self.ledger.act(site, |raft, _, out| raft.propose(command, out));
-        }
+    /// Writes a command if this node still leads, and is not busy.
+    fn write(&mut self, command: &Command, site: &mut Site) {
+        self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
     /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new seat.

@@ -9,6 +9,7 @@ mod codec;
 mod command;
 mod course;
 mod founding;
+mod gathering;
 pub mod group;
 mod ledger;
 mod members;

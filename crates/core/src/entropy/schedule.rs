@@ -13,6 +13,7 @@ use crate::entropy::exchange::{Answered, Exchange};
 use crate::entropy::talk::{EntropyTalk, Level, TreeSet};
 use crate::entropy::trees::TreeId;
 use crate::id::{BucketId, NodeId, OpId, PartitionId, Token};
+use crate::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::random::Random;
 use crate::site::Site;
 use crate::storage::{ScanPage, StoreError, StoreOp, StoreReply};
@@ -169,11 +170,21 @@ impl Entropy {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
+        // A taker counts a partition as gently as it copies it. Other counts go at full pace, or the one after a crash would take days.
+        let touched = site.places.partitions().touched(&range);
+        let change = touched.and_then(|(first, _)| site.places.part((first, range.bucket))?.change);
+        let is_taker = change.is_some_and(|change| change.takes == Some(site.id));
+        let (records_max, bytes_max) = if is_taker && site.traffic.has_clients {
+            self.count_due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
+            SHORT_PAGE
+        } else {
+            (LISTED_RECORDS_MAX, LISTED_BYTES_MAX)
+        };
         let token = site.ask_store(StoreOp::Scan {
             range,
             class: group.class,
-            records_max: LISTED_RECORDS_MAX,
-            bytes_max: LISTED_BYTES_MAX,
+            records_max,
+            bytes_max,
             may_wait: true,
         });
         self.counting = Some(token);
@@ -379,7 +390,7 @@ impl Entropy {
         let bytes: usize = page.records.iter().map(|entry| entry.1.weight()).sum();
         site.stats.entropy_records_counted += page.records.len() as u64;
         let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
-        self.count_due = Time(site.now.time.0.saturating_add(pause_us));
+        self.count_due = self.count_due.max(Time(site.now.time.0.saturating_add(pause_us)));
         site.trees.on_page(Some(&page));
     }
 

@@ -193,7 +193,7 @@ impl Node {
             }
         }
         if self.hand_over(&mut steps) && self.moves.proposes(&steps, self.site.now.time) {
-            self.group.propose(&Command::Steps(steps), &mut self.site);
+            self.group.propose(Command::Steps(steps), &mut self.site);
         }
     }
 

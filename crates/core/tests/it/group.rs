@@ -1,8 +1,9 @@
 //! The cluster group inside nodes: who votes, how news spread, and that no data wait for it.
 
-use torc_core::cluster::{Command, Member, NoRescue, Page};
+use torc_core::cluster::{Command, Member, NoRescue, Page, PartId, PlacementId, Step};
 use torc_core::effect::Input;
-use torc_core::id::NodeId;
+use torc_core::id::{NodeId, PartitionId};
+use torc_core::limits::FRAME_BYTES_MAX;
 use torc_core::storage::BootState;
 
 use crate::cluster::{Cluster, DEFAULT};
@@ -47,6 +48,24 @@ fn what_any_node_proposes_all_come_to_know() {
         let mut known = cluster.nodes.values().map(|node| node.group().cluster());
         let first = known.next().expect("a node");
         assert!(known.all(|other| other == first), "{count} nodes");
+    }
+}
+
+#[test]
+fn a_proposal_that_nearly_fills_a_frame_becomes_no_entry() {
+    let mut cluster = founded(3);
+    let follower = cluster.nodes.values().find(|node| !node.group().is_leading());
+    let follower = follower.expect("two of three").id();
+    let (placement, partition) = (PlacementId(1), PartitionId(0));
+    let steps = |count| Command::Steps(vec![(PartId { placement, partition }, u64::MAX, Step::Switch); count]);
+    let step_bytes = steps(2).to_bytes().len() - steps(1).to_bytes().len();
+    for (count, entries) in [(1, 1), (FRAME_BYTES_MAX / step_bytes - 10, 0)] {
+        let last = |cluster: &Cluster| cluster.nodes[&follower].group().page().start.at.index;
+        cluster.run_for_ms(2_000);
+        let before = last(&cluster);
+        cluster.step(follower, Input::Propose(Box::new(steps(count))));
+        cluster.run_for_ms(2_000);
+        assert_eq!(last(&cluster) - before, entries);
     }
 }
 

@@ -374,8 +374,9 @@ fn beside_clients_pages_are_short_and_steps_keep_the_beat() {
             cluster.begin(node, get(DEFAULT, "none", STRICT));
         }
         cluster.run_in_steps(1, 2);
+        let counted = cluster.nodes[&takes].stats().entropy_records_counted as usize;
         (
-            [gives, takes].map(|node| held(cluster, node)),
+            [held(cluster, gives), held(cluster, takes), counted],
             cluster.ring().epoch().number,
         )
     };
@@ -383,13 +384,38 @@ fn beside_clients_pages_are_short_and_steps_keep_the_beat() {
     cluster.decide(goal(&[takes, a, b]));
     let mut before = pass(&mut cluster);
     for _ in 0..2_000 {
-        let (held, ring) = pass(&mut cluster);
+        let (records, ring) = pass(&mut cluster);
         assert!(
-            (0..2).all(|at| held[at].abs_diff(before.0[at]) <= 64),
-            "{before:?}, then {held:?}"
+            (0..3).all(|at| records[at].abs_diff(before.0[at]) <= 64),
+            "{before:?}, then {records:?}"
         );
         assert!(ring == before.1 || cluster.now.wall.0 % 500 < 20, "{:?}", cluster.now);
-        before = (held, ring);
+        before = (records, ring);
     }
-    assert_eq!(before.0, [0, 1_000]);
+    assert!(matches!(before.0, [0, 1_000, (1_000..)]), "{before:?}");
+}
+
+/// Each node's steps were an entry of their own. Every node then synced, and built a ring, several times a beat.
+#[test]
+fn the_steps_of_all_nodes_share_one_entry_a_beat() {
+    let mut cluster = Cluster::with_partitions(3, 16);
+    (0..3).for_each(|_| _ = cluster.join());
+    let pass = |cluster: &mut Cluster| {
+        for node in cluster.names.clone() {
+            cluster.begin(node, get(DEFAULT, "none", STRICT));
+        }
+        cluster.run_in_steps(1, 10);
+    };
+    (0..600).for_each(|_| pass(&mut cluster));
+    assert!(cluster.plan());
+    let (began, first) = (cluster.now.time, cluster.ring().epoch().number);
+    while !cluster.ring().cluster().is_at_rest() {
+        assert!(began.ms_until(cluster.now.time) < 20_000, "it does not come to rest");
+        pass(&mut cluster);
+    }
+    let (entries, beats) = (
+        cluster.ring().epoch().number - first,
+        began.ms_until(cluster.now.time) / 500 + 1,
+    );
+    assert!((4..=beats).contains(&entries), "{entries} entries in {beats} beats");
 }
