@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Load, Reply, Settings, done, err, eventually, torc_with};
+use crate::harness::{Cluster, Load, Node, Reply, Settings, done, err, eventually, torc_with};
 
 const SOON: Duration = Duration::from_secs(60);
 /// Commands go to the second node: the first one leads the group, and stories take it away.
@@ -385,4 +385,36 @@ fn a_giver_whose_store_has_failed_is_to_be_stopped_and_replaced() {
     cluster[3].faults(r#"{"fsync":"fail"}"#);
     run(&cluster, "cluster leave n4 --yes --no-wait");
     await_status(&cluster, "stop it, then replace it");
+}
+
+#[test]
+fn a_data_centre_of_two_is_lost_with_its_disks_and_comes_back_empty() {
+    let mut cluster = Cluster::configure(&Settings {
+        nodes: 5,
+        top: "partitions = 16",
+        ..Settings::default()
+    });
+    for (at, node) in cluster.nodes.iter().enumerate() {
+        let (dc, rest) = (
+            if at < 3 { "east" } else { "west" },
+            std::fs::read_to_string(&node.config),
+        );
+        std::fs::write(&node.config, format!("dc = '{dc}'\n{}", rest.expect("readable"))).expect("writable");
+    }
+    cluster.start_all();
+    cluster.make_bucket("wide", r#"{"n":5,"r":3,"w":3}"#);
+    wait(&cluster);
+    let load = Load::start("wide", [&cluster[0], &cluster[1]]);
+    for node in &mut cluster.nodes[3..] {
+        node.kill();
+        std::fs::remove_dir_all(&node.dir).expect("its directory");
+    }
+    load.await_writes(200);
+    let written = load.finish();
+    cluster.nodes[3..].iter_mut().for_each(Node::start);
+    cluster.await_ready();
+    wait(&cluster);
+    // The data centre that was lost must now answer for everything by itself.
+    cluster.nodes[..3].iter_mut().for_each(Node::kill);
+    written.check(&cluster[4], "r=local_quorum");
 }

@@ -8,30 +8,39 @@ use crate::harness::{Cluster, Node, Reply, Resp, eventually};
 
 const CLIENTS: usize = 4;
 
-/// Writes keys of its own, at whatever node takes them.
-struct Writer<'a> {
+/// Writes and reads keys of its own, at whatever node answers.
+struct Client<'a> {
     addresses: &'a [String],
     at: usize,
     connection: Option<Resp>,
 }
 
-impl Writer<'_> {
+impl Client<'_> {
+    /// Writes a key and reads it.
+    fn write_and_read(&mut self, key: &str) -> Result<(), Vec<String>> {
+        self.call(&[b"SET", key.as_bytes(), b"v"])?;
+        match self.call(&[b"GET", key.as_bytes()])? {
+            reply if reply == Reply::bulk("v") => Ok(()),
+            reply => Err(vec![format!("{key} is {reply:?}")]),
+        }
+    }
+
     /// Tries each node twice; says what they answered if none took it, or if one does not know whether it did.
-    fn set(&mut self, key: &str) -> Result<(), Vec<String>> {
+    fn call(&mut self, words: &[&[u8]]) -> Result<Reply, Vec<String>> {
         let mut told = Vec::new();
         for _ in 0..2 * self.addresses.len() {
             let address = &self.addresses[self.at];
             let connection = self.connection.take().map_or_else(|| Resp::connect(address), Ok);
             let answer = connection.and_then(|mut connection| {
-                let reply = connection.try_call(&[b"SET", key.as_bytes(), b"v"])?;
+                let reply = connection.try_call(words)?;
                 Ok((connection, reply))
             });
             match answer {
-                Ok((connection, Reply::Simple(_))) => {
+                Ok((_, reply @ Reply::Error(_))) => told.push(format!("{address}: {reply:?}")),
+                Ok((connection, reply)) => {
                     self.connection = Some(connection);
-                    return Ok(());
+                    return Ok(reply);
                 }
-                Ok((_, reply)) => told.push(format!("{address}: {reply:?}")),
                 // It stopped: what it has not answered it has not run.
                 Err(error) => told.push(format!("{address}: {error}")),
             }
@@ -62,7 +71,7 @@ fn is_suspected_by(at: &Node, of: &str) -> bool {
 /// A node that was restarted twice within half a minute said that it was ready while its peers ignored it: stopping the next one
 /// left two nodes that did not use one another, and every write failed for seconds.
 #[test]
-fn nodes_that_are_restarted_one_after_another_cost_no_write() {
+fn nodes_that_are_restarted_one_after_another_cost_no_request() {
     let mut cluster = Cluster::of_three();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::resp_address).collect();
     let (is_over, written) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -72,7 +81,7 @@ fn nodes_that_are_restarted_one_after_another_cost_no_write() {
                 let (addresses, is_over, written) = (&addresses, &is_over, &written);
                 scope.spawn(move || {
                     let at = client % addresses.len();
-                    let mut writer = Writer {
+                    let mut writer = Client {
                         addresses,
                         at,
                         connection: None,
@@ -82,7 +91,7 @@ fn nodes_that_are_restarted_one_after_another_cost_no_write() {
                         if is_over.load(Ordering::Relaxed) {
                             break;
                         }
-                        match writer.set(&format!("{client}:{number}")) {
+                        match writer.write_and_read(&format!("{client}:{number}")) {
                             Ok(()) => written.fetch_add(1, Ordering::Relaxed),
                             Err(told) => {
                                 failures.push(format!("{told:?}"));
@@ -120,7 +129,7 @@ fn nodes_that_are_restarted_one_after_another_cost_no_write() {
     });
     println!("{} writes", written.load(Ordering::Relaxed));
     let shown = failures.iter().take(5).cloned().collect::<Vec<_>>().join("\n");
-    assert!(failures.is_empty(), "{} writes failed:\n{shown}", failures.len());
+    assert!(failures.is_empty(), "{} requests failed:\n{shown}", failures.len());
 }
 
 /// A node that had just started took writes that the others refused: it did not know yet whether they would take them.
