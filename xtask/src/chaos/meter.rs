@@ -1,6 +1,8 @@
 //! What it costs to change the number of nodes: latency, failed requests, bytes moved, and the balance afterwards.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -8,20 +10,24 @@ use anyhow::{Context, ensure};
 
 use super::cluster::Cluster;
 use super::node::Node;
-use super::writer::{Totals, Writer};
+use super::writer::{AT_LEAVER, Totals, Writer};
 use super::{all_at_once, under_load};
 use crate::client::Client;
 
 /// Of the nodes in the order in which they join. The last ones leave first.
 pub const CAPACITIES: [u64; 9] = [4, 4, 1, 4, 4, 1, 4, 4, 1];
 const COPIED: &str = "torc_copied_bytes_total";
+const AWAKE: &str = "/dev/cpu_dma_latency";
+/// The goals: bytes moved against the least, and a node's bytes against its share.
+const MOVED_MAX: f64 = 1.1;
+const OFF_PERCENT_MAX: f64 = 10.0;
 /// Long enough for a p99 that says something.
 const REST: Duration = Duration::from_secs(15);
 
 /// What clients saw for a while.
 struct Phase {
     p99_ms: f64,
-    /// Requests that failed, but for those whose connection did.
+    /// Requests that failed, but for those whose connection to a leaver did.
     failed: u64,
     broken: u64,
 }
@@ -44,6 +50,9 @@ pub struct Meter<'a> {
     steps: Vec<Step>,
     /// Of all copies together, when the nodes were weighed last.
     bytes: f64,
+    /// The furthest that a node was off its share, in percent.
+    off_percent: f64,
+    _awake: Option<File>,
 }
 
 impl<'a> Meter<'a> {
@@ -55,6 +64,10 @@ impl<'a> Meter<'a> {
             phases: Vec::new(),
             steps: Vec::new(),
             bytes: 0.0,
+            off_percent: 0.0,
+            _awake: keep_awake()
+                .inspect_err(|error| println!("processors may sleep, so latencies vary more: {AWAKE}: {error}"))
+                .ok(),
         }
     }
 
@@ -105,16 +118,18 @@ impl<'a> Meter<'a> {
         for (at, node) in members.iter().enumerate() {
             let (bytes, count) = (held.get(&node.name).copied().unwrap_or(0), members.len());
             let percent = (bytes as f64 / (self.bytes * share(at, count)) - 1.0) * 100.0;
+            self.off_percent = self.off_percent.max(percent.abs());
             println!(
-                "{} of {count}, capacity {}: {bytes} bytes, {percent:+.1} % off its share (goal: within 10)",
+                "{} of {count}, capacity {}: {bytes} bytes, {percent:+.1} % off its share (goal: within {OFF_PERCENT_MAX})",
                 node.name, CAPACITIES[at]
             );
         }
         Ok(())
     }
 
-    /// Prints each measure beside its goal. Fails if a request has failed or a promise is broken: speed is not judged.
+    /// Prints each measure beside its goal. Fails if one is missed, except for latencies: they depend on the machine.
     pub fn finish(self) -> anyhow::Result<()> {
+        let mut moved: f64 = 0.0;
         for Step {
             from,
             to,
@@ -124,18 +139,23 @@ impl<'a> Meter<'a> {
         {
             let gained: f64 = (0..*to).map(|at| (share(at, *to) - share(at, *from)).max(0.0)).sum();
             let more = *copied as f64 / (gained * self.bytes);
+            moved = moved.max(more);
             let [before, after] =
                 [during - 1, during + 1].map(|rest| self.phases[*during].p99_ms / self.phases[rest].p99_ms);
             println!(
                 "{from} to {to}: p99 is {before:.2} times that at rest before, {after:.2} times that after (goal: at most 2)"
             );
-            println!("{from} to {to}: {copied} bytes moved, {more:.2} times the least (goal: at most 1.1)");
+            println!("{from} to {to}: {copied} bytes moved, {more:.2} times the least (goal: at most {MOVED_MAX})");
         }
         all_at_once(self.writers, Writer::check_everything);
         let is_clean = self.phases.iter().all(|phase| phase.failed + phase.broken == 0);
         let is_all_there = self.tally.lock().expect("no holder panics").broken_count == 0;
         ensure!(is_clean && is_all_there, "requests failed, or promises were broken");
         println!("no request has failed, and no promise was broken");
+        ensure!(
+            moved <= MOVED_MAX && self.off_percent <= OFF_PERCENT_MAX,
+            "too many bytes moved, or a node is too far off its share; with few --keys that happens by chance"
+        );
         Ok(())
     }
 }
@@ -144,6 +164,14 @@ impl<'a> Meter<'a> {
 pub fn rest() -> anyhow::Result<()> {
     std::thread::sleep(REST);
     Ok(())
+}
+
+/// Idle processors poll while the file is open. A busy host takes milliseconds to wake a virtual one that sleeps, and that would hide
+/// what the nodes do.
+fn keep_awake() -> std::io::Result<File> {
+    let mut file = File::options().write(true).open(AWAKE)?;
+    file.write_all(&0_i32.to_ne_bytes())?;
+    Ok(file)
 }
 
 /// The time of all processors since the machine started.
@@ -186,7 +214,7 @@ impl Phase {
             println!("  {count:>7} {kind}");
         }
         // Clients ask a node that leaves until its process has ended.
-        let failed = tally.errors.iter().filter(|error| !error.0.contains("connection:"));
+        let failed = tally.errors.iter().filter(|error| !error.0.ends_with(AT_LEAVER));
         Self {
             p99_ms,
             failed: failed.map(|error| error.1).sum(),

@@ -73,6 +73,8 @@ pub struct Options {
     /// No troubles: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
     #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes", "calm"])]
     wave: bool,
+    #[command(flatten)]
+    shape: wave::Shape,
     /// Kills, pauses, cuts, a full disk and an abort, each in every stage of a move.
     #[arg(long, conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave"])]
     stages: bool,
@@ -115,7 +117,13 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     *tally.lock().expect("no holder panics") = Totals::default();
     cluster.note(format!("{} keys are written", options.keys));
     match judge {
-        None if options.wave => wave::run(&cluster, Meter::new(&cluster, &mut writers, &tally), &program, &dir)?,
+        None if options.wave => wave::run(
+            &options.shape,
+            &cluster,
+            Meter::new(&cluster, &mut writers, &tally),
+            &program,
+            &dir,
+        )?,
         None => calm::run(&cluster, Meter::new(&cluster, &mut writers, &tally))?,
         Some(judge) => make_trouble(
             options,

@@ -15,19 +15,29 @@ use crate::children;
 
 const NODES_MIN: usize = 4;
 const NODES_MAX: usize = CAPACITIES.len();
-/// Short times, and a low threshold: all nodes share the processors of one machine.
-const SCALING: &str = "[scaling]\nmode = 'apply'\nbusy_percent_max = 25\ndisk_percent_max = 100\n\
+/// Short times.
+const SCALING: &str = "[scaling]\nmode = 'apply'\ndisk_percent_max = 100\n\
                        grow_after_seconds = 3\nrest_seconds = 8\nshrink_after_seconds = 20\n";
 /// Its keys are few and small, so they add little to the bytes that move.
 const BENCH: &str = "bench --mix ycsb-a --keys 500 --connections 24 --warm-up 0 --duration 2";
 
-pub fn run(cluster: &Cluster, mut meter: Meter, program: &Path, dir: &Path) -> anyhow::Result<()> {
+#[derive(clap::Args)]
+pub struct Shape {
+    /// Requests a second of the wave. Without it the wave takes all processors, so more nodes are slower even at rest.
+    #[arg(long, requires = "wave")]
+    wave_rate: Option<u32>,
+    /// The autoscaler's `busy_percent_max`. It is low, because all nodes share the processors of one machine.
+    #[arg(long, requires = "wave", default_value_t = 25)]
+    wave_busy_percent: u8,
+}
+
+pub fn run(shape: &Shape, cluster: &Cluster, mut meter: Meter, program: &Path, dir: &Path) -> anyhow::Result<()> {
     let order = dir.join("order");
-    turn_on(cluster, &order)?;
+    turn_on(cluster, &order, shape.wave_busy_percent)?;
     let mut benched = Ok(());
     let wave = |is_over: &AtomicBool| {
         while benched.is_ok() && !is_over.load(Ordering::Relaxed) {
-            benched = bench(cluster, program, dir);
+            benched = bench(cluster, program, dir, shape.wave_rate);
         }
     };
     let grown = under_load(&mut [], wave, || grow(cluster, &mut meter, &order));
@@ -43,17 +53,18 @@ pub fn run(cluster: &Cluster, mut meter: Meter, program: &Path, dir: &Path) -> a
 }
 
 /// The autoscaler was off while the keys were written, which is a wave too.
-fn turn_on(cluster: &Cluster, order: &Path) -> anyhow::Result<()> {
+fn turn_on(cluster: &Cluster, order: &Path, busy_percent: u8) -> anyhow::Result<()> {
     let command = toml::Value::String(format!("echo $SCALE_NODES > '{}'", order.display()));
     cluster.restart_with(&format!(
-        "{SCALING}min = {NODES_MIN}\nmax = {NODES_MAX}\ncommand = {command}"
+        "{SCALING}busy_percent_max = {busy_percent}\nmin = {NODES_MIN}\nmax = {NODES_MAX}\ncommand = {command}"
     ))
 }
 
 /// Fails if one of its requests does.
-fn bench(cluster: &Cluster, program: &Path, dir: &Path) -> anyhow::Result<()> {
+fn bench(cluster: &Cluster, program: &Path, dir: &Path, rate: Option<u32>) -> anyhow::Result<()> {
     let mut bench = Command::new(program);
     bench.args(BENCH.split(' '));
+    bench.args(rate.map(|rate| format!("--rate={rate}")));
     for node in cluster.members() {
         bench.args(["--resp", &format!("127.0.0.1:{}", node.resp_port())]);
     }
@@ -69,10 +80,12 @@ fn grow(cluster: &Cluster, meter: &mut Meter, order: &Path) -> anyhow::Result<()
                 Ok(nodes)
             })
         };
-        meter.step(
-            || ordered().map(drop),
-            || cluster.add(&CAPACITIES[count..ordered()?]).map(drop),
-        )?;
+        // Processes that start all at once take the processors of the members. On machines of their own they would not.
+        let start_each = || {
+            let mut new = CAPACITIES[count..ordered()?].chunks(1);
+            new.try_for_each(|capacity| cluster.add(capacity).map(drop))
+        };
+        meter.step(|| ordered().map(drop), start_each)?;
     }
     meter.rest()
 }

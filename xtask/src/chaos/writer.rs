@@ -11,6 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::cluster::Cluster;
 use super::known::Known;
+use super::node::Standing;
 use super::{Draw, Options, patiently};
 use crate::client::{Answer, Client};
 
@@ -23,6 +24,9 @@ const LAST_TIME_MAX: Duration = Duration::from_secs(10);
 const BROKEN_MAX: usize = 10;
 /// Requests that are remembered of each key.
 const HISTORY_MAX: usize = 12;
+
+/// Ends the name of an error if the connection to a node failed that leaves or has left.
+pub const AT_LEAVER: &str = ", at a leaver";
 
 /// What happened so far, at all clients.
 #[derive(Debug, Default)]
@@ -179,6 +183,10 @@ impl Writer {
         let (at_s, began) = (self.cluster.seconds(), Instant::now());
         let answer = send(&self.client, &url).and_then(served);
         let took = began.elapsed();
+        let answer = answer.map_err(|error| {
+            let is_leaving = error.starts_with("connection:") && node.standing() != Standing::Member;
+            error + if is_leaving { AT_LEAVER } else { "" }
+        });
         self.tally
             .lock()
             .expect("no holder panics")

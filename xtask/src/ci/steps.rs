@@ -209,9 +209,13 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 
 fn search(root: &Path) -> anyhow::Result<String> {
     simulate(root, Job::Sweep, SEARCH_SEEDS)?;
-    let consistent = ["--from", "3000000000", "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
-    simulator::run(root, Job::Sweep, &consistent, STEP_TIME_MAX)?;
-    Ok(format!(": {SEARCH_SEEDS} seeds, and as many about consistent buckets"))
+    for first in ["1000000000", "3000000000"] {
+        let words = ["--from", first, "--seeds", &SEARCH_SEEDS.to_string()].map(str::to_owned);
+        simulator::run(root, Job::Sweep, &words, STEP_TIME_MAX)?;
+    }
+    Ok(format!(
+        ": {SEARCH_SEEDS} seeds, and as many each about moves and consistent buckets"
+    ))
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
