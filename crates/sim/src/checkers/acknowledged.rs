@@ -45,6 +45,9 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
     }
     for (dc, count) in asks {
         let is_there = |host: &usize| dc.is_none_or(|dc| places::dc_of(*host, dcs) == dc);
+        // By the end of such a batch the key may have fewer homes than the part needed. Then each of them must hold it.
+        let left = key.homes.iter().filter(|home| is_there(home)).count() as u8;
+        let count = if then.is_some() { count.min(left) } else { count };
         let homes = key.homes.iter().filter(|home| is_there(home) && held(**home)).count();
         // By data centre, who stands in counts for a home of its own alone.
         let stand_ins = history.keepers_for(id, world, |home| is_there(&home));

@@ -228,6 +228,12 @@ fn a_part_of_a_batch_is_judged_by_the_homes_of_its_time() {
     is_clean(1_000_010_601);
 }
 
+/// Such a put was done at three of four homes. Before the batch ended, the key got five homes and then one. The checker asked for three.
+#[test]
+fn a_part_of_a_batch_needs_no_more_homes_than_are_left() {
+    is_clean(1_000_004_139);
+}
+
 /// Both homes lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but stored the older
 /// head of the first. So the homes disagreed for ever on what was deleted.
 #[test]
