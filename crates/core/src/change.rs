@@ -125,8 +125,8 @@ pub enum Changed {
     Refused(Failure),
     /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
     Passed(Hlc),
-    /// Nothing was done: this node's copy can't be read. Another home can sign it.
-    Unreadable,
+    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another home can sign it.
+    NotHere,
 }
 
 /// What a change signed.

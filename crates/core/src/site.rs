@@ -302,7 +302,7 @@ impl Site {
 
     /// A command of which nothing was done here goes to another home. False if none is known to be better.
     pub fn hand_over(&mut self, origin: Origin, command: Command, deadline: Time) -> bool {
-        let is_better_elsewhere = self.is_unreadable_here(&command);
+        let is_better_elsewhere = !self.clock_sound || self.is_unreadable_here(&command);
         if is_better_elsewhere {
             self.plan_anew(Refusal::CannotMint, origin, command, deadline);
         }

@@ -248,6 +248,10 @@ impl Putting {
     fn sign(&mut self, site: &mut Site) -> Progress {
         self.stage = Stage::Signing;
         self.attempt += 1;
+        // The clock may have jumped since the put began.
+        if !site.is_clock_sound() {
+            return self.hand_over(site);
+        }
         let payload = match &self.command.action {
             PutAction::Value(value, _) => Payload::Value(value.clone()),
             PutAction::Delete | PutAction::ClearPartition => Payload::Tombstone,
@@ -309,7 +313,7 @@ impl Putting {
                 self.floor = self.floor.max(highest);
                 return self.read(site);
             }
-            Changed::Unreadable => return self.hand_over(site),
+            Changed::NotHere => return self.hand_over(site),
         };
         self.signed = signed;
         let record = self.as_sent(record);
@@ -402,14 +406,14 @@ impl Putting {
         record
     }
 
-    /// This node's copy can't be read, and so nothing was signed on it: another home has one that can.
+    /// This node's copy can't be read, or its clock is unsound. So it signed nothing, and another home is to.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
         if is_first && site.hand_over(self.meta.origin, command, self.meta.deadline) {
             return Progress::Done;
         }
-        self.fail(unreadable().cause, site)
+        self.fail(cannot_sign(site), site)
     }
 
     /// The local store refused: nothing was signed.
@@ -518,8 +522,12 @@ pub fn ring_changed() -> Cause {
     Cause::Unavailable("the key's homes have changed while the write was under way".into())
 }
 
-/// The only copy of what a write is to change is damaged, or nothing better is known.
-pub fn unreadable() -> Failure {
-    let text = "this node's copy of the record can't be read; another home must run the write";
-    Failure::refused(Cause::Unavailable(text.into()))
+/// Why a write that has begun can't be signed here, if no other home can take it over.
+pub fn cannot_sign(site: &Site) -> Cause {
+    let why = if site.is_clock_sound() {
+        "this node's copy of the record can't be read"
+    } else {
+        "this node's clock is too far off its peers'"
+    };
+    Cause::Unavailable(format!("{why}; another home must run the write"))
 }

@@ -14,7 +14,7 @@ use crate::cluster;
 use crate::command::{Command, UpdateKey};
 use crate::coordinator::earlier::Earlier;
 use crate::coordinator::locks::WaitingUpdate;
-use crate::coordinator::put::{ring_changed, unreadable};
+use crate::coordinator::put::{cannot_sign, ring_changed};
 use crate::coordinator::read_round::{RoundState, Sources};
 use crate::coordinator::riders::{RiderFate, Riders};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
@@ -177,7 +177,7 @@ impl Updating {
         if site.hand_over(self.meta.origin, command, self.meta.deadline) {
             return Progress::Done;
         }
-        self.fail(unreadable().cause, Certainty::NotApplied, site)
+        self.fail(cannot_sign(site), Certainty::NotApplied, site)
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
@@ -265,6 +265,10 @@ impl Updating {
 
     /// Computes the new registers and asks the local replica to commit them, on top of what the quorum holds.
     fn compute(&mut self, site: &mut Site) -> Progress {
+        // The clock may have jumped since the update began.
+        if !site.is_clock_sound() {
+            return self.hand_over(site);
+        }
         let Some(mut gathering) = self.gathered.take() else {
             return Progress::Continue;
         };
@@ -345,7 +349,7 @@ impl Updating {
                 Changed::Unchanged { record: None, .. } | Changed::Removed => {}
                 Changed::Refused(failure) => return self.fail(failure.cause, Certainty::Unknown, site),
                 // Updates are looked up by what they read, so only puts are passed.
-                Changed::Passed(_) | Changed::Unreadable => return self.hand_over(site),
+                Changed::Passed(_) | Changed::NotHere => return self.hand_over(site),
             }
         }
         let spread = Spread::start(
@@ -365,7 +369,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// This node's copy can't be read, and so nothing was signed on it: another home has one that can.
+    /// This node's copy can't be read, or its clock is unsound. So it signed nothing, and another home is to.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.riders.are_tried() {
@@ -379,7 +383,7 @@ impl Updating {
                 return self.read(site);
             }
         }
-        self.fail(unreadable().cause, Certainty::NotApplied, site)
+        self.fail(cannot_sign(site), Certainty::NotApplied, site)
     }
 
     fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {

@@ -60,7 +60,7 @@ impl Hints {
         let record = match &changed {
             Changed::New { record, .. } => Some(Arc::clone(record)),
             Changed::Unchanged { record, .. } => record.clone(),
-            Changed::Removed | Changed::Refused(_) | Changed::Passed(_) | Changed::Unreadable => None,
+            Changed::Removed | Changed::Refused(_) | Changed::Passed(_) | Changed::NotHere => None,
         };
         site.notify(op, Event::Changed(vec![(key.clone(), changed)]));
         if let Some(record) = record {

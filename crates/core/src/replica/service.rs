@@ -284,9 +284,8 @@ impl Replica {
             0
         });
         let mut lost_dots = false;
-        // What an operation signs, it signs whole or not at all.
-        if job.purpose == Purpose::Sign && job.changes.iter().any(|change| !self.can_change(change, site)) {
-            self.refuse_unreadable(job, site);
+        if job.purpose == Purpose::Sign && !self.can_sign(&job.changes, site) {
+            self.refuse_to_sign(job, site);
             return;
         }
         for (key, change) in std::mem::take(&mut job.changes) {
@@ -380,7 +379,7 @@ impl Replica {
                         record: None,
                     });
                 }
-                Changed::Refused(_) | Changed::Passed(_) | Changed::Unreadable => job.result = WriteResult::Failed,
+                Changed::Refused(_) | Changed::Passed(_) | Changed::NotHere => job.result = WriteResult::Failed,
             }
             if job.purpose == Purpose::Sign {
                 results.push((key, changed));

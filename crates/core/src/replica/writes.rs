@@ -178,8 +178,13 @@ impl Replica {
         Some(stamp)
     }
 
+    /// An operation's changes are signed whole or not at all. The clock may have jumped while their records were loaded.
+    pub(super) fn can_sign(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+        site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
+    }
+
     /// True if what a change works on is known here, or if nobody will ever know it and the change needs nothing of it.
-    pub(super) fn can_change(&self, (key, change): &(RecordKey, Change), site: &Site) -> bool {
+    fn can_change(&self, (key, change): &(RecordKey, Change), site: &Site) -> bool {
         match self.held.find(key).map(|held| &held.current) {
             Some(Current::Known(_)) | None => true,
             Some(Current::Damaged) => site.is_only_copy(key) && change.reads_nothing(),
@@ -187,10 +192,10 @@ impl Replica {
         }
     }
 
-    pub(super) fn refuse_unreadable(&mut self, mut job: WriteJob, site: &mut Site) {
+    pub(super) fn refuse_to_sign(&mut self, mut job: WriteJob, site: &mut Site) {
         let changes = std::mem::take(&mut job.changes);
         if let Some(asker) = job.asker {
-            let refused = changes.into_iter().map(|(key, _)| (key, Changed::Unreadable));
+            let refused = changes.into_iter().map(|(key, _)| (key, Changed::NotHere));
             site.notify(asker.op, Event::Changed(refused.collect()));
         }
         self.complete(job, true, site);

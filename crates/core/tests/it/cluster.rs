@@ -61,6 +61,8 @@ pub struct Cluster {
     /// These are not told that contexts may be folded.
     pub misses_folds: Vec<NodeId>,
     pub now: Now,
+    /// By how many milliseconds the wall clocks of these are ahead of `now`.
+    pub clocks_off: BTreeMap<NodeId, i64>,
     next_request: u64,
     outcomes: BTreeMap<RequestId, Outcome>,
     /// What is on its way: from whom, to whom.
@@ -120,6 +122,7 @@ impl Cluster {
             unanswered: Vec::new(),
             misses_folds: Vec::new(),
             now,
+            clocks_off: BTreeMap::new(),
             next_request: 0,
             outcomes: BTreeMap::new(),
             wire: VecDeque::new(),
@@ -387,20 +390,23 @@ impl Cluster {
     }
 
     pub fn step(&mut self, id: NodeId, input: Input) {
-        let mut out = Outbox::new();
-        self.nodes.get_mut(&id).expect("a node").step(self.now, input, &mut out);
+        let out = self.step_once(id, input);
         self.perform(id, out);
+    }
+
+    fn step_once(&mut self, id: NodeId, input: Input) -> Outbox {
+        let (mut now, mut out) = (self.now, Outbox::new());
+        let off_ms = self.clocks_off.get(&id).copied().unwrap_or(0);
+        now.wall.0 = now.wall.0.saturating_add_signed(off_ms);
+        self.nodes.get_mut(&id).expect("a node").step(now, input, &mut out);
+        out
     }
 
     /// Does what a node wants done; its disk answers at once, and it goes on with the answers.
     fn perform(&mut self, id: NodeId, out: Outbox) {
         let mut answers = self.carry_out(id, out);
         while let Some(answer) = answers.pop() {
-            let mut out = Outbox::new();
-            self.nodes
-                .get_mut(&id)
-                .expect("a node")
-                .step(self.now, answer, &mut out);
+            let out = self.step_once(id, answer);
             answers.append(&mut self.carry_out(id, out));
         }
     }

@@ -8,6 +8,7 @@ mod at_once;
 mod boots;
 mod claims;
 mod clears;
+mod clock_jumps;
 mod cluster;
 mod consistent;
 mod contexts;

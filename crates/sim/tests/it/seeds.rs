@@ -241,6 +241,13 @@ fn a_head_that_comes_back_after_damage_undoes_no_clear() {
     is_clean(16_711);
 }
 
+/// A home's clock jumped back by 750 s while a put waited there for its lookup, and the home signed by that clock. Another home took the
+/// request's id for older than ten minutes, and signed a repeat anew: a deleted value came back.
+#[test]
+fn a_clock_that_jumps_while_a_put_waits_signs_nothing() {
+    is_clean(13_090);
+}
+
 #[test]
 fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
