@@ -138,8 +138,6 @@ pub enum Step {
 pub enum Answer {
     /// It holds.
     Done,
-    /// This is the member's id.
-    Member(NodeId),
     /// This is the bucket's id.
     Bucket(BucketId),
 }

@@ -123,16 +123,16 @@ impl Cluster {
         }
     }
 
+    /// A node asks until it hears that it is a member. Only its first request counts.
     pub(super) fn join(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {
         match self.admit(&member) {
-            Arrival::Known(known) if known == id => Ok(Answer::Member(id)),
             Arrival::Known(_) => Err(Refusal::Stale),
             Arrival::Refused(refusal) => Err(refusal),
             Arrival::New(_) if id.0 != self.last_node + 1 => Err(Refusal::Stale),
             Arrival::New(_) => {
                 self.add_member(member);
                 self.raise_features();
-                Ok(Answer::Member(id))
+                Ok(Answer::Done)
             }
         }
     }

@@ -75,6 +75,35 @@ fn three_nodes_become_six_and_three_again_and_no_client_notices() {
 }
 
 #[test]
+fn nothing_moves_until_the_expected_nodes_are_there() {
+    let mut cluster = start(3);
+    run(&cluster, "cluster apply --expect-nodes 5 --yes");
+    add(&mut cluster);
+    // Without the announcement the cluster waits five seconds at most.
+    refused(&cluster, "cluster wait --timeout 7", "nodes to join (1 more)");
+    assert_eq!(cluster[ASKED].members("holds"), [16, 16, 16, 0]);
+    add(&mut cluster);
+    wait(&cluster);
+    let holds = cluster[ASKED].members("holds");
+    assert!(holds.iter().all(|holds| *holds == 9 || *holds == 10), "{holds:?}");
+    assert_eq!(cluster[ASKED].log().matches("a node joins the cluster").count(), 2);
+}
+
+#[test]
+fn a_running_node_is_replaced_by_one_that_has_joined_and_gets_its_capacity() {
+    let mut cluster = start(3);
+    run(&cluster, "cluster set-capacity n1 3 --yes");
+    let load = Load::start("default", [&cluster[1], &cluster[2]]);
+    add(&mut cluster);
+    run(&cluster, "cluster replace n1 n4 --yes");
+    assert!(cluster[0].await_end().success());
+    wait(&cluster);
+    assert_eq!(cluster[ASKED].members("name"), ["n2", "n3", "n4"]);
+    assert_eq!(cluster[ASKED].members("capacity"), [1, 1, 3]);
+    load.finish().check(&cluster[3], "strict=true");
+}
+
+#[test]
 fn two_nodes_say_that_copies_are_missing_and_refuse_a_quorum_of_three() {
     let cluster = start(2);
     await_status(&cluster, "Bucket default has 2 of 3 copies");

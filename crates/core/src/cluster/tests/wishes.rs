@@ -36,7 +36,7 @@ fn join(group: &mut Group, nodes: std::ops::RangeInclusive<u32>, dcs: u32) {
     for node in nodes {
         let dc = format!("dc{}", 1 + node % dcs).into();
         let answer = group.apply(Command::Join(NodeId(node), Member { dc, ..member(node) }));
-        assert_eq!(answer, Ok(Answer::Member(NodeId(node))));
+        assert_eq!(answer, Ok(Answer::Done));
     }
 }
 

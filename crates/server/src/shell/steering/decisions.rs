@@ -115,8 +115,6 @@ pub(super) fn undecided(why: &str) -> Problem {
 pub fn log(entry: u64, command: &Command, ring: &Ring) {
     let name = |node: &NodeId| name(ring, *node);
     match command {
-        // A node asks until it hears that it is a member.
-        Command::Join(id, _) if ring.member(*id).is_some() => {}
         Command::Join(_, member) => tracing::info!(entry, member = %member.name, "a node joins the cluster"),
         Command::Describe { member, .. } => {
             tracing::info!(entry, member = %member.name, address = %member.address, "a member has changed");
