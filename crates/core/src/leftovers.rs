@@ -101,7 +101,7 @@ impl Leftovers {
             class: site.class_of(place.1),
             records_max,
             bytes_max,
-            may_wait: true,
+            is_background: true,
         };
         self.reading = Some((place, site.ask_store(scan)));
     }

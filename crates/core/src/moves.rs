@@ -14,8 +14,8 @@ use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::time::Time;
 
-/// Steps that become ready within so many milliseconds share an entry of the group's log.
-const GATHER_MS: u64 = 100;
+/// A node looks for ready steps so many milliseconds after the first may be ready. So those that follow share its proposal.
+const LOOK_AFTER_MS: u64 = 100;
 /// Each entry costs every node two syncs and a new ring. So beside clients, nodes propose when their wall clocks show a multiple of
 /// so many milliseconds, and the leader makes one entry of that. Clocks that differ only cost the sharing.
 pub const BEAT_MS: u64 = 500;
@@ -159,7 +159,7 @@ impl Moves {
         let ms = if self.keeps_beat(site) {
             BEAT_MS - site.now.wall.0 % BEAT_MS
         } else {
-            GATHER_MS
+            LOOK_AFTER_MS
         };
         self.due = self.due.min(site.now.time.plus_ms(ms));
     }

@@ -173,13 +173,13 @@ impl Store {
                 range,
                 records_max,
                 bytes_max,
-                may_wait,
+                is_background,
                 ..
             } => {
                 if is_in_memory {
                     return Some(StoreReply::Page(self.memory.scan(range, records_max, bytes_max)));
                 }
-                self.scan(token, range, records_max, bytes_max, may_wait)
+                self.scan(token, range, records_max, bytes_max, is_background)
             }
             StoreOp::Commit {
                 writes,
@@ -313,11 +313,11 @@ impl Store {
         range: Range,
         records_max: u32,
         bytes_max: usize,
-        may_wait: bool,
+        is_background: bool,
     ) -> Option<StoreReply> {
         let end = range.end.as_deref().unwrap_or_default();
         // Names begin with bucket and hash.
-        if !may_wait && range.start.get(..12) == end.get(..12) {
+        if !is_background && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
             let page = Scan::new(range.clone(), few as usize, &self.shared).page(bytes_max);
             let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
@@ -328,7 +328,7 @@ impl Store {
         let scan = Scan::new(range, records_max as usize, &self.shared);
         let read = move |_: &Shared| scan.page(bytes_max).map(StoreReply::Page);
         let Shared { background, reader, .. } = &*self.shared;
-        let readers = if may_wait { background } else { reader };
+        let readers = if is_background { background } else { reader };
         readers.push(token, read);
         None
     }

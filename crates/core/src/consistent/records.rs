@@ -89,7 +89,7 @@ pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, si
         class: CLASS,
         records_max,
         bytes_max: PULL_BYTES_MAX,
-        may_wait: false,
+        is_background: false,
     })
 }
 

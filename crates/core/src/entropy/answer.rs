@@ -77,7 +77,7 @@ impl Answers {
             class: group.class,
             records_max: LISTED_RECORDS_MAX,
             bytes_max: LISTED_BYTES_MAX,
-            may_wait: true,
+            is_background: true,
         });
         self.reading.insert(token, Asked { node, op, entries });
     }

@@ -136,7 +136,7 @@ impl Exchange {
                         class: self.group.class,
                         records_max: LISTED_RECORDS_MAX,
                         bytes_max: LISTED_BYTES_MAX,
-                        may_wait: true,
+                        is_background: true,
                     });
                     self.listed_at = site.now.time;
                     self.wait(Awaited::OwnPage(token, range), site);

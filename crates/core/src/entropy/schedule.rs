@@ -185,7 +185,7 @@ impl Entropy {
             class: group.class,
             records_max,
             bytes_max,
-            may_wait: true,
+            is_background: true,
         });
         self.counting = Some(token);
     }

@@ -120,7 +120,7 @@ impl HomeSide {
                     class,
                     records_max: 1,
                     bytes_max: 1,
-                    may_wait: false,
+                    is_background: false,
                 });
                 let looking = Looking {
                     check: self.next,

@@ -131,7 +131,7 @@ impl Walk {
             class,
             records_max: PAGE_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,
-            may_wait: true,
+            is_background: true,
         };
         self.reading = Some(site.ask_store(scan));
         begins

@@ -99,7 +99,7 @@ pub fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
         range,
         records_max,
         bytes_max,
-        may_wait: true,
+        is_background: true,
     })
 }
 

@@ -204,7 +204,7 @@ impl Replica {
             range,
             records_max: STEP_RECORDS_MAX,
             bytes_max: PAGE_BYTES_MAX,
-            may_wait: false,
+            is_background: false,
         });
         self.awaited.insert(token, Awaited::Survey(place));
     }

@@ -107,7 +107,7 @@ impl Replica {
                     class,
                     records_max,
                     bytes_max,
-                    may_wait: false,
+                    is_background: false,
                 });
                 self.awaited.insert(token, Awaited::ReadPage(id));
             }

@@ -275,13 +275,13 @@ pub fn get(key: &RecordKey) -> StoreOp {
     StoreOp::Get { key, class }
 }
 
-pub fn scan(range: Range, records_max: u32, bytes_max: usize, may_wait: bool) -> StoreOp {
+pub fn scan(range: Range, records_max: u32, bytes_max: usize, is_background: bool) -> StoreOp {
     StoreOp::Scan {
         class: class_of(range.bucket),
         range,
         records_max,
         bytes_max,
-        may_wait,
+        is_background,
     }
 }
 

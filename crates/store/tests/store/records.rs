@@ -26,10 +26,10 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
         tested.run(names.iter().map(|name| put(name.clone(), record(b"v"))));
         let (start, end) = (names[0].to_bytes(), torc_core::key::after_prefix(names[0].group()));
         let range = Range { bucket, start, end };
-        for may_wait in [false, true] {
-            let scan = scan(range.clone(), 1_000, usize::MAX, may_wait);
+        for is_background in [false, true] {
+            let scan = scan(range.clone(), 1_000, usize::MAX, is_background);
             let token = tested.submit(scan.clone());
-            assert_eq!(tested.answered.contains_key(&token), count == 64 && !may_wait);
+            assert_eq!(tested.answered.contains_key(&token), count == 64 && !is_background);
             let page = tested.page(scan);
             let found: Vec<RecordKey> = page.records.into_iter().map(|record| record.0).collect();
             assert_eq!((&found, page.next), (&names, None));
@@ -45,7 +45,7 @@ fn a_request_does_not_wait_behind_the_scans_of_background_work() {
     let mut tested = Dir::new().open();
     tested.fill(0..2_000, |_| b"v".to_vec());
     tested = tested.stop().flush().open();
-    let page = |may_wait| scan(all_of(BUCKET), 2_000, usize::MAX, may_wait);
+    let page = |is_background| scan(all_of(BUCKET), 2_000, usize::MAX, is_background);
     let background: Vec<_> = (0..300).map(|_| tested.submit(page(true))).collect();
     assert_eq!(tested.page(page(false)).records.len(), 2_000);
     assert!(!tested.answered.contains_key(&background[299]));
