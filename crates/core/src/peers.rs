@@ -283,13 +283,15 @@ impl Peers {
     pub fn clock_skew_ms(&self, now: Now) -> i64 {
         let mono_ms = (now.time.0 / 1_000) as i64;
         let wall_ms = now.wall.0 as i64;
-        let theirs = self
-            .peers
-            .values()
-            .filter_map(|peer| peer.offset.max(peer.offset_before));
-        let mut skews: Vec<i64> = theirs.map(|offset| wall_ms - (mono_ms + offset)).chain([0]).collect();
+        let theirs = self.offsets().map(|offset| wall_ms - (mono_ms + offset));
+        let mut skews: Vec<i64> = theirs.chain([0]).collect();
         skews.sort_unstable();
         skews[skews.len() / 2]
+    }
+
+    fn offsets(&self) -> impl Iterator<Item = i64> {
+        let peers = self.peers.values();
+        peers.filter_map(|peer| peer.offset.max(peer.offset_before))
     }
 
     /// True if this node's clock is near enough to its peers' for minting and expiring.
@@ -309,8 +311,12 @@ impl Peers {
             self.rotate_at = now.time.plus_ms(SESSION_ROTATION_MS);
         }
         if now.time >= self.window_ends_at {
+            // Silence does not set a clock right. But one peer against this node proves nothing, and may never return.
+            let is_outvoted = !self.is_clock_sound(now) && self.offsets().count() > 1;
             for peer in self.peers.values_mut() {
-                peer.offset_before = peer.offset.take();
+                if peer.offset.is_some() || !is_outvoted {
+                    peer.offset_before = peer.offset.take();
+                }
             }
             self.window_ends_at = now.time.plus_ms(CLOCK_WINDOW_MS);
         }

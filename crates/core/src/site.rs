@@ -543,6 +543,16 @@ impl Site {
         if self.clock_sound { self.now.wall } else { Wall(0) }
     }
 
+    /// The moment from which times to live are counted: while this node's clock is unsound, what its peers' clocks say.
+    #[must_use]
+    pub fn agreed_wall(&self) -> Wall {
+        if self.clock_sound {
+            return self.now.wall;
+        }
+        let skew_ms = self.peers.clock_skew_ms(self.now);
+        Wall(self.now.wall.0.saturating_add_signed(-skew_ms))
+    }
+
     /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Carried` comes.
     pub fn lock(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         self.locks.acquire(group, op, waiting)

@@ -173,7 +173,7 @@ impl Service {
             } else {
                 journal.time_ms(now)
             },
-            wall_ms: site.now.wall.0,
+            wall_ms: site.agreed_wall().0,
             seed: site.random.next_u64(),
             revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
             value_bytes_max: bucket.value_bytes_max,

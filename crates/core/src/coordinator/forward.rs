@@ -394,5 +394,5 @@ fn fix_expiry(command: &mut Command, site: &Site) {
     let PutAction::Value(_, ttl) = &mut put.action else {
         return;
     };
-    *ttl = ttl.fixed(bucket_ttl, site.now.wall);
+    *ttl = ttl.fixed(bucket_ttl, site.agreed_wall());
 }

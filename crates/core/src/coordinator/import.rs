@@ -53,7 +53,7 @@ impl Importing {
             options,
         } = command;
         let checked = validate::plan(&target, site).and_then(|plan| {
-            fits(&plan.bucket, &record, site.now.wall)?;
+            fits(&plan.bucket, &record, site.agreed_wall())?;
             plan.write_need(&options, site)?;
             let size = plan.write_size(&options);
             validate::writable(&plan, size, true, site)?;
@@ -103,6 +103,11 @@ impl Importing {
             RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
             RoundState::Ready => round.merged(),
         };
+        // The clock decides what has expired, and may have to sign.
+        if !site.is_clock_sound() {
+            let text = "this node's clock is too far off its peers'; set it right, or import at another node";
+            return self.finish(Outcome::Failed(Failure::refused(Cause::Unavailable(text.into()))), site);
+        }
         let held = merged.record(&self.plan.key);
         if let Some(held) = held
             && let mut both = Record::clone(&self.record)
@@ -117,10 +122,6 @@ impl Importing {
             let cleared_at = merged.cleared_at(&self.plan.key);
             let held = held.and_then(|held| held.as_lww());
             if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
-                if !site.is_clock_sound() {
-                    let failure = Failure::refused(Cause::Busy { retry_after_ms: 1_000 });
-                    return self.finish(Outcome::Failed(failure), site);
-                }
                 self.record = Arc::new(Record::Lww(signed_anew(brought, floor, site)));
             }
         }

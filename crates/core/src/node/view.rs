@@ -23,6 +23,7 @@ use crate::scrub::ScrubProgress;
 use crate::site::LongContext;
 use crate::stats::Stats;
 use crate::storage::CleanMarker;
+use crate::time::{Time, Wall};
 
 /// How long a context above its bound is told of, in milliseconds: two walks of reaping, which may fold it.
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
@@ -379,6 +380,13 @@ impl Node {
     #[must_use]
     pub fn is_clock_sound(&self) -> bool {
         self.site.is_clock_sound()
+    }
+
+    /// While this node's clock is unsound: what its peers' clocks said at `Time(0)`.
+    #[must_use]
+    pub fn peers_wall_at_start(&self) -> Option<Wall> {
+        let since_ms = Time(0).ms_until(self.site.now.time);
+        (!self.is_clock_sound()).then(|| Wall(self.site.agreed_wall().0.saturating_sub(since_ms)))
     }
 
     /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while that is not known.

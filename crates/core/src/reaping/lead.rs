@@ -21,7 +21,7 @@ use crate::reaping::home::Ending;
 use crate::reaping::talk::ReapTalk;
 use crate::reaping::walk::Candidate;
 use crate::site::Site;
-use crate::time::Time;
+use crate::time::{Time, Wall};
 
 /// How long all homes must have held a record before it may be forgotten, in milliseconds: an operation that has read
 /// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
@@ -59,6 +59,8 @@ struct Batch {
     /// Who may keep hints for them.
     keepers: SmallVec<[NodeId; 3]>,
     goal: Ending,
+    /// By this moment the walk had judged what has expired.
+    found_at: Wall,
     entries: Vec<(RecordKey, u128)>,
     /// To be folded: the actors without a sibling, of each entry.
     idle: Vec<Vec<ActorId>>,
@@ -146,6 +148,7 @@ impl Lead {
             homes: site.places.homes(place).iter().map(|home| home.node).collect(),
             keepers: site.places.stand_ins(place).iter().copied().collect(),
             goal,
+            found_at: site.expiry_wall(),
             entries,
             idle,
             lives: BTreeMap::new(),
@@ -310,7 +313,8 @@ impl Lead {
     /// Asks all homes to pin; first those who may keep hints once more if another batch has taken the generation.
     fn pin(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         let generation = batch.generation;
-        if !site.places.is_in_time(batch.epoch, batch.place) {
+        // If the clock was set back since, what had expired may live again.
+        if !site.places.is_in_time(batch.epoch, batch.place) || site.expiry_wall() < batch.found_at {
             self.has_left_some = true;
             return false;
         }

@@ -132,7 +132,12 @@ impl Replica {
                 // A write may have begun while the store was looking: what it found may not be durable yet.
                 let commit = self.held.find(&key).and_then(|held| self.unanswered_commit_of(held));
                 self.wait_for_commit(id, commit);
-                self.progress_read(id, site, |job| job.add_result(key, result));
+                // The copy may have been given up meanwhile, too.
+                let is_complete = site.holdings.is_complete(site.places.place_of(&key));
+                self.progress_read(id, site, |job| {
+                    job.answer.rebuilding |= !is_complete;
+                    job.add_result(key, result);
+                });
             }
             Awaited::ReadPage(id) => {
                 if reply == StoreReply::Failed(StoreError::Damaged) {

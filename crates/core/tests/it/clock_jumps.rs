@@ -1,13 +1,14 @@
-//! A home's wall clock jumps while a write waits there. The home must not sign by that clock: another one runs the write.
+//! A node's wall clock jumps. Nothing that lasts is decided by that clock, not even by what had begun before.
 
 use bytes::Bytes;
-use torc_core::causality::ClientContext;
-use torc_core::command::{Command, Options, PutContext, UpdateKey};
+use torc_core::background::Work;
+use torc_core::causality::{ClientContext, Record};
+use torc_core::command::{Command, Import, Options, PutAction, PutContext, Ttl, UpdateKey};
 use torc_core::id::{BucketId, ClientRequestId, NodeId, RequestId};
 use torc_core::keyspace::Update;
 use torc_core::outcome::Outcome;
 
-use crate::cluster::{Cluster, DEFAULT, REDIS, delete, put, target};
+use crate::cluster::{Cluster, DEFAULT, REDIS, RUN, delete, put, target};
 use crate::stories::values;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -110,4 +111,90 @@ fn updates_are_not_stamped_by_a_clock_that_jumped_ahead() {
     }
     assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["vvv"]);
     assert_no_stamp_is_ahead(&mut cluster, homes[0]);
+}
+
+fn put_for_ten_minutes() -> Command {
+    let Command::Put(mut put) = put(REDIS, "k", "v", None, Options::default()) else {
+        unreachable!()
+    };
+    let PutAction::Value(_, ttl) = &mut put.action else {
+        unreachable!()
+    };
+    *ttl = Ttl::AfterMs(600_000);
+    Command::Put(put)
+}
+
+/// The node let another one sign, but counted the time to live from its own clock: the value had expired when it was acknowledged.
+#[test]
+fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() {
+    for by_ms in [-HOUR_MS, HOUR_MS] {
+        let mut cluster = Cluster::new(3);
+        let [off, sound, _] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+        cluster.clocks_off.insert(off, by_ms);
+        let end = cluster.now.wall.0 + 600_000;
+        context_of(cluster.ask(off, put_for_ten_minutes()));
+        let found = cluster.get(sound, REDIS, "k");
+        let ends = Vec::from_iter(found.siblings.iter().map(|sibling| sibling.expires_at.map(|at| at.0)));
+        assert_eq!(ends, [Some(end)], "off by {by_ms}");
+    }
+}
+
+/// It forgot its peers' clocks after 40 s, and trusted its own again.
+#[test]
+fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
+    let mut cluster = Cluster::new(3);
+    let [off, one, other] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.clocks_off.insert(off, HOUR_MS);
+    cluster.run_for_ms(1_000);
+    cluster.cut(one);
+    cluster.cut(other);
+    cluster.run_for_ms(120_000);
+    assert!(!cluster.nodes[&off].is_clock_sound());
+    cluster.clocks_off.clear();
+    cluster.run_for_ms(1_000);
+    assert!(cluster.nodes[&off].is_clock_sound(), "it was set right");
+}
+
+/// One against one proves nothing. The survivor must not refuse writes for as long as the other is away.
+#[test]
+fn one_of_two_nodes_trusts_its_clock_again_when_the_other_is_gone() {
+    let mut cluster = Cluster::new(2);
+    let [slow, sound] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
+    cluster.clocks_off.insert(slow, -HOUR_MS);
+    cluster.run_for_ms(60_000);
+    assert!(!cluster.nodes[&sound].is_clock_sound());
+    cluster.cut(slow);
+    cluster.run_for_ms(60_000);
+    assert!(cluster.nodes[&sound].is_clock_sound());
+}
+
+/// The walk found the value expired. The clock was set right, the value was visible again, and minutes later it was removed.
+#[test]
+fn what_had_expired_by_a_fast_clock_is_not_reaped_after_that_was_set_right() {
+    let mut cluster = Cluster::new(1);
+    let node = cluster.names[0];
+    context_of(cluster.ask(node, put_for_ten_minutes()));
+    cluster.clocks_off.insert(node, HOUR_MS);
+    cluster.control(node, Work::Reaping, RUN);
+    cluster.run_until(|cluster| cluster.nodes[&node].reaping().records == 1);
+    cluster.clocks_off.clear();
+    cluster.run_for_ms(300_000);
+    assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
+}
+
+/// By the fast clock the imported value had expired. So it was not signed anew above the delete, and the import said that it was done.
+#[test]
+fn a_node_whose_clock_is_off_imports_nothing() {
+    let mut cluster = Cluster::new(3);
+    let off = cluster.names[0];
+    context_of(cluster.ask(off, put_for_ten_minutes()));
+    let import = Command::Import(Import {
+        target: target(REDIS, "k"),
+        record: Box::new(Record::clone(&cluster.disks[&off].records[&cluster.name(REDIS, "k")])),
+        options: Options::default(),
+    });
+    context_of(cluster.ask(off, delete(REDIS, "k", PutContext::Blind)));
+    cluster.clocks_off.insert(off, HOUR_MS);
+    let outcome = cluster.ask(off, import);
+    assert!(matches!(outcome, Outcome::Failed(_)), "{outcome:?}");
 }

@@ -56,6 +56,8 @@ pub struct Cluster {
     pub failing: Vec<NodeId>,
     /// The disks of these answer nothing but for the cluster group until they are woken.
     pub asleep: Vec<NodeId>,
+    /// The disks of these load no single record until they are woken. All else they do.
+    pub slow_to_load: Vec<NodeId>,
     /// What they were asked.
     unanswered: Vec<(NodeId, Token, StoreOp)>,
     /// These are not told that contexts may be folded.
@@ -119,6 +121,7 @@ impl Cluster {
             silent: Vec::new(),
             failing: Vec::new(),
             asleep: Vec::new(),
+            slow_to_load: Vec::new(),
             unanswered: Vec::new(),
             misses_folds: Vec::new(),
             now,
@@ -179,6 +182,7 @@ impl Cluster {
     /// The disks that slept answer what they were asked.
     pub fn wake(&mut self) {
         self.asleep.clear();
+        self.slow_to_load.clear();
         for (id, token, op) in std::mem::take(&mut self.unanswered) {
             let reply = self.store(id, op);
             self.step(id, Input::Stored { token, reply });
@@ -411,6 +415,11 @@ impl Cluster {
         }
     }
 
+    fn sleeps_over(&self, id: NodeId, op: &StoreOp) -> bool {
+        let is_slow = self.slow_to_load.contains(&id) && matches!(op, StoreOp::Get { .. });
+        is_slow || (self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)))
+    }
+
     /// The answers of the disk, the first one last.
     fn carry_out(&mut self, id: NodeId, mut out: Outbox) -> Vec<Input> {
         let mut answers = Vec::new();
@@ -421,9 +430,7 @@ impl Cluster {
                         self.wire.push_back((id, node, envelope.clone()));
                     }
                 }
-                Effect::Store { token, op } if self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)) => {
-                    self.unanswered.push((id, token, op))
-                }
+                Effect::Store { token, op } if self.sleeps_over(id, &op) => self.unanswered.push((id, token, op)),
                 Effect::Store { token, op } => answers.push(Input::Stored {
                     token,
                     reply: self.store(id, op),

@@ -184,6 +184,46 @@ fn a_scrub_keeps_to_its_rate() {
     assert!(cluster.nodes[&node].scrub().is_running);
 }
 
+/// One file holds all records of the node. It is spoiled, and a scrub begins.
+fn spoil_everything(cluster: &mut Cluster, node: NodeId) {
+    let everything = Spoiled {
+        first: Bytes::new(),
+        last: Bytes::from_static(&[0xff; 20]),
+        file: "table 1".into(),
+    };
+    cluster.disks.get_mut(&node).expect("a disk").spoiled.push(everything);
+    cluster.control(node, Work::Scrub, RUN);
+}
+
+/// The copy was complete when the read came, and was given up while the record was being loaded. The read took it for absent.
+#[test]
+fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
+    let mut cluster = Cluster::new(3);
+    let [node, other, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.cut(behind);
+    cluster.control(node, Work::Hints, PAUSE);
+    cluster.put(node, DEFAULT, "k", "v", None);
+    cluster.loses_comparisons = true;
+    cluster.mend();
+    cluster.slow_to_load = vec![node, other];
+    let strict = Options {
+        strict: true,
+        ..Options::default()
+    };
+    let asked = cluster.begin(node, get(DEFAULT, "k", strict));
+    // The home that is behind answers meanwhile.
+    cluster.run_for_ms(200);
+    spoil_everything(&mut cluster, node);
+    cluster.run_until(|cluster| cluster.disks[&node].spoiled.is_empty());
+    assert!(cluster.disks[&node].records.is_empty() && cluster.disks[&behind].records.is_empty());
+    cluster.wake();
+    let outcome = cluster.outcome(asked);
+    assert!(
+        matches!(&outcome, Some(Outcome::Found(found)) if found.siblings.len() == 1),
+        "{outcome:?}"
+    );
+}
+
 #[test]
 fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
     let mut cluster = Cluster::new(3);
@@ -193,13 +233,7 @@ fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
     }
     cluster.run_for_ms(100);
     let life = cluster.nodes[&node].life();
-    let everything = Spoiled {
-        first: Bytes::new(),
-        last: Bytes::from_static(&[0xff; 20]),
-        file: "table 1".into(),
-    };
-    cluster.disks.get_mut(&node).expect("a disk").spoiled.push(everything);
-    cluster.control(node, Work::Scrub, RUN);
+    spoil_everything(&mut cluster, node);
     cluster.run_for_ms(500);
     assert_ne!(
         cluster.nodes[&node].life(),

@@ -1,14 +1,15 @@
-//! What all threads of a node share. Nothing of it changes but the ring, counters, the list of clients, and how far the node
-//! has come in stopping.
+//! What all threads of a node share. Nothing of it changes but the ring, counters, the peers' time, the list of clients, and how far
+//! the node has come in stopping.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use tokio::sync::watch;
 use torc_core::id::NodeId;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
+use torc_core::time::{Now, Time, Wall};
 
 use super::clients::Clients;
 use super::clock::Clock;
@@ -57,6 +58,8 @@ pub struct Common {
     pub requests: AtomicU64,
     /// Bytes on disk, as the node's thread told last.
     pub disk_bytes: AtomicU64,
+    /// While the node's clock is unsound: what its peers' clocks said at `Time(0)`. Else 0.
+    peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     stage: watch::Sender<Stage>,
 }
@@ -76,7 +79,25 @@ impl Common {
             started: Instant::now(),
             requests: AtomicU64::new(0),
             disk_bytes: AtomicU64::new(0),
+            peers_wall_at_start: AtomicU64::new(0),
             stage: watch::Sender::new(Stage::Serving),
+        }
+    }
+
+    /// The moment from which clients' times to live are counted: while the node's clock is unsound, what its peers' clocks say.
+    pub fn agreed_wall(&self, now: Now) -> Wall {
+        match self.peers_wall_at_start.load(Ordering::Relaxed) {
+            0 => now.wall,
+            start_ms => Wall(start_ms + Time(0).ms_until(now.time)),
+        }
+    }
+
+    /// The node's thread tells how it judges its clock.
+    pub fn set_peers_wall_at_start(&self, wall: Option<Wall>) {
+        let ms = wall.map_or(0, |wall| wall.0);
+        // It seldom changes, and each write would take it out of the other processors' caches.
+        if self.peers_wall_at_start.load(Ordering::Relaxed) != ms {
+            self.peers_wall_at_start.store(ms, Ordering::Relaxed);
         }
     }
 

@@ -303,6 +303,7 @@ impl Engine {
         }
         self.store.write_out();
         self.links.write_out();
+        self.common.set_peers_wall_at_start(self.node.peers_wall_at_start());
         self.node.next_deadline()
     }
 

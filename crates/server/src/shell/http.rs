@@ -135,10 +135,10 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
 }
 
 async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, body: Bytes) -> HttpReply {
-    let now = shard.begin_turn();
+    let now = shard.common.agreed_wall(shard.begin_turn());
     let ring = shard.ring();
     let (catalog, seals) = (ring.catalog(), &shard.common.seals);
-    match frontend::route(&head.method, target, &head.headers, body, catalog, seals, now.wall) {
+    match frontend::route(&head.method, target, &head.headers, body, catalog, seals, now) {
         Route::Answer(reply) => reply,
         Route::Node(request) => shard.document(request, &head.method).await,
         Route::Command(Planned { command, rendering }) => {

@@ -450,7 +450,7 @@ impl Host for TalkHost<'_> {
     }
 
     fn now(&self) -> Wall {
-        self.shard.now().wall
+        self.shard.common.agreed_wall(self.shard.now())
     }
 
     fn facts(&self) -> ServerFacts {
@@ -458,7 +458,7 @@ impl Host for TalkHost<'_> {
     }
 
     fn has_run(&mut self, scope: &Scope) {
-        let took_ms = self.shard.now().wall.0.saturating_sub(scope.since.0);
+        let took_ms = self.now().0.saturating_sub(scope.since.0);
         let slow_ms = self.shard.common.config.slow_ms;
         if slow_ms > 0 && took_ms >= slow_ms {
             notices::slow_in_parts(scope, self.client.address(), took_ms, self.ring.catalog());

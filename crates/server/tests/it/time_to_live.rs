@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, eventually};
+use crate::harness::{Cluster, Node, Reply, Settings, eventually};
 
 #[test]
 fn a_value_is_gone_at_every_node_once_its_time_is_over_and_stays_gone() {
@@ -45,4 +45,35 @@ fn a_value_is_gone_at_every_node_once_its_time_is_over_and_stays_gone() {
     }
     let after = cluster[1].get("/v1/kv/default/long").expect(200);
     assert_eq!(after.header("torc-expires"), before.header("torc-expires"));
+}
+
+/// The node let others sign, but counted times to live from its own clock: values had expired when they were acknowledged.
+#[test]
+fn a_node_whose_clock_is_an_hour_behind_counts_from_its_peers_time() {
+    let mut cluster = Cluster::configure(&Settings::default());
+    let file = std::fs::read_to_string(&cluster[1].config).expect("its configuration");
+    std::fs::write(&cluster[1].config, file + "[clock]\noffset_ms = -3600000\n").expect("its configuration");
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for at in [0, 2] {
+        cluster[at].await_ready();
+    }
+    eventually("n2 knows of its clock", Duration::from_secs(20), || {
+        cluster[1].get("/readyz").text().contains("clock")
+    });
+    // Two connections, since the node has two threads.
+    for mut client in [cluster[1].resp(), cluster[1].resp()] {
+        eventually("n2 passes writes on", Duration::from_secs(20), || {
+            client.call("SET set v EX 600") == Reply::ok()
+        });
+        assert_eq!(client.call("SET expire v"), Reply::ok());
+        assert_eq!(client.call("EXPIRE expire 600"), Reply::Integer(1));
+        cluster[1]
+            .ask("PUT", "/v1/kv/redis/http?ttl=600", &[], b"v")
+            .expect(204);
+        for key in ["set", "expire", "http"] {
+            for left in [&mut cluster[0].resp(), &mut client].map(|at| at.call(&format!("TTL {key}"))) {
+                assert!(matches!(left, Reply::Integer(570..=600)), "{key}: {left:?}");
+            }
+        }
+    }
 }
