@@ -11,6 +11,7 @@ use torc_core::command::{
 use torc_core::id::ClientRequestId;
 use torc_core::seal::Seal;
 use torc_core::time::Wall;
+use torc_redis::Piece;
 
 use crate::http::json::OCTET_STREAM;
 use crate::http::percent;
@@ -174,6 +175,10 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
     // More than the core will take, so that it can say what is wrong with a record that is only a little too large.
     let items_max = 2 * bucket.siblings_max as usize + 500;
     let record = codec::read_within(&request.body, items_max).map_err(|error| {
+        if Piece::decode(&request.body).is_some() {
+            let text = format!("the record is of a consistent bucket, and '{}' is none; import it into one of its own kind", bucket.name);
+            return Problem::bad_request(text);
+        }
         Problem::bad_request(format!(
             "the body is no record in its stored form with at most {items_max} siblings, entries and requests: {error}; send one exactly as GET gave it"
         ))

@@ -20,6 +20,7 @@ use super::failure::{Failure, Intent};
 use super::output::Output;
 use super::pieces::Pieces;
 use super::progress::Progress;
+use super::settings::Settings;
 use super::{Session, percent, print_line, values};
 
 /// The file that marks a directory whose export has not ended well.
@@ -36,7 +37,7 @@ pub struct ExportArgs {
     /// The file to write; an older one stays until the new one is whole [default: standard output]
     #[arg(long, short, value_name = "FILE", conflicts_with = "all")]
     pub output: Option<PathBuf>,
-    /// Export every bucket, each into a file of its name in this directory
+    /// Export every bucket, each into a file of its name in this directory, and their settings
     #[arg(long, value_name = "DIR")]
     pub all: Option<PathBuf>,
     /// Homes to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
@@ -96,7 +97,6 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let has_files = args.output.is_some() || args.all.is_some();
     let targets = targets(args, session)?;
     let mut lacking: Vec<String> = targets.iter().map(|target| target.0.clone()).collect();
-    note_lacking(args, &lacking).map_err(unwritable)?;
     for (at, (bucket, path)) in targets.into_iter().enumerate() {
         let output = path.map_or_else(|| Ok(Output::stdout()), |path| Output::create(&path));
         let mut output = output.map_err(unwritable)?;
@@ -262,16 +262,18 @@ fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
     serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
 }
 
-/// The buckets to read, each with its file, or with none for standard output.
+/// The buckets to read, each with its file, or with none for standard output. A directory is marked as incomplete, and gets the settings.
 fn targets(args: &ExportArgs, session: &mut Session) -> Result<Vec<(String, Option<PathBuf>)>, Failure> {
     let Some(dir) = &args.all else {
         return Ok(vec![(args.bucket.clone().unwrap_or_default(), args.output.clone())]);
     };
-    let buckets = session.buckets()?.into_iter();
+    let settings = Settings::of_cluster(session)?;
     std::fs::create_dir_all(dir).map_err(unwritable)?;
-    Ok(buckets
-        .map(|bucket| (bucket.clone(), Some(file_of(dir, &bucket))))
-        .collect())
+    let buckets = Vec::from_iter(settings.names());
+    note_lacking(args, &buckets).map_err(unwritable)?;
+    settings.write(dir).map_err(unwritable)?;
+    let with_file = |bucket: String| (bucket.clone(), Some(file_of(dir, &bucket)));
+    Ok(buckets.into_iter().map(with_file).collect())
 }
 
 /// The file of a bucket in a directory that holds all.

@@ -17,6 +17,7 @@ use super::export::{INCOMPLETE, file_of};
 use super::failure::{Failure, Intent};
 use super::pieces::Pieces;
 use super::progress::Progress;
+use super::settings::Settings;
 use super::{Session, percent, print_line, values};
 
 /// One connection takes so many records at a time, or so many bytes.
@@ -31,7 +32,7 @@ pub struct ImportArgs {
     pub bucket: Option<String>,
     /// The file to read [default: standard input]
     pub file: Option<PathBuf>,
-    /// Import every file that `torc export --all` wrote into this directory
+    /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
     #[arg(long, value_name = "DIR")]
     pub all: Option<PathBuf>,
     /// Answers to wait for: a number or a name such as quorum
@@ -111,7 +112,7 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
             eprintln!("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately")
         }
         (false, _) => {
-            eprintln!("{skipped} records skipped: they have expired, or their keys exist and stay, even if older")
+            eprintln!("records skipped: {skipped}; they have expired, or their keys exist and stay, even if older")
         }
     }
     if unfinished.is_empty() {
@@ -146,20 +147,24 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
         })
     };
     if let Some(dir) = &args.all {
-        let buckets = session.buckets()?;
-        check_all_have_buckets(dir, &buckets)?;
-        let files = buckets.iter().map(|bucket| (bucket, file_of(dir, bucket)));
-        let there: Vec<_> = files.filter(|(_, path)| path.exists()).collect();
-        if there.is_empty() {
-            let text = format!(
-                "{} holds no file of a bucket that there is; `torc export --all` writes them",
-                dir.display()
-            );
-            return Err(Failure::local("unreadable", text));
-        }
-        return there.into_iter().map(|(bucket, path)| open(bucket, &path)).collect();
+        let buckets = buckets_in(dir)?;
+        let sources = buckets.iter().map(|bucket| open(bucket, &file_of(dir, bucket)));
+        let sources = sources.collect::<Result<_, _>>()?;
+        provide(&buckets, dir, session)?;
+        return Ok(sources);
     }
     let bucket = args.bucket.as_deref().unwrap_or_default();
+    if Settings::of_cluster(session)?.kind_of(bucket).is_none() {
+        let advice = if Path::new(bucket).is_dir() {
+            format!("for the directory of that name run `torc import --all {bucket}`")
+        } else {
+            "`torc bucket create` makes it".into()
+        };
+        return Err(Failure::local(
+            "no_such_bucket",
+            format!("there is no bucket '{bucket}'; {advice}"),
+        ));
+    }
     Ok(vec![match &args.file {
         Some(path) => open(bucket, path)?,
         None => Source {
@@ -171,8 +176,8 @@ fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Fail
     }])
 }
 
-/// A restore must not look whole if it has left a bucket out.
-fn check_all_have_buckets(dir: &Path, buckets: &[String]) -> Result<(), Failure> {
+/// The buckets that have a file in a backup, if that is whole.
+fn buckets_in(dir: &Path) -> Result<Vec<String>, Failure> {
     let mark = dir.join(INCOMPLETE);
     if let Ok(lacking) = std::fs::read_to_string(&mark) {
         let text = format!(
@@ -183,22 +188,59 @@ fn check_all_have_buckets(dir: &Path, buckets: &[String]) -> Result<(), Failure>
         return Err(Failure::local("incomplete", text));
     }
     let entries = std::fs::read_dir(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
-    let mut missing = Vec::new();
-    for path in entries.flatten().map(|entry| entry.path()) {
-        let bucket = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if path == file_of(dir, &bucket) && !buckets.contains(&bucket) {
-            missing.push(format!("no bucket '{bucket}' for {}", path.display()));
+    let bucket_of = |path: PathBuf| {
+        let bucket = path.file_stem()?.to_string_lossy().into_owned();
+        (path == file_of(dir, &bucket)).then_some(bucket)
+    };
+    let mut buckets = Vec::from_iter(entries.flatten().filter_map(|entry| bucket_of(entry.path())));
+    if buckets.is_empty() {
+        let text = format!(
+            "{} holds no file of a bucket; `torc export --all` writes them",
+            dir.display()
+        );
+        return Err(Failure::local("unreadable", text));
+    }
+    buckets.sort();
+    Ok(buckets)
+}
+
+/// Creates the buckets that are missing. It changes nothing unless every file will have a bucket of its kind.
+fn provide(buckets: &[String], dir: &Path, session: &mut Session) -> Result<(), Failure> {
+    let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
+    let (mut to_create, mut unknown, mut unlike) = (Vec::new(), Vec::new(), Vec::new());
+    for bucket in buckets {
+        match (then.kind_of(bucket), now.kind_of(bucket)) {
+            (Some(_), None) => to_create.push(bucket),
+            (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
+            (Some(was), Some(is)) if was != is => {
+                unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
+            }
+            (_, Some(_)) => {}
         }
     }
-    if missing.is_empty() {
-        return Ok(());
+    if !unknown.is_empty() {
+        let unknown = unknown.join(", and ");
+        let text = format!("there is {unknown}, so nothing was imported; create each bucket, or move its file away");
+        return Err(Failure::local("no_such_bucket", text));
     }
-    missing.sort();
-    let text = format!(
-        "there is {}, so nothing was imported; create each bucket, or move its file away",
-        missing.join(", and ")
-    );
-    Err(Failure::local("no_such_bucket", text))
+    if !unlike.is_empty() {
+        let unlike = unlike.join(", and ");
+        let text = format!("{unlike}, so nothing was imported; drop each such bucket, or move its file away");
+        return Err(Failure::local("bad_request", text));
+    }
+    let is_quiet = session.json;
+    let note = |text: String| (!is_quiet).then(|| eprintln!("{text}"));
+    for bucket in to_create {
+        then.create(bucket, session)?;
+        note(format!("bucket '{bucket}' is created"));
+    }
+    // Open connections would follow at once. So that is the operator's to decide.
+    for (number, bucket) in then.databases_unlike(&now) {
+        note(format!(
+            "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} {bucket}"
+        ));
+    }
+    Ok(())
 }
 
 /// The next lines for one connection; `None` at the end.

@@ -20,6 +20,7 @@ mod percent;
 mod pieces;
 mod progress;
 mod put;
+mod settings;
 mod status;
 mod values;
 
@@ -134,13 +135,6 @@ impl Session {
             || work(self),
             |failure| failure.is_temporary() && began.elapsed() < PATIENCE,
         )
-    }
-
-    /// The names of all buckets.
-    pub fn buckets(&mut self) -> Result<Vec<String>, Failure> {
-        let answer = self.json_of("/v1/buckets")?;
-        let buckets = answer["buckets"].as_array().into_iter().flatten();
-        Ok(buckets.map(|bucket| bucket::shown(&bucket["name"])).collect())
     }
 
     /// The group of a bucket as the node sees it; `None` unless the bucket is consistent.

@@ -12,6 +12,13 @@ use crate::harness::{Cluster, Node, Reply, Settings, TORC, done, err, eventually
 
 const ODD_KEY: &[u8] = b"odd/key \xff\0";
 
+fn one_node() -> Cluster {
+    Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    })
+}
+
 fn seen(node: &Node, key: &str) -> (Value, Vec<Value>) {
     let found = node.json(&format!("/v1/kv/default/{key}"));
     let siblings = found["siblings"].as_array().expect("siblings");
@@ -63,10 +70,7 @@ fn an_export_imported_elsewhere_keeps_siblings_contexts_and_expiry() {
     }
     drop(cluster);
 
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = one_node();
     let node = &cluster[0];
     for _ in 0..2 {
         done(&torc_with(&cluster, 0, &["import", "default"], default.as_bytes()));
@@ -112,10 +116,7 @@ fn an_export_imported_elsewhere_keeps_siblings_contexts_and_expiry() {
 
 #[test]
 fn an_import_refuses_what_is_no_export_and_names_the_line() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = one_node();
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
     let export = done(&torc(&cluster, &["export", "default"]));
     let told = |bucket: &str, lines: &str| {
@@ -234,13 +235,13 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
     let dir = dir.to_str().expect("text");
     let told = done(&torc(&cluster, &["export", "--all", dir, "--json"]));
     assert_eq!(told, "{\"records\":6301}\n");
-    assert_eq!(files(Path::new(dir)), ["default.jsonl", "redis.jsonl", "strong.jsonl"]);
+    assert_eq!(
+        files(Path::new(dir)),
+        ["default.jsonl", "redis.jsonl", "settings.json", "strong.jsonl"]
+    );
     drop(cluster);
 
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = one_node();
     let told = done(&torc(&cluster, &["import", "--all", dir, "--json"]));
     assert_eq!(told, "{\"records\":6301}\n");
     assert_eq!(cluster[0].resp().call("HLEN hash"), Reply::Integer(6_000));
@@ -324,6 +325,7 @@ fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
             "default.jsonl",
             "later.jsonl",
             "redis.jsonl",
+            "settings.json",
             "strong.jsonl"
         ]
     );
@@ -345,10 +347,7 @@ fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
 /// It said "line 1" of no file in particular, and named one missing bucket in each run.
 #[test]
 fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing() {
-    let cluster = Cluster::start(&Settings {
-        nodes: 1,
-        ..Settings::default()
-    });
+    let cluster = one_node();
     let folder = folder();
     let import_with = |names: &[&str]| {
         for name in names {
@@ -364,4 +363,61 @@ fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing(
     );
     let told = import_with(&["carts.jsonl", "jobs.jsonl"]);
     assert!(told.contains("'carts'") && told.contains("'jobs'"), "{told}");
+}
+
+/// The operator had to make each bucket by hand. With one flag wrong, half the backup was imported, and the rest was called damaged.
+#[test]
+fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_it_begins() {
+    let cluster = one_node();
+    cluster.make_bucket("bank", r#"{"mode":"consistent","n":5}"#);
+    cluster.make_bucket("visits", r#"{"conflict":"lww","ttl":3600}"#);
+    done(&torc(&cluster, &["cluster", "set-database", "2", "bank"]));
+    for bucket in ["bank", "default", "visits"] {
+        cluster[0]
+            .ask("PUT", &format!("/v1/kv/{bucket}/k"), &[], b"v")
+            .expect(204);
+    }
+    let settings = |cluster: &Cluster| ["bank", "visits"].map(|name| cluster[0].json(&format!("/v1/buckets/{name}")));
+    let before = settings(&cluster);
+    let folder = folder();
+    let dir = folder.path().to_str().expect("text");
+    done(&torc(&cluster, &["export", "--all", dir]));
+    drop(cluster);
+
+    let cluster = one_node();
+    cluster.make_bucket("bank", "{}");
+    let told = err(&torc(&cluster, &["import", "--all", dir]));
+    assert!(
+        told.contains("'bank' is siblings here and consistent in the backup"),
+        "{told}"
+    );
+    cluster[0].get("/v1/kv/default/k").expect(404);
+    cluster[0].get("/v1/buckets/visits").expect(404);
+    let told = err(&torc(&cluster, &["import", "bank", &format!("{dir}/bank.jsonl")]));
+    assert!(told.contains("is of a consistent bucket"), "{told}");
+
+    done(&torc(&cluster, &["bucket", "drop", "bank", "--yes"]));
+    let imported = torc(&cluster, &["import", "--all", dir]);
+    done(&imported);
+    assert_eq!(settings(&cluster), before);
+    for bucket in ["bank", "default", "visits"] {
+        assert_eq!(cluster[0].get(&format!("/v1/kv/{bucket}/k")).text(), "v");
+    }
+    assert!(
+        err(&imported).contains("torc cluster set-database 2 bank"),
+        "{imported:?}"
+    );
+}
+
+/// It took the directory for a bucket, read nothing from its standard input, and ended with 0.
+#[test]
+fn an_import_into_a_bucket_that_is_not_there_fails_before_it_reads() {
+    let (cluster, folder) = (one_node(), folder());
+    for (bucket, words) in [
+        ("jobs", "no_such_bucket"),
+        (folder.path().to_str().expect("text"), "--all"),
+    ] {
+        let told = torc(&cluster, &["import", bucket]);
+        assert!(told.status.code() == Some(1) && err(&told).contains(words), "{told:?}");
+    }
 }

@@ -1,0 +1,99 @@
+//! What a backup of all buckets holds beside their records: each bucket's settings, and the buckets of the Redis databases.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use http::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::Session;
+use super::bucket::{path, shown};
+use super::failure::{Failure, Intent};
+use super::output::Output;
+
+const FILE: &str = "settings.json";
+
+/// See the module.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Settings {
+    /// As `/v1/buckets` shows them.
+    buckets: Vec<Value>,
+    /// Names of buckets, by number.
+    databases: Value,
+}
+
+impl Settings {
+    /// Those that the cluster has now.
+    pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
+        let buckets = session.json_of("/v1/buckets")?["buckets"].take();
+        Ok(Self {
+            buckets: serde_json::from_value(buckets).unwrap_or_default(),
+            databases: session.json_of("/v1/cluster")?["databases"].take(),
+        })
+    }
+
+    /// Those of a backup. A directory that somebody has put together by hand may have none.
+    pub fn read(dir: &Path) -> Result<Self, Failure> {
+        let file = dir.join(FILE);
+        let parsed = std::fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        match parsed {
+            Ok(settings) => Ok(settings),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            Err(error) => {
+                let file = file.display();
+                let text = format!(
+                    "cannot read {file}: {error}; to import without it, move it away and create the buckets yourself"
+                );
+                Err(Failure::local("unreadable", text))
+            }
+        }
+    }
+
+    /// Writes them into a backup.
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
+        let mut output = Output::create(&dir.join(FILE))?;
+        output.write(format!("{}\n", serde_json::to_string_pretty(self)?).as_bytes())?;
+        output.finish()
+    }
+
+    /// The names of the buckets.
+    pub fn names(&self) -> impl Iterator<Item = String> {
+        self.buckets.iter().map(|bucket| shown(&bucket["name"]))
+    }
+
+    fn bucket(&self, name: &str) -> Option<&Value> {
+        self.buckets.iter().find(|bucket| bucket["name"] == name)
+    }
+
+    /// `siblings`, `lww` or `consistent`: records fit only into a bucket of their kind. `None` if there is no such bucket.
+    pub fn kind_of(&self, name: &str) -> Option<String> {
+        let bucket = self.bucket(name)?;
+        let field = if bucket["mode"] == "consistent" {
+            "mode"
+        } else {
+            "conflict"
+        };
+        Some(shown(&bucket[field]))
+    }
+
+    /// Creates a bucket as it is described here.
+    pub fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
+        let (bucket, headers) = (self.bucket(name).unwrap_or(&Value::Null), [("if-none-match", "*")]);
+        let made = session.send(Intent::Change, Method::PUT, &path(name), &headers, bucket);
+        made.map(drop).map_err(|mut failure| {
+            let why = shown(&failure.error["message"]);
+            let text = format!("nothing was imported, because bucket '{name}' can't be created as it was: {why}; create it yourself, and import again");
+            failure.error["message"] = text.into();
+            failure
+        })
+    }
+
+    /// The Redis databases that have another bucket here than in `other`, each with the bucket that it has here.
+    pub fn databases_unlike(&self, other: &Self) -> BTreeMap<&String, String> {
+        let all = self.databases.as_object().into_iter().flatten();
+        let unlike = all.filter(|(number, bucket)| other.databases[number] != **bucket);
+        unlike.map(|(number, bucket)| (number, shown(bucket))).collect()
+    }
+}
