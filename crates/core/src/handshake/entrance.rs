@@ -128,7 +128,7 @@ impl Entrance {
             return Err("it has no cluster yet".into());
         }
         if follows != self.follows {
-            return Err("it has not reached this node as the first of its `join` yet (all need the same list)".into());
+            return Err("it has not called this node as the first of its `join` yet (if that lasts, see that all have the same list)".into());
         }
         if let Some(other) = founders.iter().find(|other| other.member.name == hello.member.name) {
             let Member { name, address, .. } = &other.member;

@@ -114,7 +114,7 @@ pub enum Rejection {
     OtherSecret,
     /// A member has this name, at this address.
     #[error(
-        "the name '{0}' is taken by the node at {1}; choose another --name, or, if that node is lost, run `torc cluster remove {0}` first"
+        "the name '{0}' is taken by the member with the base address {1}; choose another --name (a lost member's name is free after `torc cluster remove`)"
     )]
     NameTaken(String, String),
     /// The caller lacks a protocol or a feature that is in use.

@@ -179,8 +179,11 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
     let (target, headers) = (path(&settings.name), [(condition, "*")]);
     let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings))?;
     show(&bucket, session);
-    if !session.json && bucket["n"] != bucket["n_wanted"] {
-        print_line("n follows n_wanted as far as there are nodes; `torc cluster status` shows how far that is");
+    let [has, wants] = ["n", "n_wanted"].map(|field| &bucket[field]);
+    if !session.json && has != wants {
+        print_line(&format!(
+            "Copies of each record: {has} now, {wants} once there are enough nodes and the partitions have moved."
+        ));
     }
     Ok(())
 }

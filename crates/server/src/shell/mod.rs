@@ -169,7 +169,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     }
     let links = Links::new(config.limits.peer_queue_bytes_max.0 as usize, seed());
     let facts = StartFacts {
-        connections_max: clients::connections_max(&config, ring.members().len())?,
+        connections_max: clients::connections_max(&config, ring.members().len(), None)?,
         is_local: ports.http.local_addr()?.ip().is_loopback(),
     };
     let common = Arc::new(Common::new(node.id(), config, ring, clock, facts));

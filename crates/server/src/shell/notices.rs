@@ -18,6 +18,7 @@ use super::waiters::Waiting;
 
 /// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision removes.
 pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
+    let name_of = |bucket| ring.catalog().bucket(bucket).map(|bucket| &*bucket.name);
     match notice {
         Notice::Decided { index, command, result } => match result {
             Ok(_) => steering::log(*index, command, before),
@@ -31,8 +32,8 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         Notice::Regressed => {
             tracing::warn!("a peer remembers more of this node than its disk does: it rebuilds from the other nodes");
         }
-        Notice::Rebuilding { bucket } => tracing::info!(bucket = bucket.0, "this node's copy is being rebuilt"),
-        Notice::Rebuilt { bucket } => tracing::info!(bucket = bucket.0, "this node's copy is complete again"),
+        Notice::Rebuilding { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is being rebuilt"),
+        Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete again"),
         Notice::DamagedRecord { key } => {
             tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another home mends it");
         }

@@ -61,7 +61,11 @@ fn three_nodes_become_six_and_three_again_and_no_client_notices() {
     assert!(cluster[5].get("/metrics").metric("torc_copied_bytes_total") > 0.0);
     load.await_writes(50);
 
-    refused(&cluster, "cluster leave n1 n4 n5 n6 --yes", "wants 3 copies");
+    refused(
+        &cluster,
+        "cluster leave n1 n4 n5 n6 --yes",
+        "wants 3 copies (default, redis, strong)",
+    );
     refused(&cluster, "cluster leave n1 n4 n5", "--yes");
     let told = done(&torc_with(&cluster, 0, &["cluster", "leave", "n1", "n4", "n5"], b"y\n"));
     assert!(told.contains("24 copies") && told.contains("n1, n4, n5 left"), "{told}");

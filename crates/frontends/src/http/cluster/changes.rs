@@ -161,7 +161,7 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     )];
     if let Some(copies) = losses.iter().map(|loss| loss.copies_max).max() {
         lines.push(format!(
-            "Writes that only {names} held are lost. That can concern writes with w up to {copies}, and hints that were not delivered."
+            "Writes that only {names} held are lost. That can concern writes with w = {copies} or less, and hints that were not delivered."
         ));
     }
     for Loss {

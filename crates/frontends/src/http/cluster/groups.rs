@@ -97,6 +97,8 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
         let words = if away.is_empty() {
             "it has no leader. If that lasts, most voters are removed, or have lost their disks or records: torc cluster rescue"
                 .into()
+        } else if has_majority {
+            format!("it elects a leader; missing {away}. Start what is down, or replace it")
         } else {
             format!("it has no leader without {away}. Start what is down. If it is lost for good: torc cluster rescue")
         };

@@ -90,10 +90,15 @@ pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Words> {
 
 pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
     match obstacle {
-        Obstacle::TooFewNodes { wanted, left } => (
-            format!("a bucket wants {wanted} copies, and the nodes that stay can hold {left}"),
-            "add nodes, let fewer leave, or lower the copies of buckets with `torc bucket set`".into(),
-        ),
+        Obstacle::TooFewNodes { wanted, left } => {
+            let wants_so_many = |id| cluster.wanted_by(id).is_some_and(|its| its.copies() == wanted);
+            let buckets = cluster.buckets().filter(|(bucket, _)| wants_so_many(bucket.id));
+            let names = Vec::from_iter(buckets.map(|(bucket, _)| &*bucket.name)).join(", ");
+            (
+                format!("a bucket wants {wanted} copies ({names}), and the nodes that stay can hold {left}"),
+                "add nodes, let fewer leave, or lower the copies of buckets with `torc bucket set`".into(),
+            )
+        }
         Obstacle::Full { node, bytes, room } => {
             let (name, bytes, room) = (name_of(cluster, node), bytes.div_ceil(1 << 20), room >> 20);
             (

@@ -47,7 +47,7 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         }
     }
     if state == "aborted" {
-        print_line("Shares may be uneven, and lost copies are not replaced. `torc cluster apply` goes on.");
+        print_line("Shares may be uneven, and lost copies are not replaced. To resume, run `torc cluster apply`.");
     }
     for line in reports.troubles() {
         print_line(&line);
@@ -100,7 +100,7 @@ pub(super) fn work(cluster: &Value, reports: &Reports<'_>) -> Vec<String> {
     let mut lines = Vec::from_iter(items(&cluster["nodes"]).filter_map(|node| progress(node, reports.is_paused(node))));
     if let awaited @ 1.. = number(&cluster["nodes_awaited"]) {
         lines.push(format!(
-            "the plan waits up to five minutes for nodes to join ({awaited} more): `torc cluster apply` goes on without them"
+            "the plan waits up to five minutes for nodes to join ({awaited} more); to begin without them, run `torc cluster apply`"
         ));
     }
     for block in items(&cluster["blocked"]) {

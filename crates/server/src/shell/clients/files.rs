@@ -26,11 +26,12 @@ pub fn raise_files_limit() {
     let _ = setrlimit(Resource::Nofile, raised);
 }
 
-/// How many clients may connect to a node of so many members: as many as configured, if there are files for them.
+/// How many clients may connect to a node of so many members: as many as configured, if there are files for them. The log
+/// says so unless it is as many as before.
 ///
 /// # Errors
 /// There are not even enough for the store and the peers.
-pub fn connections_max(config: &Config, members: usize) -> anyhow::Result<usize> {
+pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -> anyhow::Result<usize> {
     let files = getrlimit(Resource::Nofile)
         .current
         .map_or(usize::MAX, |files| files as usize);
@@ -46,11 +47,13 @@ pub fn connections_max(config: &Config, members: usize) -> anyhow::Result<usize>
          (ulimit -Hn, LimitNOFILE=)"
     );
     let connections_max = left.min(config.limits.connections_max);
-    tracing::info!(
-        files,
-        kept,
-        connections_max,
-        "open files: some are kept for the store and the peers, clients may have the rest"
-    );
+    if before != Some(connections_max) {
+        tracing::info!(
+            files,
+            kept,
+            connections_max,
+            "open files: some are kept for the store and the peers, clients may have the rest"
+        );
+    }
     Ok(connections_max)
 }

@@ -59,7 +59,12 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
                 let error = format!("{error:#}");
                 // The first calls often fail because the peer is just starting.
                 if wait == RETRY_TIME_MAX && source == Source::Trusted && error != reported {
-                    tracing::warn!(peer = name, address, error, "cannot reach a peer; trying on");
+                    tracing::warn!(
+                        peer = name,
+                        address,
+                        error,
+                        "this node cannot reach a peer, and keeps trying"
+                    );
                     reported = error;
                 }
             }

@@ -119,7 +119,7 @@ async fn find_cluster(
     lobby: &Lobby,
 ) -> anyhow::Result<LogChange> {
     let listed = addresses(config)?;
-    let (began, mut told_at) = (Instant::now(), Instant::now());
+    let (began, mut told, mut told_at) = (Instant::now(), String::new(), Instant::now());
     let mut pause = ROUND_PAUSE_MIN;
     loop {
         let seeker = entrance.borrow().seeker().and_then(peer_address);
@@ -145,11 +145,12 @@ async fn find_cluster(
                 return Ok(Page::founding(cluster, NodeId(1), seed()).log_of_founder());
             }
             Next::GiveUp(why) => bail!("cannot join: {why}"),
-            Next::Wait(_) if began.elapsed() < QUIET_TIME => {}
             Next::Wait(waits_for) => {
-                if lobby.waits_for.replace(waits_for.clone()) != waits_for || told_at.elapsed() > TELL_AGAIN_AFTER {
-                    tracing::warn!(waits_for, "this node has no cluster yet; trying on");
-                    told_at = Instant::now();
+                lobby.waits_for.replace(waits_for.clone());
+                let is_due = waits_for != told || told_at.elapsed() > TELL_AGAIN_AFTER;
+                if is_due && began.elapsed() >= QUIET_TIME {
+                    tracing::warn!(waits_for, "this node has no cluster yet, and keeps trying");
+                    (told, told_at) = (waits_for, Instant::now());
                 }
             }
         }

@@ -100,7 +100,7 @@ impl Membership {
                 spawn_local(dial::keep_link(Rc::clone(&self), peer));
             }
             if !known.is_empty() && members.len() != known.len() {
-                match clients::connections_max(&common.config, members.len()) {
+                match clients::connections_max(&common.config, members.len(), Some(common.clients.max())) {
                     Ok(max) => common.clients.set_max(max),
                     Err(error) => tracing::error!("{error}"),
                 }

@@ -121,7 +121,17 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         }
         Command::Remove(node) => tracing::info!(entry, member = name(node), "a member is removed"),
         Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.name, "a bucket is created"),
-        Command::Adjust { bucket, .. } => tracing::info!(entry, settings = ?bucket, "a bucket is changed"),
+        Command::Adjust { bucket, wanted, .. } => tracing::info!(
+            entry,
+            bucket = %bucket.name,
+            n = wanted.copies(),
+            r = ?bucket.r,
+            w = ?bucket.w,
+            ttl = bucket.ttl_seconds,
+            value_bytes_max = bucket.value_bytes_max,
+            siblings_max = bucket.siblings_max,
+            "a bucket is changed"
+        ),
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
         Command::Found { bucket, after, voters } => {
             let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
@@ -144,18 +154,25 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             awaited,
             ..
         } => {
-            let capacities = Vec::from_iter(capacities.iter().map(|(node, capacity)| (name(node), capacity)));
-            let removed = Vec::from_iter(removed.iter().map(name));
-            tracing::info!(
-                entry,
-                ?capacities,
-                ?removed,
-                awaited,
-                "the members change (capacity 0 leaves)"
-            );
+            for (node, capacity) in capacities {
+                match capacity {
+                    0 => tracing::info!(entry, member = name(node), "a member is to leave"),
+                    _ => tracing::info!(entry, member = name(node), capacity, "a member gets a capacity"),
+                }
+            }
+            for node in removed {
+                tracing::info!(entry, member = name(node), "a member is removed");
+            }
+            match awaited {
+                0 => tracing::info!(entry, "a change begins"),
+                nodes => tracing::info!(entry, nodes, "a change begins once the cluster has so many nodes"),
+            }
         }
         Command::Plan { goals, .. } => tracing::info!(entry, partitions = goals.len(), "a plan is made"),
-        Command::CallOff { .. } => tracing::warn!(entry, "an operator aborts the change: `torc cluster apply` goes on"),
+        Command::CallOff { .. } => tracing::warn!(
+            entry,
+            "an operator aborts the change; to resume it, run `torc cluster apply`"
+        ),
         Command::Spare { node, .. } => {
             tracing::warn!(
                 entry,
