@@ -109,7 +109,9 @@ impl Node {
         let (is_late, own) = (until <= self.site.now.time, self.site.places.ring_epoch().number);
         // A connection that has broken is soon back. A peer that stays away must not hold this node up.
         let is_ahead = |peer| (!is_late || peers.is_heard(peer)) && peers.ring_number_of(peer) > own;
-        if (is_late || peers.up().count() + 1 >= members.len()) && !members.iter().any(|member| is_ahead(member.id)) {
+        let has_accepted = |node| node == self.site.id || peers.is_up(node);
+        let is_over = is_late || members.iter().all(|member| has_accepted(member.id));
+        if is_over && !members.iter().any(|member| is_ahead(member.id)) {
             self.doubts_ring_until = None;
             self.begin_postponed();
         }

@@ -6,6 +6,7 @@ mod gossip;
 mod replay;
 mod scenes;
 mod seeds;
+mod sizes;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -1,0 +1,27 @@
+//! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
+
+use torc_sim::calm::Calm;
+use torc_sim::placements::{Wish, World};
+use torc_sim::rate::one_by_one;
+
+const REQUESTS: u64 = 10_000;
+
+/// Among three nodes each is a home. Among more, the node that is asked may be none, which costs two steps. A thousand nodes need 1.7 GB:
+/// `torc-sim cost` measures those.
+#[test]
+fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three() {
+    let [few, many] = [3, 100].map(|nodes| {
+        let mut calm = Calm::of_size(nodes, 1_024, 1);
+        // The first requests share their time with what nodes do after a start.
+        one_by_one(&mut calm, REQUESTS, 10_000);
+        one_by_one(&mut calm, REQUESTS, 10_000) as f64 / REQUESTS as f64
+    });
+    assert!(many < few + 2.1, "{few} steps among three, {many} among a hundred");
+}
+
+#[test]
+fn a_node_that_joins_a_thousand_takes_its_share_and_nothing_else_moves() {
+    // It has a capacity of 2 among 2,001. Its share of 3 x 4,096 copies is 12.3.
+    let moves = World::new(1_000, 4_096).with(Wish::OneJoins).moves();
+    assert!((12..=13).contains(&moves), "{moves}");
+}
