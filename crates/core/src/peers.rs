@@ -281,12 +281,18 @@ impl Peers {
     /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead.
     #[must_use]
     pub fn clock_skew_ms(&self, now: Now) -> i64 {
-        let mono_ms = (now.time.0 / 1_000) as i64;
-        let wall_ms = now.wall.0 as i64;
-        let theirs = self.offsets().map(|offset| wall_ms - (mono_ms + offset));
+        let theirs = self.offsets().map(|offset| ahead_of(offset, now));
         let mut skews: Vec<i64> = theirs.chain([0]).collect();
         skews.sort_unstable();
         skews[skews.len() / 2]
+    }
+
+    /// True if several peers have said that this node's clock is off, and none that is still heard agrees with it. A single peer proves
+    /// nothing: it may be the one that is wrong, and never return.
+    fn is_outvoted(&self, now: Now) -> bool {
+        let agrees = |offset: &i64| ahead_of(*offset, now).unsigned_abs() <= CLOCK_SKEW_MS_MAX;
+        let has_ally = self.peers.values().any(|peer| peer.offset.as_ref().is_some_and(agrees));
+        !self.is_clock_sound(now) && !has_ally && self.offsets().filter(|offset| !agrees(offset)).count() > 1
     }
 
     fn offsets(&self) -> impl Iterator<Item = i64> {
@@ -311,8 +317,8 @@ impl Peers {
             self.rotate_at = now.time.plus_ms(SESSION_ROTATION_MS);
         }
         if now.time >= self.window_ends_at {
-            // Silence does not set a clock right. But one peer against this node proves nothing, and may never return.
-            let is_outvoted = !self.is_clock_sound(now) && self.offsets().count() > 1;
+            // Silence does not set a clock right.
+            let is_outvoted = self.is_outvoted(now);
             for peer in self.peers.values_mut() {
                 if peer.offset.is_some() || !is_outvoted {
                     peer.offset_before = peer.offset.take();
@@ -321,6 +327,11 @@ impl Peers {
             self.window_ends_at = now.time.plus_ms(CLOCK_WINDOW_MS);
         }
     }
+}
+
+/// By how many milliseconds our wall clock is ahead of that of a peer with this offset.
+fn ahead_of(offset: i64, now: Now) -> i64 {
+    now.wall.0 as i64 - ((now.time.0 / 1_000) as i64 + offset)
 }
 
 #[cfg(test)]

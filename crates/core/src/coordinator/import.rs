@@ -53,7 +53,7 @@ impl Importing {
             options,
         } = command;
         let checked = validate::plan(&target, site).and_then(|plan| {
-            fits(&plan.bucket, &record, site.agreed_wall())?;
+            fits(&plan.bucket, &record, site.now.wall)?;
             plan.write_need(&options, site)?;
             let size = plan.write_size(&options);
             validate::writable(&plan, size, true, site)?;

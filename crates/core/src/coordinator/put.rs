@@ -406,7 +406,7 @@ impl Putting {
         record
     }
 
-    /// This node's copy can't be read, or its clock is unsound. So it signed nothing, and another home is to.
+    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was signed here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;

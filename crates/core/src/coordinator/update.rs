@@ -369,7 +369,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// This node's copy can't be read, or its clock is unsound. So it signed nothing, and another home is to.
+    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was signed here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.riders.are_tried() {

@@ -59,7 +59,7 @@ struct Batch {
     /// Who may keep hints for them.
     keepers: SmallVec<[NodeId; 3]>,
     goal: Ending,
-    /// By this moment the walk had judged what has expired.
+    /// What the clock said when the walk found these expired.
     found_at: Wall,
     entries: Vec<(RecordKey, u128)>,
     /// To be folded: the actors without a sibling, of each entry.

@@ -14,7 +14,7 @@ use crate::replica::Asker;
 use crate::replica::held::{CommitId, Current, Held, JobId};
 use crate::replica::service::{Awaited, Job, Replica};
 use crate::site::Site;
-use crate::storage::{AtHand, ScanPage, StoreError, StoreOp};
+use crate::storage::{AtHand, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::time::Hlc;
 
 /// A read that waits for the store or for commits.
@@ -28,6 +28,8 @@ pub struct ReadJob {
     pub awaited: u32,
     /// The store could not say: the read is refused as a whole.
     pub failed: bool,
+    /// The copy was handed over while a record was loaded: the asker has to ask the new homes.
+    pub is_late: bool,
     /// Of a range: records without a clock above this are left out.
     pub above: Hlc,
     /// What the answer may have.
@@ -43,6 +45,7 @@ impl ReadJob {
             answer: ReadAnswer::default(),
             awaited: 0,
             failed: false,
+            is_late: false,
             above: Hlc::ZERO,
             limit,
         }
@@ -201,6 +204,29 @@ impl Replica {
         }
     }
 
+    /// A page comes from a snapshot, but a single record does not: its copy must still be complete when it has been loaded.
+    pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
+        let result = match reply {
+            StoreReply::Record(record) => Ok(record),
+            StoreReply::Failed(error) => Err(error),
+            StoreReply::Page(_) | StoreReply::Done | StoreReply::Scrubbed(_) => Err(StoreError::OutOfService),
+        };
+        if result == Err(StoreError::Damaged) {
+            site.note_damage(&key);
+        }
+        let place = site.places.place_of(&key);
+        if !site.holdings.is_complete(place)
+            && let Some(Job::Read(job)) = self.jobs.get_mut(&id)
+        {
+            job.answer.rebuilding = true;
+            job.is_late |= !site.places.is_in_time(job.asker.epoch, place);
+        }
+        // A write may have begun while the store was looking: what it found may not be durable yet.
+        let commit = self.held.find(&key).and_then(|held| self.unanswered_commit_of(held));
+        self.wait_for_commit(id, commit);
+        self.progress_read(id, site, |job| job.add_result(key, result));
+    }
+
     pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
         // Commits of one bucket are answered in order: the last one speaks for all that the page may show.
         let records = page.iter().flat_map(|page| &page.records);
@@ -251,6 +277,9 @@ impl Replica {
     }
 
     pub(super) fn answer_read(&self, mut job: ReadJob, site: &mut Site) {
+        if job.is_late {
+            return job.asker.refuse(site);
+        }
         let Asker { node, op, attempt, .. } = job.asker;
         if job.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
             if node == site.id {

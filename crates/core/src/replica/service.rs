@@ -120,25 +120,7 @@ impl Replica {
         };
         match awaited {
             Awaited::Load(key) => self.on_loaded(&key, reply, site),
-            Awaited::ReadRecord(id, key) => {
-                let result = match reply {
-                    StoreReply::Record(record) => Ok(record),
-                    StoreReply::Failed(error) => Err(error),
-                    StoreReply::Page(_) | StoreReply::Done | StoreReply::Scrubbed(_) => Err(StoreError::OutOfService),
-                };
-                if result == Err(StoreError::Damaged) {
-                    site.note_damage(&key);
-                }
-                // A write may have begun while the store was looking: what it found may not be durable yet.
-                let commit = self.held.find(&key).and_then(|held| self.unanswered_commit_of(held));
-                self.wait_for_commit(id, commit);
-                // The copy may have been given up meanwhile, too.
-                let is_complete = site.holdings.is_complete(site.places.place_of(&key));
-                self.progress_read(id, site, |job| {
-                    job.answer.rebuilding |= !is_complete;
-                    job.add_result(key, result);
-                });
-            }
+            Awaited::ReadRecord(id, key) => self.on_record(id, key, reply, site),
             Awaited::ReadPage(id) => {
                 if reply == StoreReply::Failed(StoreError::Damaged) {
                     site.damage.note_somewhere();

@@ -155,17 +155,19 @@ fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
     assert!(cluster.nodes[&off].is_clock_sound(), "it was set right");
 }
 
-/// One against one proves nothing. The survivor must not refuse writes for as long as the other is away.
+/// Half against half proves nothing. Those that are left must not refuse writes for as long as the others are away.
 #[test]
-fn one_of_two_nodes_trusts_its_clock_again_when_the_other_is_gone() {
-    let mut cluster = Cluster::new(2);
-    let [slow, sound] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
-    cluster.clocks_off.insert(slow, -HOUR_MS);
-    cluster.run_for_ms(60_000);
-    assert!(!cluster.nodes[&sound].is_clock_sound());
-    cluster.cut(slow);
-    cluster.run_for_ms(60_000);
-    assert!(cluster.nodes[&sound].is_clock_sound());
+fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
+    for half in [1, 2] {
+        let mut cluster = Cluster::new(2 * half);
+        let (slow, sound) = (cluster.names[..half].to_vec(), cluster.names[half]);
+        cluster.clocks_off.extend(slow.iter().map(|node| (*node, -HOUR_MS)));
+        cluster.run_for_ms(60_000);
+        assert!(!cluster.nodes[&sound].is_clock_sound());
+        slow.into_iter().for_each(|node| cluster.cut(node));
+        cluster.run_for_ms(60_000);
+        assert!(cluster.nodes[&sound].is_clock_sound(), "{half} against {half}");
+    }
 }
 
 /// The walk found the value expired. The clock was set right, the value was visible again, and minutes later it was removed.

@@ -77,6 +77,32 @@ fn a_home_hands_its_partition_to_another_node_and_each_record_is_sent_once() {
     assert_eq!(cluster.get(gives, DEFAULT, "meanwhile").siblings.len(), 1);
 }
 
+/// The giver's disk takes longer for a record than the whole move. Its copy no longer counts then, and the taker's does.
+#[test]
+fn a_read_that_outlasts_a_move_at_the_givers_disk_asks_the_taker() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    cluster.put(a, DEFAULT, "k", "v", None);
+    cluster.slow_to_load = vec![gives];
+    let all = Options {
+        read: Some(QuorumSize::All),
+        timeout_ms: Some(30_000),
+        ..STRICT
+    };
+    let read = cluster.begin(a, get(DEFAULT, "k", all));
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| stage(cluster).is_some());
+    cluster.run_until(|cluster| stage(cluster).is_none());
+    cluster.run_for_ms(100);
+    assert!(!cluster.is_answered(read));
+    cluster.wake();
+    cluster.run_for_ms(100);
+    let outcome = cluster.outcome(read);
+    assert!(
+        matches!(&outcome, Some(Outcome::Found(found)) if found.siblings.len() == 1),
+        "{outcome:?}"
+    );
+}
+
 /// A home that does not know of the change may still acknowledge a write, behind the newcomer's last look.
 #[test]
 fn a_newcomer_waits_until_the_home_whose_place_it_takes_knows_of_it() {

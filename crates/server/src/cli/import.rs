@@ -204,7 +204,7 @@ fn buckets_in(dir: &Path) -> Result<Vec<String>, Failure> {
     Ok(buckets)
 }
 
-/// Creates the buckets that are missing. It changes nothing unless every file will have a bucket of its kind.
+/// Creates the buckets that are missing. First it checks that every file has a bucket of its kind, or the settings for one.
 fn provide(buckets: &[String], dir: &Path, session: &mut Session) -> Result<(), Failure> {
     let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
     let (mut to_create, mut unknown, mut unlike) = (Vec::new(), Vec::new(), Vec::new());
@@ -228,17 +228,15 @@ fn provide(buckets: &[String], dir: &Path, session: &mut Session) -> Result<(), 
         let text = format!("{unlike}, so nothing was imported; drop each such bucket, or move its file away");
         return Err(Failure::local("bad_request", text));
     }
-    let is_quiet = session.json;
-    let note = |text: String| (!is_quiet).then(|| eprintln!("{text}"));
     for bucket in to_create {
         then.create(bucket, session)?;
-        note(format!("bucket '{bucket}' is created"));
+        eprintln!("bucket '{bucket}' is created");
     }
     // Open connections would follow at once. So that is the operator's to decide.
     for (number, bucket) in then.databases_unlike(&now) {
-        note(format!(
+        eprintln!(
             "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} {bucket}"
-        ));
+        );
     }
     Ok(())
 }

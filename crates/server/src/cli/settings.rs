@@ -29,7 +29,8 @@ impl Settings {
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let buckets = session.json_of("/v1/buckets")?["buckets"].take();
         Ok(Self {
-            buckets: serde_json::from_value(buckets).unwrap_or_default(),
+            buckets: serde_json::from_value(buckets)
+                .map_err(|error| Failure::local("bad_answer", format!("/v1/buckets: {error}")))?,
             databases: session.json_of("/v1/cluster")?["databases"].take(),
         })
     }
@@ -84,7 +85,7 @@ impl Settings {
         let made = session.send(Intent::Change, Method::PUT, &path(name), &headers, bucket);
         made.map(drop).map_err(|mut failure| {
             let why = shown(&failure.error["message"]);
-            let text = format!("nothing was imported, because bucket '{name}' can't be created as it was: {why}; create it yourself, and import again");
+            let text = format!("no record was imported, because bucket '{name}' can't be created as it was: {why}; create it yourself, and import again");
             failure.error["message"] = text.into();
             failure
         })

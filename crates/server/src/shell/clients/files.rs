@@ -26,8 +26,8 @@ pub fn raise_files_limit() {
     let _ = setrlimit(Resource::Nofile, raised);
 }
 
-/// How many clients may connect to a node of so many members: as many as configured, if there are files for them. The log
-/// says so unless it is as many as before.
+/// How many clients may connect to a node of so many members: as many as configured, if there are files for them. A number
+/// that differs from `before` is logged.
 ///
 /// # Errors
 /// There are not even enough for the store and the peers.
