@@ -28,7 +28,7 @@ use crate::key::RecordKey;
 use crate::life::Minter;
 use crate::message::{Attempt, Envelope, Message, Read, ReadWant, Refusal, Refused, Space, WriteRecords};
 use crate::mutants::{Mutant, active};
-use crate::outcome::Outcome;
+use crate::outcome::{Cause, Outcome};
 use crate::peers::Peers;
 use crate::places::Places;
 use crate::quorum::Home;
@@ -612,8 +612,22 @@ impl Site {
         token
     }
 
+    /// True if a peer has a newer ring, and this node will never act on it: a ring counts only once it is on the disk.
+    #[must_use]
+    pub fn is_left_behind(&self) -> bool {
+        let is_ahead = |peer| self.peers.ring_number_of(peer) > self.places.ring_epoch().number;
+        self.out_of_service && self.peers.connected().any(is_ahead)
+    }
+
     /// Ends an operation with its outcome.
-    pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
+    pub fn finish(&mut self, origin: Origin, mut outcome: Outcome) {
+        if let Outcome::Failed(failure) = &mut outcome
+            && matches!(failure.cause, Cause::Deadline { .. })
+            && self.is_left_behind()
+        {
+            let why = "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";
+            failure.cause = Cause::Unavailable(why.into());
+        }
         self.local.push_back(Local::Finished(origin, outcome));
     }
 

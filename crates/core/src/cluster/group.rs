@@ -1,6 +1,5 @@
 //! This node in the cluster group. A few members vote (`raft`). Every node asks for news: at once when a message names a newer
-//! ring, and once a second at random. So news reach a thousand nodes quickly, and cost the leader little. No data wait for any
-//! of this.
+//! ring, and once a second at random. So news reach a thousand nodes quickly, and cost the leader little.
 
 use std::fmt;
 
@@ -149,7 +148,10 @@ impl Group {
         if now < self.due() {
             return;
         }
-        if self.is_confirmed {
+        if site.out_of_service {
+            // As a leader it would apply nothing, and its steward would plan on an old cluster for ever.
+            self.act(site, |raft, now, _| raft.stand_aside(now));
+        } else if self.is_confirmed {
             self.act(site, |raft, now, out| raft.on_time(now, out));
         }
         if let Some(steps) = self.gathering.take_due(now) {

@@ -143,7 +143,14 @@ impl Node {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
             self.rebuild.on_refused(from, op, self.site.now.time);
             self.entropy.on_refused(from, op, &mut self.site);
-            self.site.notify(op, Event::Refused(from, attempt, reason));
+            // The operation would wait for the new ring until its deadline.
+            let is_in_vain = reason == Refusal::WrongEpoch && self.site.is_left_behind();
+            let event = if is_in_vain {
+                Event::Deadline
+            } else {
+                Event::Refused(from, attempt, reason)
+            };
+            self.site.notify(op, event);
         }
     }
 

@@ -239,6 +239,14 @@ impl Raft {
         self.finish(out);
     }
 
+    /// Takes the place of [`Self::on_time`] once the disk has failed. The member stops leading, and does not try to lead.
+    pub fn stand_aside(&mut self, now: Time) {
+        if now >= self.deadline {
+            self.give_up();
+            self.rest(now);
+        }
+    }
+
     /// When time is due.
     #[must_use]
     pub fn deadline(&self) -> Time {

@@ -228,3 +228,16 @@ fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
             .is_err_and(|why| why.contains("out of service"))
     );
 }
+
+/// It went on leading, and could apply nothing. So its steward planned on an old cluster for ever, and no lost copy was replaced.
+#[test]
+fn a_leader_whose_store_has_failed_lets_another_lead() {
+    let mut cluster = founded(3);
+    let leader = cluster.nodes[&cluster.names[0]].group().leader().expect("a leader");
+    cluster.failing.push(leader);
+    propose(&mut cluster, leader, 2);
+    cluster.run_for_ms(10_000);
+    let leading = cluster.nodes.values().filter(|node| node.group().is_leading());
+    let leading = Vec::from_iter(leading.map(|node| node.id()));
+    assert!(leading.len() == 1 && leading != [leader], "{leading:?}");
+}

@@ -6,7 +6,7 @@ use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::command::{Options, PutContext};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId};
-use torc_core::outcome::Outcome;
+use torc_core::outcome::{Cause, Failure, Outcome};
 use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
 use torc_core::storage::{DiskRoom, StoreHealth};
@@ -101,6 +101,30 @@ fn a_read_that_outlasts_a_move_at_the_givers_disk_asks_the_taker() {
         matches!(&outcome, Some(Outcome::Found(found)) if found.siblings.len() == 1),
         "{outcome:?}"
     );
+}
+
+/// It can't note a new ring. The homes refused what it planned, and it let each client wait until the deadline.
+#[test]
+fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_moved() {
+    let (mut cluster, [gives, a, b], takes) = cluster();
+    let failed = cluster.join();
+    cluster.failing.push(failed);
+    cluster.decide(goal(&[takes, a, b]));
+    cluster.run_until(|cluster| stage(cluster).is_some());
+    cluster.run_until(|cluster| stage(cluster).is_none() && held(cluster, gives) == 0);
+    for command in [get(DEFAULT, "k", STRICT), put(DEFAULT, "k", "v", None, STRICT)] {
+        let asked = cluster.begin(failed, command);
+        cluster.run_for_ms(100);
+        let outcome = cluster.outcome(asked);
+        let Some(Outcome::Failed(Failure {
+            cause: Cause::Unavailable(why),
+            ..
+        })) = &outcome
+        else {
+            panic!("{outcome:?}")
+        };
+        assert!(why.contains("out of service") && why.contains("another node"), "{why}");
+    }
 }
 
 /// A home that does not know of the change may still acknowledge a write, behind the newcomer's last look.
