@@ -20,6 +20,9 @@ pub enum Flaw {
     /// A setting, and the most that it can be.
     #[error("'{0}' can be 1 to {1}")]
     Range(&'static str, u64),
+    /// Copies by data centre.
+    #[error("a 'placement' has 1 to {REPLICAS_MAX} copies in all, and at least one in each data centre that it names")]
+    Placement,
     /// A quorum, and the copies that there are.
     #[error("'{0}' asks for more answers than there are copies ({1}); use a lower number, or a name such as quorum")]
     Quorum(&'static str, u8),
@@ -55,7 +58,10 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
         return Err(Flaw::Name);
     }
     if !wanted.is_sound() || wanted.copies() != bucket.n {
-        return Err(Flaw::Range("n", REPLICAS_MAX.into()));
+        return Err(match wanted {
+            Wanted::Copies(_) => Flaw::Range("n", REPLICAS_MAX.into()),
+            Wanted::ByDc(_) => Flaw::Placement,
+        });
     }
     for (name, value, max) in [
         ("ttl", bucket.ttl_seconds.unwrap_or(1), TTL_SECONDS_MAX),

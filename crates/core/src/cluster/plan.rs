@@ -22,8 +22,8 @@ pub struct Conditions {
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Plan {
-    /// The epoch for which it was made: `Command::Plan` names it.
-    pub expected: u64,
+    /// Why a placement was left out: the data centres that it names have lost their nodes.
+    pub left_out: Option<Obstacle>,
     /// Who is to have each partition that changes.
     pub goals: Vec<(PartId, Copies)>,
     /// The homes that change, those of one partition in their order.
@@ -62,12 +62,17 @@ pub enum Obstacle {
 impl Plan {
     /// The plan that copies the least.
     pub fn new(cluster: &Cluster, conditions: &Conditions) -> Result<Self, Obstacle> {
-        let mut plan = Self {
-            expected: cluster.epoch,
-            ..Self::default()
-        };
+        let mut plan = Self::default();
+        let has_leaver = cluster.members().any(|(_, member)| member.is_leaving());
         for (id, placement) in &cluster.placements {
-            cluster.check_room_for(placement)?;
+            if let Err(obstacle) = cluster.check_room_for(placement) {
+                if has_leaver {
+                    return Err(obstacle);
+                }
+                // The other placements may have lost copies too, and must not wait for this one.
+                plan.left_out = Some(obstacle);
+                continue;
+            }
             let before: Vec<Before> = placement.parts.iter().map(|part| before(part, conditions)).collect();
             let next = cluster.place_anew(&before, &placement.wanted);
             for (at, (part, mut copies)) in placement.parts.iter().zip(next).enumerate() {

@@ -183,14 +183,17 @@ impl Chore {
 
 fn plan(cluster: &Cluster, conditions: &Conditions) -> Option<Command> {
     let expected = cluster.epoch;
-    let mut goals = match Plan::new(cluster, conditions) {
-        Ok(plan) => plan.goals,
+    let (mut goals, left_out) = match Plan::new(cluster, conditions) {
+        Ok(plan) => (plan.goals, plan.left_out),
         Err(obstacle) => return blocked(cluster, obstacle),
     };
     let is_wished = matches!(cluster.phase(), Phase::Wished { .. });
     goals.retain(|(place, _)| is_wished || cluster.part(*place).is_some_and(|part| part.goal.is_none()));
     if is_wished || !goals.is_empty() {
         return Some(Command::Plan { expected, goals });
+    }
+    if let Some(obstacle) = left_out {
+        return blocked(cluster, obstacle);
     }
     if !cluster.is_at_rest() {
         return None;

@@ -114,7 +114,7 @@ impl Wish {
         let mut after = tried(awaited).map_err(Objection::Refused)?;
         to_come.into_iter().for_each(|member| after.add_member(member));
         let (plan, obstacle) = match Plan::new(&after, &survey.conditions(cluster)) {
-            Ok(plan) => (plan, None),
+            Ok(plan @ Plan { left_out, .. }) => (plan, left_out),
             // A dead node is lost whether or not its copies have another place.
             Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (Plan::default(), Some(obstacle)),
             Err(obstacle) => return Err(Objection::Obstacle(obstacle)),
@@ -179,7 +179,7 @@ impl Wish {
             };
             match find(name)? {
                 (_, true) => return Err(Objection::Away(name.clone())),
-                (new, false) => resolved.capacities.push((new, cluster.members[&old].capacity.max(1))),
+                (new, false) => resolved.capacities.push((new, cluster.capacity_to_inherit(old))),
             }
         }
         for (name, capacity) in &self.capacity {
@@ -197,6 +197,14 @@ impl Wish {
 }
 
 impl Cluster {
+    /// A member's capacity. If it is leaving already, the one that it had before.
+    fn capacity_to_inherit(&self, id: NodeId) -> u32 {
+        match self.members[&id].capacity {
+            0 => self.course.capacities_before.get(&id).copied().unwrap_or(0).max(1),
+            capacity => capacity,
+        }
+    }
+
     /// Made-up members for so many nodes that are awaited already, and for the successors of these. Each is like one that goes.
     fn nodes_to_come(&self, pending: u32, vacant: &[NodeId]) -> Vec<Member> {
         let going = self.members.values().filter(|member| !member.may_hold());
@@ -213,11 +221,15 @@ impl Cluster {
         models.zip(1..).map(made_up).collect()
     }
 
-    /// What the buckets lose if these members are removed, together with removed ones whose copies are not replaced yet.
+    /// What the buckets lose if these members are removed, together with removed ones whose copies are not replaced yet. The
+    /// `hollow` ones stay, but have yet to copy what the lost ones hold.
     #[must_use]
-    pub fn losses(&self, removed: &[NodeId]) -> Vec<Loss> {
+    pub fn losses(&self, removed: &[NodeId], hollow: &[NodeId]) -> Vec<Loss> {
         let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);
-        let lost = |part: &Part| part.readers().iter().filter(is_lost).count();
+        let lost = |part: &Part| match part.readers().iter().filter(is_lost).count() {
+            0 => 0,
+            lost => lost + part.readers().iter().filter(|node| hollow.contains(node)).count(),
+        };
         let available = self.buckets().filter(|(bucket, _)| bucket.mode == Mode::Available);
         let losses = available.filter_map(|(bucket, placement)| {
             let parts = &self.placements.get(placement)?.parts;

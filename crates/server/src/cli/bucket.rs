@@ -141,7 +141,8 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 && !session.json
                 && let Err(why) = cluster::plan(&json!({}), session)
             {
-                why.report(false);
+                let why = shown(&why.error["message"]);
+                eprintln!("The bucket is changed, but its partitions can't move yet: {why}");
             }
             Ok(())
         }

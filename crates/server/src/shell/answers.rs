@@ -176,7 +176,11 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
     if shell.common.is_draining() {
         return Err("the node is stopping".into());
     }
-    shell.engine.borrow().node().readiness()
+    let with_reason = |why| match shell.why_turned_away() {
+        Some(reason) => format!("{why}; {reason}"),
+        None => why,
+    };
+    shell.engine.borrow().node().readiness().map_err(with_reason)
 }
 
 fn status(shell: &Shell) -> StatusView {

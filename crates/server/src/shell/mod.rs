@@ -49,6 +49,7 @@ use torc_core::effect::Outbox;
 use torc_core::node::Node;
 use torc_core::random::Random;
 use torc_core::ring::Ring;
+use torc_core::time::Time;
 use torc_core::{cluster, consistent};
 use torc_frontends::http::FaultSet;
 use torc_store::{OpenError, Opened, Store};
@@ -74,6 +75,9 @@ const TURN_INPUTS_MAX: usize = 256;
 /// How often a node that has not been ready yet looks whether it is.
 const READY_LOOK_EVERY: Duration = Duration::from_millis(100);
 
+/// A refusal by a peer counts for so many milliseconds: longer than the pause between two calls.
+const TURNED_AWAY_MS: u64 = 10_000;
+
 /// Where a node listens.
 struct Ports {
     peers: TcpListener,
@@ -89,9 +93,17 @@ struct Shell {
     scaling: RefCell<scaling::Scaling>,
     /// If the node was alone at its start, and `join` names others.
     join_warning: Option<String>,
+    /// When a peer last answered a call and turned this node away, and its words.
+    turned_away: RefCell<Option<(Time, String)>>,
 }
 
 impl Shell {
+    /// What a peer has said in the last seconds that runs, and takes no link from this node.
+    fn why_turned_away(&self) -> Option<String> {
+        let (at, why) = self.turned_away.borrow().clone()?;
+        (at.ms_until(self.common.clock.time()) < TURNED_AWAY_MS).then_some(why)
+    }
+
     /// Tells all threads what clients may ask of any of them.
     fn publish(&self) {
         let engine = self.engine.borrow();
@@ -180,6 +192,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
         faults: RefCell::default(),
         scaling: RefCell::default(),
         join_warning,
+        turned_away: RefCell::default(),
     }))
 }
 

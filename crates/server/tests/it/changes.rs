@@ -1,10 +1,11 @@
 //! An operator changes the members and buckets of a cluster that serves clients.
 
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Load, Node, Reply, Settings, done, err, eventually, torc_with};
+use crate::harness::{Cluster, Load, Node, Reply, Settings, TORC, done, err, eventually, torc_with};
 
 const SOON: Duration = Duration::from_secs(60);
 /// Commands go to the second node: the first one leads the group, and stories take it away.
@@ -412,6 +413,36 @@ fn a_leaver_says_for_whom_it_keeps_records() {
 }
 
 /// It never gave, could not be removed while it ran, and nothing said how to go on.
+/// The command said that the node had left, and ended with 0. A script would have deleted the only copy next.
+#[test]
+fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
+    let mut cluster = start(4);
+    (0..3).for_each(|at| cluster[at].admin("transfers", PAUSE));
+    let mut leave = std::process::Command::new(TORC);
+    leave.args([
+        "cluster",
+        "leave",
+        "n4",
+        "--yes",
+        "--addr",
+        &cluster[ASKED].http_address(),
+    ]);
+    let leave = leave
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("it starts");
+    await_status(&cluster, "n4 leaving");
+    cluster[3].kill();
+    run(&cluster, "cluster remove n4 --yes");
+    (0..3).for_each(|at| cluster[at].admin("transfers", RESUME));
+    let told = leave.wait_with_output().expect("it ends");
+    assert!(
+        told.status.code() == Some(1) && err(&told).contains("n4 was removed"),
+        "{told:?}"
+    );
+}
+
 #[test]
 fn a_giver_whose_store_has_failed_is_to_be_stopped_and_replaced() {
     let cluster = start(4);

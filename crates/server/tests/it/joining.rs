@@ -211,6 +211,7 @@ fn a_second_process_of_a_member_is_kept_out_while_the_first_is_connected() {
     eventually("it is told why", Duration::from_secs(20), || {
         twin.log().contains("another process is connected as 'n1'")
     });
+    assert!(twin.get("/readyz").text().contains("another process"));
     assert_eq!(links_ended(), before);
     has_all(&cluster[1], "3");
 }

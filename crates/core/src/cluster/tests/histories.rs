@@ -314,7 +314,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
         for _ in 0..2 {
             if let Ok(plan) = Plan::new(&group.cluster, &Conditions::default()) {
                 assert_eq!(plan.waiting, [], "nothing moves, so nothing stands in the way");
-                let (expected, goals) = (plan.expected, plan.goals);
+                let (expected, goals) = (group.cluster.epoch, plan.goals);
                 group
                     .apply(Command::Plan { expected, goals })
                     .expect("it was made for this");

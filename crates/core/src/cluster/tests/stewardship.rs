@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, Conflict};
 use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
@@ -298,6 +298,53 @@ fn a_dead_node_is_removed_even_if_its_copies_find_no_room() {
         world.group.cluster.phase(),
         Phase::Blocked(Obstacle::Full { .. })
     ));
+}
+
+/// One bucket had all its copies in a data centre that was lost. So there was no plan at all, and no bucket got its copies back.
+#[test]
+fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
+    let mut world = World::new(3, 1);
+    let far = Member {
+        dc: "dc2".into(),
+        ..member(4)
+    };
+    world.group.apply(Command::Join(NodeId(4), far)).expect("it is new");
+    world.settle();
+    let bucket = Bucket::available(BucketId(0), "far", Conflict::Siblings);
+    let create = world
+        .group
+        .cluster
+        .to_create(bucket, Wanted::ByDc([("dc2".into(), 1)].into()));
+    world.group.apply(create).expect("it has a node");
+    world.kill(4);
+    world.wish(|wish| wish.remove = names(&[4])).expect("it is lost anyway");
+    world.survey.away.clear();
+    world.pass_ms(60_000);
+    let cluster = &world.group.cluster;
+    let holds = Vec::from_iter(cluster.shares().values().map(|share| share.holds));
+    assert_eq!(holds, [16; 4], "the lost node is named by that bucket alone");
+    assert_eq!(
+        cluster.phase(),
+        Phase::Blocked(Obstacle::TooFewNodes { wanted: 1, left: 0 })
+    );
+}
+
+/// The first command had set its capacity to 0, and the successor got 1.
+#[test]
+fn a_successor_that_is_named_later_gets_the_capacity_that_the_leaver_had() {
+    let mut world = World::new(4, 1);
+    world
+        .wish(|wish| wish.capacity = [("n2".into(), 4)].into())
+        .expect("a member");
+    world.settle();
+    world
+        .wish(|wish| wish.replace = [("n2".into(), None)].into())
+        .expect("a member");
+    world.join();
+    world
+        .wish(|wish| wish.replace = [("n2".into(), Some("n5".into()))].into())
+        .expect("members");
+    assert_eq!(world.group.cluster.members[&NodeId(5)].capacity, 4);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn drain(group: &mut Group, node: u32) {
 
 /// Lets the plan come true.
 fn carry_out(group: &mut Group, plan: Plan) {
-    let (expected, goals) = (plan.expected, plan.goals);
+    let (expected, goals) = (group.cluster.epoch, plan.goals);
     group
         .apply(Command::Plan { expected, goals })
         .expect("it was made for this");
@@ -175,7 +175,7 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
 fn moves_that_are_under_way_count_against_a_disk() {
     let mut group = cluster(5, 1);
     drain(&mut group, 5);
-    let Plan { expected, goals, .. } = plan(&group).expect("there is room");
+    let (expected, goals) = (group.cluster.epoch, plan(&group).expect("there is room").goals);
     group
         .apply(Command::Plan { expected, goals })
         .expect("it was made for this");

@@ -8,6 +8,7 @@ use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
 use torc_core::consistent::Rescue;
 use torc_core::id::NodeId;
 use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
+use torc_core::quorum::QuorumSize;
 
 use crate::http::cluster::refusals::obstacle_words;
 use crate::http::cluster::{name_of, names_of, partitions};
@@ -111,13 +112,14 @@ impl PlanView {
             seconds: bytes_of(taken().max().unwrap_or(0)).div_ceil(bytes_per_second.max(1)),
             bytes_per_second,
             nodes: rows.collect(),
-            warnings: warnings(preview, cluster),
+            warnings: warnings(preview, cluster, survey),
         }
     }
 }
 
-fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
+fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String> {
     let mut warnings = losses(cluster, &preview.removed);
+    warnings.extend(losses_beside_rebuilds(cluster, &preview.removed, survey));
     warnings.extend(
         cluster
             .buckets()
@@ -130,6 +132,13 @@ fn warnings(preview: &Preview, cluster: &Cluster) -> Vec<String> {
             warnings.push(format!(
                 "Bucket '{name}' wants {wanted} copies, and will have {copies} until more nodes join."
             ));
+            for (quorum, size) in [("r", bucket.r), ("w", bucket.w)] {
+                if let QuorumSize::Count(count) = size
+                    && count > copies
+                {
+                    warnings.push(format!("Until then its {quorum} = {count} can't be met, and requests fail. `torc bucket set` lowers it."));
+                }
+            }
         }
     }
     if let Some((what, advice)) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
@@ -155,7 +164,7 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
         return Vec::new();
     }
     let names = names_of(cluster, removed).join(", ");
-    let losses = cluster.losses(removed);
+    let losses = cluster.losses(removed, &[]);
     let mut lines = vec![format!(
         "This removes {names} for good. A removed node that still runs behind a cut may serve old values and take writes that are lost, until it hears of this."
     )];
@@ -176,6 +185,30 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
         ));
     }
     lines
+}
+
+/// What more can be lost because of homes that are not ready. Gossip does not say why they aren't.
+fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey) -> Option<String> {
+    if removed.is_empty() {
+        return None;
+    }
+    let unready = survey
+        .usage
+        .iter()
+        .filter(|(node, usage)| !usage.is_ready && !survey.away.contains(node));
+    let unready = Vec::from_iter(unready.map(|(node, _)| *node).filter(|node| !removed.contains(node)));
+    let (certain, possible) = (cluster.losses(removed, &[]), cluster.losses(removed, &unready));
+    let worse = possible.iter().filter(|loss| !certain.contains(loss));
+    let buckets = Vec::from_iter(worse.map(|loss| format!("'{}' (w = {} or less)", loss.bucket, loss.copies_max)));
+    (!buckets.is_empty()).then(|| {
+        format!(
+            "DATA LOSS is possible: {} may be rebuilding; `torc cluster status` says why a node is not ready. If so, writes to these buckets can be lost: {}. \
+             If you can, start {} and let the rebuild end first.",
+            names_of(cluster, &unready).join(", "),
+            buckets.join(", "),
+            names_of(cluster, removed).join(", "),
+        )
+    })
 }
 
 /// The warning for a consistent bucket that can't go on without these members.

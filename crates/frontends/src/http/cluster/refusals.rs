@@ -1,11 +1,12 @@
 //! Why the cluster does not change, in words that say what to do.
 
 use http::StatusCode;
-use torc_core::bucket::Mode;
+use torc_core::bucket::{Bucket, Mode};
 use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
 use torc_core::consistent::GroupView;
 use torc_core::gossip::member::Usage;
 use torc_core::node::Node;
+use torc_core::ring::Wanted;
 
 use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::problem::{Code, Problem};
@@ -91,12 +92,19 @@ pub(super) fn group_words(cluster: &Cluster, survey: &Survey) -> Option<Words> {
 pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
     match obstacle {
         Obstacle::TooFewNodes { wanted, left } => {
-            let wants_so_many = |id| cluster.wanted_by(id).is_some_and(|its| its.copies() == wanted);
-            let buckets = cluster.buckets().filter(|(bucket, _)| wants_so_many(bucket.id));
-            let names = Vec::from_iter(buckets.map(|(bucket, _)| &*bucket.name)).join(", ");
+            let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
+                its if its.copies() != wanted => None,
+                Wanted::Copies(_) => Some(bucket.name.to_string()),
+                Wanted::ByDc(by_dc) => {
+                    let dcs = Vec::from_iter(by_dc.keys().map(|dc| &**dc));
+                    Some(format!("{} in {}", bucket.name, dcs.join(" and ")))
+                }
+            };
+            let names = Vec::from_iter(cluster.buckets().filter_map(name_if_meant)).join(", ");
+            let copies = if wanted == 1 { "copy" } else { "copies" };
             (
-                format!("a bucket wants {wanted} copies ({names}), and the nodes that stay can hold {left}"),
-                "add nodes, let fewer leave, or lower the copies of buckets with `torc bucket set`".into(),
+                format!("a bucket wants {wanted} {copies} ({names}), and the nodes that stay can hold {left}"),
+                "add nodes there, let fewer leave, or change its --n or --placement with `torc bucket set`".into(),
             )
         }
         Obstacle::Full { node, bytes, room } => {
@@ -160,6 +168,9 @@ pub fn may_stop(node: &Node) -> HttpReply {
         "its majority needs this copy even while all other nodes run; give it three copies".into()
     } else if unfit.is_empty() {
         "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
+    } else if unfit.iter().all(|home| cluster.was_removed(*home)) {
+        let removed = names_of(cluster, &unfit).join(", ");
+        format!("the copies of {removed} are not replaced yet; `torc cluster status` shows how far that is")
     } else {
         format!(
             "other homes are away, full or not ready; wait for {}",

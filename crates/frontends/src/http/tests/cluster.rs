@@ -85,7 +85,7 @@ fn a_bucket_that_cannot_be_is_refused_with_the_reason() {
             400,
             "synced",
         ),
-        ("b", json!({ "placement": {} }), 400, "'n'"),
+        ("b", json!({ "placement": {} }), 400, "'placement' has"),
         ("b", json!({ "placement": { "dc1": 2 }, "n": 3 }), 400, "different"),
         ("b", json!({ "placement": { "dc9": 1 } }), 409, "data centres"),
         (
@@ -181,12 +181,43 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
     }
 }
 
+/// n3 had lost its disk, and waited for n4 to rebuild it. The removal of n4 warned only of writes with w = 1, and a tenth of the keys was gone.
+#[test]
+fn a_removal_warns_of_homes_that_may_be_rebuilding_and_of_quorums_that_cannot_be_met() {
+    let mut cluster = four_nodes();
+    put(&mut cluster, "pair", &json!({ "n": 2 })).expect("it is sound");
+    put(&mut cluster, "all", &json!({ "n": 4, "w": 4 })).expect("it is sound");
+    for is_n3_ready in [true, false] {
+        let usage = |id| Usage {
+            is_ready: id != 3 || is_n3_ready,
+            room_bytes: u64::MAX,
+            ..Usage::default()
+        };
+        let survey = Survey {
+            away: [NodeId(4)].into(),
+            dead: [NodeId(4)].into(),
+            usage: (1..=3).map(|id| (NodeId(id), usage(id))).collect(),
+            ..Survey::default()
+        };
+        let wish = Wish {
+            remove: vec!["n4".into()],
+            ..Wish::default()
+        };
+        let preview = wish.preview(&cluster, &survey).expect("it is a member");
+        let told = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
+        assert_eq!(told.contains("DATA LOSS is possible: n3"), !is_n3_ready, "{told}");
+        assert_eq!(told.contains("'pair'"), !is_n3_ready, "{told}");
+        assert!(told.contains("its w = 4"), "{told}");
+    }
+}
+
 #[test]
 fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
     let mut cluster = four_nodes();
     put(&mut cluster, "single", &json!({ "n": 1 })).expect("it is sound");
     let usage = Usage {
         data_bytes: 16_000,
+        is_ready: true,
         room_bytes: u64::MAX,
         ..Usage::default()
     };

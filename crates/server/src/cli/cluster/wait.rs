@@ -100,10 +100,23 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // By id: a new node may take a name as soon as it is free.
     let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
     let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
+    // Leavers that were last seen away, with copies. Only `torc cluster remove` takes such a node off the list.
+    let mut lost: Vec<Value> = Vec::new();
     loop {
         let cluster = watch
             .look(session)
             .map_err(|failure| failure.with_advice("the change goes on without this command"))?;
+        let is_member = |node: &&Value| members(cluster).any(|member| member["id"] == node["id"]);
+        let is_lost = |node: &&Value| ids.contains(&node["id"]) && node["liveness"] != "alive" && node["holds"] != 0;
+        let lost_now = Vec::from_iter(items(&cluster["nodes"]).filter(is_lost).cloned());
+        if let Some(node) = lost.iter().chain(&lost_now).find(|node| !is_member(node)) {
+            let name = shown(&node["name"]);
+            let message = format!(
+                "{name} was removed before it had handed over; keep its directory, which may hold the only copy of some records"
+            );
+            return Err(Failure::local("removed", message));
+        }
+        lost = lost_now;
         let Some(node) = members(cluster).find(|node| ids.contains(&node["id"])) else {
             break;
         };
@@ -128,6 +141,11 @@ pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Resul
         let message = format!("no member is named '{name}'; `torc cluster status` lists them");
         return Err(Failure::local("not_found", message));
     };
+    // Another node may answer at its address.
+    if node["liveness"] == "dead" {
+        let message = format!("{name} is down; start it before you stop another node");
+        return Err(Failure::local("unreachable", message));
+    }
     let answer = loop {
         match ask(node, "/v1/cluster/may_stop") {
             Err(why) if why.error["error"] == "unreachable" => {

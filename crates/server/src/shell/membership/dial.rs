@@ -124,7 +124,16 @@ async fn call(
             (hello, None)
         }
         Reply::NoCluster(..) => bail!("it has not joined yet"),
-        Reply::Wait(why) | Reply::Refused(why) => bail!("{why}"),
+        Reply::Wait(why) | Reply::Refused(why) => {
+            if source == Source::Trusted {
+                let (shell, words) = (
+                    &membership.shell,
+                    format!("the node at {address} runs, and turns this one away: {why}"),
+                );
+                shell.turned_away.replace(Some((shell.common.clock.time(), words)));
+            }
+            bail!("{why}")
+        }
     };
     let peer = membership.meet(&hello);
     ensure!(to.is_none() || peer == to, "node '{}' answers there", hello.member.name);

@@ -41,7 +41,12 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
     match lost {
         Err(why) if plan.warnings.is_empty() => Err(Problem::change_refused(why.to_string())),
         Err(_) if plan.buckets.is_empty() => Err(Problem::change_refused(plan.warnings.join(" "))),
-        lost => Ok((lost.ok(), plan)),
+        lost => {
+            let doubt = shell.why_turned_away();
+            plan.warnings
+                .extend(doubt.map(|why| format!("The others may not be lost at all: {why}.")));
+            Ok((lost.ok(), plan))
+        }
     }
 }
 
