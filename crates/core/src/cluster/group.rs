@@ -276,6 +276,10 @@ impl Group {
 
     /// A member of the Raft group, which acts on the ring of this number, says something.
     pub fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
+        // It can write no entry. If it answered, the leader would count on it.
+        if site.out_of_service {
+            return;
+        }
         if message.from.node == from && message.to.node == site.id && self.is_of_this_era(number) {
             self.act(site, |raft, now, out| raft.on(now, message, out));
         }

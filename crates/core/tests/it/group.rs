@@ -241,3 +241,19 @@ fn a_leader_whose_store_has_failed_lets_another_lead() {
     let leading = Vec::from_iter(leading.map(|node| node.id()));
     assert!(leading.len() == 1 && leading != [leader], "{leading:?}");
 }
+
+/// Five voters were to become three. The leader took the vote of a sound node first, since the one with the failed store still answered.
+/// Of the four that were left only two could write, and nothing was decided any more.
+#[test]
+fn a_voter_whose_store_has_failed_counts_for_no_majority() {
+    let mut cluster = founded(5);
+    let [leader, failed, .., lost] = <[_; 5]>::try_from(cluster.names.clone()).expect("five");
+    cluster.failing.push(failed);
+    propose(&mut cluster, leader, 2);
+    cluster.cut(lost);
+    cluster.run_for_ms(10_000);
+    cluster.step(leader, Input::Propose(Box::new(Command::Remove(lost))));
+    cluster.run_for_ms(10_000);
+    propose(&mut cluster, leader, 7);
+    cluster.run_until(|cluster| capacity(cluster, leader) == Some(7));
+}
