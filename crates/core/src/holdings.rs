@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::id::{BucketId, PartitionId, Place};
+use crate::id::{BucketId, Place};
 use crate::map::FastMap;
 use crate::ring::Partitions;
 use crate::storage::{Holding, Range};
@@ -34,11 +34,7 @@ impl Holdings {
     /// True if that is so of all partitions that a range touches.
     #[must_use]
     pub fn are_complete(&self, range: &Range, partitions: Partitions) -> bool {
-        let mut touched = partitions
-            .touched(range)
-            .into_iter()
-            .flat_map(|(first, last)| first.0..=last.0);
-        touched.all(|partition| self.is_complete((PartitionId(partition), range.bucket)))
+        partitions.places(range).all(|place| self.is_complete(place))
     }
 
     /// Places whose copies are being rebuilt, in order.
@@ -87,6 +83,7 @@ impl Holdings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::id::PartitionId;
 
     #[test]
     fn a_copy_counts_once_it_is_said_to_be_complete() {

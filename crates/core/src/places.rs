@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use crate::bucket::Bucket;
 use crate::cluster::{Cluster, Part};
-use crate::id::{Epoch, NodeId, PartitionId, Place};
+use crate::id::{Epoch, NodeId, Place};
 use crate::key::RecordKey;
 use crate::message::{ReadWant, RingEpoch};
 use crate::moves::{Role, role_of};
@@ -216,11 +216,10 @@ impl Places {
                 .first()
                 .map_or(Some(Epoch::default()), |key| ring.epoch_of(self.place_of(key))),
             ReadWant::Range { range, .. } => {
-                let Some((first, last)) = self.partitions().touched(range) else {
-                    return Some(Epoch::default());
-                };
-                let partitions = (first.0..=last.0).map(PartitionId);
-                let epochs = partitions.map(|partition| Some(ring.epoch_of((partition, range.bucket))?.0));
+                let epochs = self
+                    .partitions()
+                    .places(range)
+                    .map(|place| Some(ring.epoch_of(place)?.0));
                 epochs.sum::<Option<u64>>().map(Epoch)
             }
         }
@@ -242,9 +241,9 @@ impl Places {
     /// True if this node is a home of all partitions that a range touches.
     #[must_use]
     pub fn is_own_range(&self, range: &Range) -> bool {
-        let touched = self.partitions().touched(range).into_iter();
-        let mut partitions = touched.flat_map(|(first, last)| first.0..=last.0).map(PartitionId);
-        partitions.all(|partition| self.is_home(self.own, (partition, range.bucket)))
+        self.partitions()
+            .places(range)
+            .all(|place| self.is_home(self.own, place))
     }
 
     /// True if this node is a home of the record.
@@ -253,8 +252,7 @@ impl Places {
         self.is_home(self.own, self.place_of(key))
     }
 
-    /// Who keeps records of a place for homes that are away, best first: of the first 2N of its preference list those that are
-    /// none of its homes.
+    /// Who keeps records of a place for homes that are away, best first.
     #[must_use]
     pub fn stand_ins(&self, place: Place) -> SmallVec<[NodeId; 4]> {
         self.ring.preference_list(place).fallbacks

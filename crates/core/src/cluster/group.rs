@@ -78,7 +78,7 @@ impl Group {
         let mut random = Random::new(seed);
         let log = boot.logs.iter().find(|log| log.group == CLUSTER_GROUP)?;
         let ledger = Ledger::open(log, random.next_u64(), now)?;
-        let members = ledger.cluster().members().filter(|(_, member)| !member.is_gone).count();
+        let members = ledger.cluster().living().count();
         Some(Self {
             is_confirmed: members == 1 || ledger.raft().voters() != [ledger.seat()],
             ledger,

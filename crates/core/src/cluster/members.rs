@@ -73,6 +73,11 @@ impl Cluster {
         self.members.iter().map(|(id, member)| (*id, member))
     }
 
+    /// The members that were not removed.
+    pub fn living(&self) -> impl Iterator<Item = (NodeId, &Member)> {
+        self.members().filter(|(_, member)| !member.is_gone)
+    }
+
     /// The member with this id. One that was removed is there as long as a partition names it.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&Member> {

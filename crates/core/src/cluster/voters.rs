@@ -23,7 +23,7 @@ impl Cluster {
         is_away: impl Fn(NodeId) -> bool,
         is_down: impl Fn(NodeId) -> bool,
     ) -> Vec<NodeId> {
-        let mut left: Vec<(NodeId, &Member)> = self.members().filter(|(_, member)| !member.is_gone).collect();
+        let mut left: Vec<(NodeId, &Member)> = self.living().collect();
         // A leaver counts until it is drained. It is removed only once it does not vote.
         if self.holder_count() > 0 {
             left.retain(|(id, member)| member.may_hold() || self.parts().any(|part| part.names(*id)));

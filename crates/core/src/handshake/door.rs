@@ -30,8 +30,8 @@ pub enum DoorDecision {
     Tell,
     /// It has a newer ring, and has joined since this node's. It may be called back for the page.
     Ahead,
-    /// It has an empty directory and is this member: give it the page.
-    Admit(NodeId),
+    /// It has an empty directory and is a member: give it the page.
+    Admit,
     /// It is a newcomer: propose this, and judge again.
     Propose(Box<Command>),
 }
@@ -87,7 +87,7 @@ impl Door<'_> {
 
     fn judge_newcomer(&self, member: &Member) -> Result<DoorDecision, Rejection> {
         match self.cluster.admit(member) {
-            Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit(id)),
+            Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit),
             Arrival::New(command) => Ok(DoorDecision::Propose(Box::new(command))),
             Arrival::Known(_) | Arrival::Refused(Refusal::NameTaken) => {
                 let holder = self.cluster.members().find(|(_, other)| other.name == member.name);

@@ -175,7 +175,7 @@ fn a_page_admits_only_a_node_that_it_names_and_beats_a_refusal() {
 fn a_newcomer_is_proposed_unless_something_about_it_is_wrong() {
     let changed = |change: fn(&mut Hello)| judge(newcomer(5), change);
     assert!(matches!(changed(|_| {}), Ok(DoorDecision::Propose(_))));
-    assert_eq!(changed(|it| *it = newcomer(3)), Ok(DoorDecision::Admit(NodeId(3))));
+    assert_eq!(changed(|it| *it = newcomer(3)), Ok(DoorDecision::Admit));
     assert!(matches!(changed(|it| *it = newcomer(2)), Err(Rejection::NameTaken(..))));
     assert!(matches!(
         changed(|it| it.member.name = "n3".into()),

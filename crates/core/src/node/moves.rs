@@ -175,21 +175,17 @@ impl Node {
             return;
         }
         let (ring, mut steps) = (self.ring(), Vec::new());
-        for (placement, placed) in ring.cluster().placements() {
-            let parts = ring.partitions().all().zip(&placed.parts);
-            for (partition, part) in parts.filter(|(_, part)| !part.is_at_rest()) {
-                let at = cluster::PartId { placement, partition };
-                // The buckets of a placement move together.
-                let mut buckets = ring
-                    .available()
-                    .filter(|bucket| ring.placement_of(*bucket) == Some(placement));
-                if let Some(step) = next_step(self.site.id, at, ring.cluster())
-                    && buckets.all(|bucket| self.has_done_its_share((partition, bucket)))
-                    && self.consistent.have_done_their_share(at, part, &self.site)
-                    && self.can_follow_through(step, part)
-                {
-                    steps.push((at, part.epoch, step));
-                }
+        for (at, part) in ring.cluster().restless() {
+            // The buckets of a placement move together.
+            let mut buckets = ring
+                .available()
+                .filter(|bucket| ring.placement_of(*bucket) == Some(at.placement));
+            if let Some(step) = next_step(self.site.id, at, ring.cluster())
+                && buckets.all(|bucket| self.has_done_its_share((at.partition, bucket)))
+                && self.consistent.have_done_their_share(at, part, &self.site)
+                && self.can_follow_through(step, part)
+            {
+                steps.push((at, part.epoch, step));
             }
         }
         if self.hand_over(&mut steps) && self.moves.proposes(&steps, self.site.now.time) {

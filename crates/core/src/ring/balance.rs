@@ -194,17 +194,10 @@ fn shortest_chain(
         depth += 1;
         let mut next = Vec::new();
         for &node in &frontier {
-            state.each_exit(node, &mut |to, partition, merit| match &reached[to] {
-                None => {
-                    reached[to] = Some(Step {
-                        from: node,
-                        partition,
-                        merit,
-                        depth,
-                    });
-                    next.push(to);
-                }
-                Some(step) if step.depth == depth && step.merit < merit => {
+            state.each_exit(node, &mut |to, partition, merit| {
+                let known = reached[to].as_ref();
+                next.extend(known.is_none().then_some(to));
+                if known.is_none_or(|step| step.depth == depth && step.merit < merit) {
                     reached[to] = Some(Step {
                         from: node,
                         partition,
@@ -212,7 +205,6 @@ fn shortest_chain(
                         depth,
                     });
                 }
-                Some(_) => {}
             });
         }
         let target = next

@@ -93,6 +93,15 @@ impl Partitions {
         }
     }
 
+    /// The places that a range touches.
+    pub fn places(self, range: &Range) -> impl Iterator<Item = Place> {
+        let partitions = self
+            .touched(range)
+            .into_iter()
+            .flat_map(|(first, last)| first.0..=last.0);
+        partitions.map(|partition| (PartitionId(partition), range.bucket))
+    }
+
     /// The first and the last partition that a range touches: that which it begins in, and the last whose head it goes beyond.
     /// `None` if there is none between.
     #[must_use]

@@ -3,7 +3,7 @@
 //! (`share.rs`); of all placements that do so it is one that copies the least (`balance.rs`).
 //!
 //! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
-//! every node computes the same placement from the same members.
+//! a plan is the same on whichever machine it is made.
 
 use crate::id::{NodeId, PartitionId};
 use crate::ring::balance::{Exchange, level, save};

@@ -129,7 +129,7 @@ impl Ring {
             let buckets = cluster.buckets().filter(|bucket| bucket.1 == placement);
             layouts.extend(buckets.map(|(bucket, _)| (bucket.id, Arc::clone(&layout))));
         }
-        let present = cluster.members().filter(|(_, member)| !member.is_gone);
+        let present = cluster.living();
         Self {
             catalog: Arc::new(cluster.catalog()),
             partitions: Partitions::new(u32::from(cluster.partitions())),
@@ -256,7 +256,7 @@ impl Ring {
         homes.is_some_and(|homes| homes.iter().chain(homes.others()).any(|home| home.node == node))
     }
 
-    /// The partitions of a bucket that `node` is home to; their number is its number of virtual nodes.
+    /// The partitions of a bucket that `node` is home to.
     pub fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
         self.partitions
             .all()

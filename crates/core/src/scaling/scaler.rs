@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::cluster::{Cluster, Command, Member, Obstacle, Phase, Survey, Wish};
+use crate::cluster::{Cluster, Command, Obstacle, Phase, Survey, Wish};
 use crate::id::NodeId;
 use crate::mutants::{Mutant, active};
 use crate::scaling::{Decision, History, Limits, Load, decide};
@@ -136,7 +136,7 @@ impl Scaler {
             other => lacks_room(cluster).map_or(other, Decision::Look),
         };
         // A number does not say in which data centre nodes are to come or go.
-        let dcs: BTreeSet<_> = living(cluster).map(|(_, member)| &member.dc).collect();
+        let dcs: BTreeSet<_> = cluster.living().map(|(_, member)| &member.dc).collect();
         let applies = self.mode == ScalingMode::Apply && dcs.len() == 1;
         self.state = hindrance.unwrap_or(match decision {
             Decision::Stay => State::Watching,
@@ -163,7 +163,7 @@ impl Scaler {
     }
 
     fn note_members(&mut self, cluster: &Cluster) {
-        let members = living(cluster).map(|(_, member)| Arc::clone(&member.name)).collect();
+        let members = cluster.living().map(|(_, member)| Arc::clone(&member.name)).collect();
         self.removed.extend(std::mem::replace(&mut self.members, members));
         self.removed.retain(|name| !self.members.contains(name));
     }
@@ -210,10 +210,6 @@ pub fn ordinal(name: &str) -> Option<usize> {
         .ok()
 }
 
-fn living(cluster: &Cluster) -> impl Iterator<Item = (NodeId, &Member)> {
-    cluster.members().filter(|(_, member)| !member.is_gone)
-}
-
 /// The node for whose disk a change waits, while nothing moves. More nodes may cure that.
 fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
     let Phase::Blocked(Obstacle::Full { node, .. }) = cluster.phase() else {
@@ -225,7 +221,7 @@ fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
 /// Why the load of this moment is no measure.
 fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
     if !cluster.is_settled() && lacks_room(cluster).is_none() {
-        let staying = living(cluster).filter(|(_, member)| member.may_hold()).count();
+        let staying = cluster.living().filter(|(_, member)| member.may_hold()).count();
         return Some(State::Changing(staying + cluster.nodes_awaited() as usize));
     }
     // A node with a full disk is not ready, and is a reason to grow.
@@ -235,7 +231,9 @@ fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
             .get(&node)
             .is_some_and(|usage| usage.is_ready || survey.full.contains(&node))
     };
-    let missing = living(cluster).find(|(node, _)| survey.away.contains(node) || !counts(*node));
+    let missing = cluster
+        .living()
+        .find(|(node, _)| survey.away.contains(node) || !counts(*node));
     missing.map(|(node, _)| State::Missing(node))
 }
 
@@ -249,12 +247,12 @@ fn loads(cluster: &Cluster, survey: &Survey) -> Vec<Load> {
             disk: share(usage.disk_percent),
         })
     };
-    living(cluster).filter_map(load).collect()
+    cluster.living().filter_map(load).collect()
 }
 
 /// It is not tried first: there may be no plan until the nodes have come.
 fn growth(nodes: usize, cluster: &Cluster) -> Command {
-    let leaving = living(cluster).filter(|(_, member)| member.is_leaving()).count();
+    let leaving = cluster.living().filter(|(_, member)| member.is_leaving()).count();
     Command::Wish {
         expected: cluster.epoch(),
         capacities: Vec::new(),
@@ -265,7 +263,7 @@ fn growth(nodes: usize, cluster: &Cluster) -> Command {
 
 /// One wish for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
 fn shrinkage(nodes: usize, cluster: &Cluster) -> Wish {
-    let mut members: Vec<_> = living(cluster).collect();
+    let mut members: Vec<_> = cluster.living().collect();
     members.sort_by_key(|(id, member)| (ordinal(&member.name), *id));
     let leave = members.iter().skip(nodes).map(|(_, member)| member.name.to_string());
     Wish {

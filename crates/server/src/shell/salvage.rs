@@ -10,8 +10,7 @@ use torc_store::Opened;
 pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
     drop(store);
     // In a quorum, a copy with holes would answer "not found" for acknowledged writes.
-    let has_others = cluster::known(&boot)
-        .is_some_and(|(own, cluster)| cluster.members().any(|(id, member)| id != own && !member.is_gone));
+    let has_others = cluster::known(&boot).is_some_and(|(own, cluster)| cluster.living().any(|(id, _)| id != own));
     ensure!(
         !has_others,
         "--rebuild=salvage is for a cluster of one node, and this one has more: start without it, and run `torc admin scrub --run`"

@@ -110,7 +110,7 @@ impl World {
             .copy
             .as_ref()
             .and_then(|copy| known(&boot_state(copy, 1)));
-        let was_alone = old.is_some_and(|(_, old)| old.members().filter(|(_, member)| !member.is_gone).count() == 1);
+        let was_alone = old.is_some_and(|(_, old)| old.living().count() == 1);
         if was_alone && self.ring.members().len() > 1 {
             return;
         }

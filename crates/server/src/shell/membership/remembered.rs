@@ -41,10 +41,7 @@ pub async fn keep(shell: Rc<Shell>) {
     let mut written = read(&common.config.dir).ok().filter(|peers| !peers.is_empty());
     loop {
         let ring = common.ring();
-        let others = ring
-            .cluster()
-            .members()
-            .filter(|(id, member)| *id != common.id && !member.is_gone);
+        let others = ring.cluster().living().filter(|(id, _)| *id != common.id);
         let addresses: Vec<String> = others
             .filter_map(|(_, member)| peer_address(member))
             .take(ADDRESSES_MAX)
