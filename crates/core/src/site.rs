@@ -1,6 +1,8 @@
 //! What every protocol of a node can reach: its clocks, ring, buckets and peers, the effects it asks for, and the
 //! answers that wait to be handed to local operations. Decides nothing.
 
+mod clocks;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -28,7 +30,7 @@ use crate::key::RecordKey;
 use crate::life::Minter;
 use crate::message::{Attempt, Envelope, Message, Read, ReadWant, Refusal, Refused, Space, WriteRecords};
 use crate::mutants::{Mutant, active};
-use crate::outcome::{Cause, Outcome};
+use crate::outcome::Outcome;
 use crate::peers::Peers;
 use crate::places::Places;
 use crate::quorum::Home;
@@ -37,10 +39,7 @@ use crate::ring::{Ring, placement_hash};
 use crate::room::Room;
 use crate::stats::Stats;
 use crate::storage::{Generation, Holding, Meta, Spoiled, StoreHealth, StoreOp};
-use crate::time::{HlcClock, Now, Time, Wall};
-
-/// A wall clock that moves this much more or less than the monotonic one has jumped.
-const CLOCK_JUMP_MS: i64 = 500;
+use crate::time::{HlcClock, Now, Time};
 
 /// Writes of one operation are numbered from 1 to at most this.
 const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::limits::REMINTS_MAX;
@@ -321,43 +320,11 @@ impl Site {
         self.is_able_to_sign(command)
     }
 
-    /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is minted by it.
-    pub fn enter(&mut self, now: Now) {
-        let jumped = self.has_jumped(now);
-        self.now = now;
-        if jumped {
-            self.judge_clock();
-        }
-    }
-
-    /// True if the wall clock has moved otherwise than the monotonic one since the last step.
-    #[must_use]
-    pub fn has_jumped(&self, now: Now) -> bool {
-        let offset = |now: Now| now.wall.0 as i64 - (now.time.0 / 1_000) as i64;
-        (offset(now) - offset(self.now)).abs() > CLOCK_JUMP_MS
-    }
-
-    /// True if this node's clock is near enough to its peers'.
-    #[must_use]
-    pub fn is_clock_sound(&self) -> bool {
-        self.clock_sound
-    }
-
     /// Runs every half second.
     pub fn on_housekeeping(&mut self) {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
         self.judge_clock();
-    }
-
-    /// Compares the clock with those of the peers; an unsound one signs nothing and lets nothing expire.
-    pub fn judge_clock(&mut self) {
-        let sound = self.peers.is_clock_sound(self.now);
-        if self.clock_sound && !sound {
-            let ms = self.peers.clock_skew_ms(self.now);
-            self.notice(Notice::ClockSkew { ms });
-        }
-        self.clock_sound = sound;
     }
 
     /// True if the node itself, or a peer that can be asked now.
@@ -537,22 +504,6 @@ impl Site {
         self.ask_store(StoreOp::PutMeta(Meta::Reaped(partition, bucket, generation)))
     }
 
-    /// The moment by which expiry is judged: nothing expires while this node's clock is unsound.
-    #[must_use]
-    pub fn expiry_wall(&self) -> Wall {
-        if self.clock_sound { self.now.wall } else { Wall(0) }
-    }
-
-    /// The moment from which times to live are counted: while this node's clock is unsound, what its peers' clocks say.
-    #[must_use]
-    pub fn agreed_wall(&self) -> Wall {
-        if self.clock_sound {
-            return self.now.wall;
-        }
-        let skew_ms = self.peers.clock_skew_ms(self.now);
-        Wall(self.now.wall.0.saturating_add_signed(-skew_ms))
-    }
-
     /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Carried` comes.
     pub fn lock(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         self.locks.acquire(group, op, waiting)
@@ -612,22 +563,8 @@ impl Site {
         token
     }
 
-    /// True if a peer has a newer ring, and this node will never act on it: a ring counts only once it is on the disk.
-    #[must_use]
-    pub fn is_left_behind(&self) -> bool {
-        let is_ahead = |peer| self.peers.ring_number_of(peer) > self.places.ring_epoch().number;
-        self.out_of_service && self.peers.connected().any(is_ahead)
-    }
-
     /// Ends an operation with its outcome.
-    pub fn finish(&mut self, origin: Origin, mut outcome: Outcome) {
-        if let Outcome::Failed(failure) = &mut outcome
-            && matches!(failure.cause, Cause::Deadline { .. })
-            && self.is_left_behind()
-        {
-            let why = "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";
-            failure.cause = Cause::Unavailable(why.into());
-        }
+    pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
         self.local.push_back(Local::Finished(origin, outcome));
     }
 
@@ -672,11 +609,6 @@ impl Site {
         self.damage.on_mended(key, Mended::Readable, self.now.time);
         self.stats.lost_records += 1;
         self.notice(Notice::LostRecord { key: key.clone() });
-    }
-
-    /// Takes note of a clock reading from another node.
-    pub fn observe_hlc(&mut self, hlc: crate::time::Hlc) {
-        self.clock.observe(self.now.wall, hlc);
     }
 
     /// What the disk holds of a commit is unknown: a dot that it signed must not be signed again, and nothing more is

@@ -33,10 +33,10 @@ pub struct Plan {
     pub waiting: Vec<PartId>,
 }
 
-/// Why there is no plan.
+/// Why there is no plan, or none for some buckets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Obstacle {
-    /// A node that is alive can't leave: its copies have no other place.
+    /// The nodes that stay are too few for a bucket: a leaver's copies have no other place, or its data centres are lost.
     TooFewNodes {
         /// Copies that the buckets want.
         wanted: u8,
@@ -66,6 +66,7 @@ impl Plan {
         let has_leaver = cluster.members().any(|(_, member)| member.is_leaving());
         for (id, placement) in &cluster.placements {
             if let Err(obstacle) = cluster.check_room_for(placement) {
+                // A leave that can't end is refused before anything moves for it.
                 if has_leaver {
                     return Err(obstacle);
                 }

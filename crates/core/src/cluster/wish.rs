@@ -40,7 +40,7 @@ pub struct Preview {
     pub awaited: u32,
     /// The members that it removes at once.
     pub removed: Vec<NodeId>,
-    /// Why their copies can't be replaced yet.
+    /// Why some lost copies can't be replaced yet.
     pub obstacle: Option<Obstacle>,
 }
 
@@ -197,7 +197,7 @@ impl Wish {
 }
 
 impl Cluster {
-    /// A member's capacity. If it is leaving already, the one that it had before.
+    /// A member's capacity. If it is leaving already, the one that it had when the cluster was last settled.
     fn capacity_to_inherit(&self, id: NodeId) -> u32 {
         match self.members[&id].capacity {
             0 => self.course.capacities_before.get(&id).copied().unwrap_or(0).max(1),

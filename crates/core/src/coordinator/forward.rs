@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::command::{Command, Put, PutAction, UpdateKey};
-use crate::coordinator::other_ring::OtherRing;
+use crate::coordinator::other_ring::{OtherRing, never_comes};
 use crate::coordinator::put::{self, may_be_signed_by_stand_in};
 use crate::coordinator::repeat::is_idempotent;
 use crate::coordinator::validate::{self, CheckedTarget};
@@ -161,6 +161,9 @@ impl Forwarding {
             // It did nothing, and somebody else may be first by now.
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
                 wait.end(site);
+                if let Some(cause) = never_comes(from, site) {
+                    return self.end(Failure::refused(cause), site);
+                }
                 self.other_ring.note(from, self.meta, site);
                 self.plan_anew(site)
             }

@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 use crate::coordinator::Meta;
 use crate::id::NodeId;
 use crate::limits::RING_WAIT_MS;
+use crate::outcome::Cause;
 use crate::site::Site;
 use crate::time::Time;
 
@@ -40,4 +41,12 @@ impl OtherRing {
         self.nodes = waiting;
         due.into_iter().map(|(node, _)| node).collect()
     }
+}
+
+/// Why it is in vain to wait for the ring of a peer: a ring counts only once it is on this node's disk.
+pub fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
+    let is_ahead = site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
+    let why =
+        "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";
+    (site.out_of_service && is_ahead).then(|| Cause::Unavailable(why.into()))
 }

@@ -14,7 +14,7 @@ use smallvec::SmallVec;
 use crate::causality::Record;
 use crate::coordinator::long_answers::LongAnswers;
 use crate::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
-use crate::coordinator::other_ring::OtherRing;
+use crate::coordinator::other_ring::{OtherRing, never_comes};
 use crate::coordinator::{Event, Meta};
 use crate::id::{Epoch, NodeId};
 use crate::key::RecordKey;
@@ -235,7 +235,10 @@ impl ReadRound {
         match event {
             Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
-            Event::Refused(from, _, reason) => self.on_refused(from, reason, site),
+            Event::Refused(from, _, reason) => match never_comes(from, site) {
+                Some(cause) if reason == Refusal::WrongEpoch && !self.is_ready() => return RoundState::Failed(cause),
+                _ => self.on_refused(from, reason, site),
+            },
             Event::PeerDown(node) => self.on_failed(node, site),
             Event::Look if self.long_answers.are_awaited() => self.go_on_with_room(site),
             Event::Look => self.go_on_with_ring(site),

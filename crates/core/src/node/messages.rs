@@ -143,14 +143,7 @@ impl Node {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
             self.rebuild.on_refused(from, op, self.site.now.time);
             self.entropy.on_refused(from, op, &mut self.site);
-            // The operation would wait for the new ring until its deadline.
-            let is_in_vain = reason == Refusal::WrongEpoch && self.site.is_left_behind();
-            let event = if is_in_vain {
-                Event::Deadline
-            } else {
-                Event::Refused(from, attempt, reason)
-            };
-            self.site.notify(op, event);
+            self.site.notify(op, Event::Refused(from, attempt, reason));
         }
     }
 

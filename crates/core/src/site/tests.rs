@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::cluster::{Cluster, Member};
+use crate::time::Wall;
 
 /// A node that is its whole cluster.
 pub(crate) fn alone() -> Site {

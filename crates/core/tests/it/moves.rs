@@ -6,7 +6,7 @@ use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
 use torc_core::command::{Options, PutContext};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, PartitionId};
-use torc_core::outcome::{Cause, Failure, Outcome};
+use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::quorum::QuorumSize;
 use torc_core::ring::Wanted;
 use torc_core::storage::{DiskRoom, StoreHealth};
@@ -118,7 +118,7 @@ fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_mov
         let outcome = cluster.outcome(asked);
         let Some(Outcome::Failed(Failure {
             cause: Cause::Unavailable(why),
-            ..
+            certainty: Certainty::NotApplied,
         })) = &outcome
         else {
             panic!("{outcome:?}")

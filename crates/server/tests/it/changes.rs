@@ -412,7 +412,6 @@ fn a_leaver_says_for_whom_it_keeps_records() {
     await_status(&cluster, "records for n3, which is away: start n3");
 }
 
-/// It never gave, could not be removed while it ran, and nothing said how to go on.
 /// The command said that the node had left, and ended with 0. A script would have deleted the only copy next.
 #[test]
 fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
@@ -438,11 +437,12 @@ fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
     (0..3).for_each(|at| cluster[at].admin("transfers", RESUME));
     let told = leave.wait_with_output().expect("it ends");
     assert!(
-        told.status.code() == Some(1) && err(&told).contains("n4 was removed"),
+        told.status.code() == Some(1) && err(&told).contains("n4 was lost"),
         "{told:?}"
     );
 }
 
+/// It never gave, could not be removed while it ran, and nothing said how to go on.
 #[test]
 fn a_giver_whose_store_has_failed_is_to_be_stopped_and_replaced() {
     let cluster = start(4);

@@ -142,7 +142,7 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
         }
     }
     if let Some((what, advice)) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
-        warnings.push(format!("The lost copies can't be replaced yet: {what}; {advice}."));
+        warnings.push(format!("Some lost copies can't be replaced yet: {what}; {advice}."));
     }
     if awaited > 0 {
         warnings.push(format!(

@@ -94,6 +94,8 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
         Obstacle::TooFewNodes { wanted, left } => {
             let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
                 its if its.copies() != wanted => None,
+                // Any node can hold a copy of it.
+                Wanted::Copies(_) if left == 0 => None,
                 Wanted::Copies(_) => Some(bucket.name.to_string()),
                 Wanted::ByDc(by_dc) => {
                     let dcs = Vec::from_iter(by_dc.keys().map(|dc| &**dc));
@@ -104,7 +106,8 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Words {
             let copies = if wanted == 1 { "copy" } else { "copies" };
             (
                 format!("a bucket wants {wanted} {copies} ({names}), and the nodes that stay can hold {left}"),
-                "add nodes there, let fewer leave, or change its --n or --placement with `torc bucket set`".into(),
+                "add nodes that can hold it, let fewer leave, or change its --n or --placement with `torc bucket set`"
+                    .into(),
             )
         }
         Obstacle::Full { node, bytes, room } => {

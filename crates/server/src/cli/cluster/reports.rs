@@ -10,6 +10,7 @@ use crate::cli::bucket::shown;
 /// What the members said that are alive.
 pub(super) struct Reports<'a> {
     all: Vec<Report<'a>>,
+    is_changing: bool,
 }
 
 struct Report<'a> {
@@ -30,7 +31,8 @@ impl<'a> Reports<'a> {
             let asked = Vec::from_iter(alive.map(|node| scope.spawn(|| Report::of(node))));
             asked.into_iter().filter_map(|asked| asked.join().ok()).collect()
         });
-        Self { all }
+        let is_changing = cluster["state"] != "settled";
+        Self { all, is_changing }
     }
 
     pub(super) fn is_paused(&self, node: &Value) -> bool {
@@ -72,8 +74,9 @@ impl<'a> Reports<'a> {
             ));
         }
         if report.has_failed() {
-            blocks.extend((takes || gives || clears).then(|| format!(
-                "{name} moves nothing while its store is out of service: restart it, or if its disk is broken, stop it, then \
+            let votes = node["voter"] == true && self.is_changing;
+            blocks.extend((takes || gives || clears || votes).then(|| format!(
+                "{name} neither moves partitions nor votes while its store is out of service: restart it, or if its disk is broken, stop it, then \
                  replace it: torc cluster replace {name} (or remove {name})"
             )));
             return blocks;

@@ -100,19 +100,19 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     // By id: a new node may take a name as soon as it is free.
     let named = members(&watch.0).filter(|node| names.contains(&shown(&node["name"])));
     let ids: Vec<Value> = named.map(|node| node["id"].clone()).collect();
-    // Leavers that were last seen away, with copies. Only `torc cluster remove` takes such a node off the list.
+    // Leavers that were last seen dead, with records. Only `torc cluster remove` takes such a node off the list.
     let mut lost: Vec<Value> = Vec::new();
     loop {
         let cluster = watch
             .look(session)
             .map_err(|failure| failure.with_advice("the change goes on without this command"))?;
         let is_member = |node: &&Value| members(cluster).any(|member| member["id"] == node["id"]);
-        let is_lost = |node: &&Value| ids.contains(&node["id"]) && node["liveness"] != "alive" && node["holds"] != 0;
+        let is_lost = |node: &&Value| ids.contains(&node["id"]) && is_dead_with_records(node);
         let lost_now = Vec::from_iter(items(&cluster["nodes"]).filter(is_lost).cloned());
         if let Some(node) = lost.iter().chain(&lost_now).find(|node| !is_member(node)) {
             let name = shown(&node["name"]);
             let message = format!(
-                "{name} was removed before it had handed over; keep its directory, which may hold the only copy of some records"
+                "{name} was lost before it had handed over, and is removed now; keep its directory, which may hold the only copy of some records"
             );
             return Err(Failure::local("removed", message));
         }
@@ -132,6 +132,11 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
         print_line(&format!("{} left the cluster.", names.join(", ")));
     }
     Ok(())
+}
+
+fn is_dead_with_records(node: &Value) -> bool {
+    let is_dead = node["liveness"] == "dead" || node["state"] == "removed";
+    is_dead && (node["holds"] != 0 || node["to_clear"] != 0)
 }
 
 pub(super) fn may_stop(name: &str, timeout: u64, session: &mut Session) -> Result<(), Failure> {

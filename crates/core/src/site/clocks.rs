@@ -1,0 +1,63 @@
+//! What a node makes of its wall clock. It is unsound while it is far off its peers' clocks, and then decides nothing that lasts.
+
+use super::Site;
+use crate::effect::Notice;
+use crate::time::{Hlc, Now, Wall};
+
+/// A wall clock that moves this much more or less than the monotonic one has jumped.
+const CLOCK_JUMP_MS: i64 = 500;
+
+impl Site {
+    /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is minted by it.
+    pub fn enter(&mut self, now: Now) {
+        let jumped = self.has_jumped(now);
+        self.now = now;
+        if jumped {
+            self.judge_clock();
+        }
+    }
+
+    /// True if the wall clock has moved otherwise than the monotonic one since the last step.
+    #[must_use]
+    pub fn has_jumped(&self, now: Now) -> bool {
+        let offset = |now: Now| now.wall.0 as i64 - (now.time.0 / 1_000) as i64;
+        (offset(now) - offset(self.now)).abs() > CLOCK_JUMP_MS
+    }
+
+    /// Compares the clock with those of the peers; an unsound one signs nothing and lets nothing expire.
+    pub fn judge_clock(&mut self) {
+        let sound = self.peers.is_clock_sound(self.now);
+        if self.clock_sound && !sound {
+            let ms = self.peers.clock_skew_ms(self.now);
+            self.notice(Notice::ClockSkew { ms });
+        }
+        self.clock_sound = sound;
+    }
+
+    /// True if this node's clock is near enough to its peers'.
+    #[must_use]
+    pub fn is_clock_sound(&self) -> bool {
+        self.clock_sound
+    }
+
+    /// The moment by which expiry is judged: nothing expires while this node's clock is unsound.
+    #[must_use]
+    pub fn expiry_wall(&self) -> Wall {
+        if self.clock_sound { self.now.wall } else { Wall(0) }
+    }
+
+    /// The moment from which times to live are counted: while this node's clock is unsound, what its peers' clocks say.
+    #[must_use]
+    pub fn agreed_wall(&self) -> Wall {
+        if self.clock_sound {
+            return self.now.wall;
+        }
+        let skew_ms = self.peers.clock_skew_ms(self.now);
+        Wall(self.now.wall.0.saturating_add_signed(-skew_ms))
+    }
+
+    /// Takes note of a clock reading from another node.
+    pub fn observe_hlc(&mut self, hlc: Hlc) {
+        self.clock.observe(self.now.wall, hlc);
+    }
+}
