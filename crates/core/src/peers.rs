@@ -278,21 +278,38 @@ impl Peers {
         is_first
     }
 
-    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead.
+    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. Of two in the middle the
+    /// earlier clock counts: nothing expires too soon by it.
     #[must_use]
     pub fn clock_skew_ms(&self, now: Now) -> i64 {
-        let theirs = self.offsets().map(|offset| ahead_of(offset, now));
-        let mut skews: Vec<i64> = theirs.chain([0]).collect();
-        skews.sort_unstable();
+        let skews = self.skews(now);
         skews[skews.len() / 2]
     }
 
-    /// True if several peers have said that this node's clock is off, and none that is still heard agrees with it. A single peer proves
-    /// nothing: it may be the one that is wrong, and never return.
-    fn is_outvoted(&self, now: Now) -> bool {
-        let agrees = |offset: &i64| ahead_of(*offset, now).unsigned_abs() <= CLOCK_SKEW_MS_MAX;
-        let has_ally = self.peers.values().any(|peer| peer.offset.as_ref().is_some_and(agrees));
-        !self.is_clock_sound(now) && !has_ally && self.offsets().filter(|offset| !agrees(offset)).count() > 1
+    /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median. Of two in the
+    /// middle the later clock counts here, so that a value lives too long rather than too short.
+    #[must_use]
+    pub fn clock_error_ms(&self, now: Now) -> i64 {
+        let skews = self.skews(now);
+        Some(skews[(skews.len() - 1) / 2])
+            .filter(|skew| !is_near(*skew))
+            .unwrap_or(0)
+    }
+
+    /// By how much our clock is ahead of each, itself included, in order.
+    fn skews(&self, now: Now) -> Vec<i64> {
+        let theirs = self.offsets().map(|offset| ahead_of(offset, now));
+        let mut skews: Vec<i64> = theirs.chain([0]).collect();
+        skews.sort_unstable();
+        skews
+    }
+
+    /// True while the clocks of silent peers decide a dispute: some peer disagrees with ours, and none that is still heard agrees. A single
+    /// peer decides nothing: it may be the one that is wrong, and never return.
+    fn needs_old_clocks(&self, now: Now) -> bool {
+        let agrees = |offset| is_near(ahead_of(offset, now));
+        let has_ally = self.peers.values().any(|peer| peer.offset.is_some_and(agrees));
+        !has_ally && self.offsets().count() > 1 && !self.offsets().all(agrees)
     }
 
     fn offsets(&self) -> impl Iterator<Item = i64> {
@@ -303,7 +320,7 @@ impl Peers {
     /// True if this node's clock is near enough to its peers' for minting and expiring.
     #[must_use]
     pub fn is_clock_sound(&self, now: Now) -> bool {
-        self.clock_skew_ms(now).unsigned_abs() <= CLOCK_SKEW_MS_MAX
+        is_near(self.clock_skew_ms(now))
     }
 
     /// Rotates the session token and the clock windows when they are due.
@@ -317,16 +334,19 @@ impl Peers {
             self.rotate_at = now.time.plus_ms(SESSION_ROTATION_MS);
         }
         if now.time >= self.window_ends_at {
-            // Silence does not set a clock right.
-            let is_outvoted = self.is_outvoted(now);
+            let needs_old = self.needs_old_clocks(now);
             for peer in self.peers.values_mut() {
-                if peer.offset.is_some() || !is_outvoted {
+                if peer.offset.is_some() || !needs_old {
                     peer.offset_before = peer.offset.take();
                 }
             }
             self.window_ends_at = now.time.plus_ms(CLOCK_WINDOW_MS);
         }
     }
+}
+
+fn is_near(skew_ms: i64) -> bool {
+    skew_ms.unsigned_abs() <= CLOCK_SKEW_MS_MAX
 }
 
 /// By how many milliseconds our wall clock is ahead of that of a peer with this offset.

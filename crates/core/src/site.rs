@@ -153,6 +153,7 @@ pub struct Site {
     /// This node's disk is an older one, and it is not known yet what was reaped since: it signs and keeps nothing.
     pub is_unsettled: bool,
     clock_sound: bool,
+    clock_error_ms: i64,
     attempts: u16,
     next_token: u64,
 }
@@ -203,6 +204,7 @@ impl Site {
             long_context: None,
             is_unsettled: false,
             clock_sound: true,
+            clock_error_ms: 0,
             attempts: 0,
             next_token: 0,
         }

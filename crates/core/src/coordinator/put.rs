@@ -126,7 +126,7 @@ impl Putting {
         // request id is told by what was asked for.
         let expires_at = match &mut command.action {
             PutAction::Value(_, ttl) => {
-                *ttl = ttl.fixed(plan.bucket.ttl_seconds, site.now.wall);
+                *ttl = ttl.fixed(plan.bucket.ttl_seconds, site.agreed_wall());
                 ttl.moment()
             }
             PutAction::Delete | PutAction::ClearPartition => None,

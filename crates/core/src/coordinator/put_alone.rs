@@ -70,7 +70,7 @@ pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<Put
     };
     let (payload, expires_at) = match &command.action {
         PutAction::Value(value, ttl) => {
-            let ttl = ttl.fixed(bucket.ttl_seconds, site.now.wall);
+            let ttl = ttl.fixed(bucket.ttl_seconds, site.agreed_wall());
             (Payload::Value(value.clone()), ttl.moment())
         }
         PutAction::Delete => (Payload::Tombstone, None),

@@ -382,11 +382,11 @@ impl Node {
         self.site.is_clock_sound()
     }
 
-    /// While this node's clock is unsound: what its peers' clocks said at `Time(0)`.
+    /// If times to live are counted from the peers' clocks: what those said at `Time(0)`.
     #[must_use]
     pub fn peers_wall_at_start(&self) -> Option<Wall> {
-        let since_ms = Time(0).ms_until(self.site.now.time);
-        (!self.is_clock_sound()).then(|| Wall(self.site.agreed_wall().0.saturating_sub(since_ms)))
+        let (agreed, now) = (self.site.agreed_wall(), self.site.now);
+        (agreed != now.wall).then(|| Wall(agreed.0.saturating_sub(Time(0).ms_until(now.time))))
     }
 
     /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while that is not known.

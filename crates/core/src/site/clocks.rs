@@ -32,6 +32,7 @@ impl Site {
             self.notice(Notice::ClockSkew { ms });
         }
         self.clock_sound = sound;
+        self.clock_error_ms = self.peers.clock_error_ms(self.now);
     }
 
     /// True if this node's clock is near enough to its peers'.
@@ -46,14 +47,10 @@ impl Site {
         if self.clock_sound { self.now.wall } else { Wall(0) }
     }
 
-    /// The moment from which times to live are counted: while this node's clock is unsound, what its peers' clocks say.
+    /// The moment from which times to live are counted: this node's clock, or its peers' if they are far from it.
     #[must_use]
     pub fn agreed_wall(&self) -> Wall {
-        if self.clock_sound {
-            return self.now.wall;
-        }
-        let skew_ms = self.peers.clock_skew_ms(self.now);
-        Wall(self.now.wall.0.saturating_add_signed(-skew_ms))
+        Wall(self.now.wall.0.saturating_add_signed(-self.clock_error_ms))
     }
 
     /// Takes note of a clock reading from another node.

@@ -170,6 +170,37 @@ fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
     }
 }
 
+/// The slower clock wins a tie. Times to live were counted from it, and had ended when it was set right.
+#[test]
+fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
+    for at in 0..2 {
+        let mut cluster = Cluster::new(2);
+        let (slow, asked) = (cluster.names[0], cluster.names[at]);
+        cluster.clocks_off.insert(slow, -HOUR_MS);
+        cluster.run_for_ms(60_000);
+        context_of(cluster.ask(asked, put_for_ten_minutes()));
+        cluster.clocks_off.clear();
+        cluster.run_for_ms(1_000);
+        assert_eq!(values(&cluster.get(asked, REDIS, "k")), ["v"], "asked at {asked:?}");
+    }
+}
+
+/// The sound node forgot its dead peer's clock, and lost the tie. The slow one remembered that it was outvoted. So nobody signed.
+#[test]
+fn a_sound_node_goes_on_signing_beside_a_slow_one_when_the_third_dies() {
+    let mut cluster = Cluster::new(3);
+    let [sound, dead, slow] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.clocks_off.insert(slow, -HOUR_MS);
+    cluster.run_for_ms(60_000);
+    cluster.cut(dead);
+    cluster.run_for_ms(120_000);
+    assert_eq!(
+        [sound, slow].map(|node| cluster.nodes[&node].is_clock_sound()),
+        [true, false]
+    );
+    context_of(cluster.ask(slow, put_for_ten_minutes()));
+}
+
 /// The walk found the value expired. The clock was set right, the value was visible again, and minutes later it was removed.
 #[test]
 fn what_had_expired_by_a_fast_clock_is_not_reaped_after_that_was_set_right() {

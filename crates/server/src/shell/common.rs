@@ -58,7 +58,7 @@ pub struct Common {
     pub requests: AtomicU64,
     /// Bytes on disk, as the node's thread told last.
     pub disk_bytes: AtomicU64,
-    /// While the node's clock is unsound: what its peers' clocks said at `Time(0)`. Else 0.
+    /// If times to live are counted from the peers' clocks: what those said at `Time(0)`. Else 0.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     stage: watch::Sender<Stage>,
@@ -84,7 +84,7 @@ impl Common {
         }
     }
 
-    /// The moment from which clients' times to live are counted: while the node's clock is unsound, what its peers' clocks say.
+    /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from it.
     pub fn agreed_wall(&self, now: Now) -> Wall {
         match self.peers_wall_at_start.load(Ordering::Relaxed) {
             0 => now.wall,
