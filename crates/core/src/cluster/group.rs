@@ -165,6 +165,7 @@ impl Group {
             let is_away = |node: &NodeId| is_dead(*node) && site.peers.since(*node).plus_ms(AWAY_MS) <= now;
             let away: Vec<NodeId> = self.cluster().members().map(|(id, _)| id).filter(is_away).collect();
             self.ledger.choose_voters(|node| away.contains(&node), site);
+            self.hand_over_if_slow(site);
         }
         if now >= self.ask_at {
             self.ask_at = now.plus_ms(if self.is_confirmed { ASK_MS } else { ASK_MS / 10 });
@@ -173,6 +174,16 @@ impl Group {
                 peers.extend(self.voters().filter(|node| site.peers.is_up(*node)));
             }
             self.ask(&peers, site);
+        }
+    }
+
+    /// The leader's steward sees an entry only once it is on this disk. So a slow disk here holds every change up.
+    fn hand_over_if_slow(&mut self, site: &mut Site) {
+        let is_fast = |seat: raft::Seat| !site.circuits.says_slow(seat.node);
+        if site.health.slow
+            && let Some(heir) = self.ledger.raft().best_heir(site.now.time, is_fast)
+        {
+            self.act(site, |raft, now, out| raft.hand_over(now, heir, out));
         }
     }
 

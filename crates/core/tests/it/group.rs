@@ -4,7 +4,7 @@ use torc_core::cluster::{Command, Member, NoRescue, Page, PartId, PlacementId, S
 use torc_core::effect::Input;
 use torc_core::id::{NodeId, PartitionId};
 use torc_core::limits::FRAME_BYTES_MAX;
-use torc_core::storage::BootState;
+use torc_core::storage::{BootState, StoreHealth};
 
 use crate::cluster::{Cluster, DEFAULT};
 
@@ -256,4 +256,17 @@ fn a_voter_whose_store_has_failed_counts_for_no_majority() {
     cluster.run_for_ms(10_000);
     propose(&mut cluster, leader, 7);
     cluster.run_until(|cluster| capacity(cluster, leader) == Some(7));
+}
+
+/// Each entry waited for its disk. With syncs of 20 s a join was still not planned after a minute and a half.
+#[test]
+fn a_leader_whose_syncs_are_slow_hands_over() {
+    let mut cluster = founded(3);
+    let leader = cluster.nodes[&cluster.names[0]].group().leader().expect("a leader");
+    let health = StoreHealth {
+        slow: true,
+        ..StoreHealth::default()
+    };
+    cluster.step(leader, Input::StoreHealth(health));
+    cluster.run_until(|cluster| cluster.nodes[&leader].group().leader().is_some_and(|now| now != leader));
 }

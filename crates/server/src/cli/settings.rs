@@ -6,7 +6,8 @@ use std::path::Path;
 
 use http::Method;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
+use torc_core::bucket::Bucket;
 
 use super::Session;
 use super::bucket::{path, shown};
@@ -21,18 +22,16 @@ pub struct Settings {
     /// As `/v1/buckets` shows them.
     buckets: Vec<Value>,
     /// Names of buckets, by number.
-    databases: Value,
+    databases: BTreeMap<u8, String>,
 }
 
 impl Settings {
     /// Those that the cluster has now.
     pub fn of_cluster(session: &mut Session) -> Result<Self, Failure> {
         let buckets = session.json_of("/v1/buckets")?["buckets"].take();
-        Ok(Self {
-            buckets: serde_json::from_value(buckets)
-                .map_err(|error| Failure::local("bad_answer", format!("/v1/buckets: {error}")))?,
-            databases: session.json_of("/v1/cluster")?["databases"].take(),
-        })
+        let databases = session.json_of("/v1/cluster")?["databases"].take();
+        serde_json::from_value(json!({ "buckets": buckets, "databases": databases }))
+            .map_err(|error| Failure::local("bad_answer", format!("the node's buckets or databases: {error}")))
     }
 
     /// Those of a backup. A directory that somebody has put together by hand may have none.
@@ -92,9 +91,9 @@ impl Settings {
     }
 
     /// The Redis databases that have another bucket here than in `other`, each with the bucket that it has here.
-    pub fn databases_unlike(&self, other: &Self) -> BTreeMap<&String, String> {
-        let all = self.databases.as_object().into_iter().flatten();
-        let unlike = all.filter(|(number, bucket)| other.databases[number] != **bucket);
-        unlike.map(|(number, bucket)| (number, shown(bucket))).collect()
+    pub fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
+        // An operator will paste the name into a shell.
+        let all = self.databases.iter().filter(|(_, bucket)| Bucket::is_name(bucket));
+        all.filter(|(number, bucket)| other.databases.get(number) != Some(bucket))
     }
 }

@@ -396,6 +396,15 @@ fn a_move_says_that_its_taker_cannot_reach_its_giver() {
     refused(&cluster, "cluster wait --timeout 0", "n1 can't reach n4");
 }
 
+/// No node had work that the cut held up. So no line said why the change never ended.
+#[test]
+fn a_change_says_that_a_node_cannot_reach_the_leader() {
+    let cluster = start(3);
+    run(&cluster, "cluster apply --expect-nodes 4 --yes");
+    cluster[2].faults(r#"{"cut":["n1"],"one_way":true}"#);
+    await_status(&cluster, "BLOCKED n1 can't reach n3");
+}
+
 /// It stayed at "2 partitions to clear out", and gave no reason.
 #[test]
 fn a_leaver_says_for_whom_it_keeps_records() {

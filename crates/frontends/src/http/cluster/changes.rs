@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use torc_core::bucket::Bucket;
-use torc_core::cluster::{Cluster, Loss, Preview, Survey, Wish};
+use torc_core::cluster::{Cluster, Loss, Member, Preview, Survey, Wish};
 use torc_core::consistent::Rescue;
 use torc_core::id::NodeId;
 use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
@@ -140,6 +140,13 @@ fn warnings(preview: &Preview, cluster: &Cluster, survey: &Survey) -> Vec<String
                 }
             }
         }
+    }
+    let stays = |id| after.member(id).is_some_and(Member::may_hold);
+    for (_, member) in cluster
+        .members()
+        .filter(|(id, member)| member.is_leaving() && stays(*id))
+    {
+        warnings.push(format!("{} was leaving, and stays now.", member.name));
     }
     if let Some((what, advice)) = preview.obstacle.map(|obstacle| obstacle_words(after, obstacle)) {
         warnings.push(format!("Some lost copies can't be replaced yet: {what}; {advice}."));

@@ -144,5 +144,17 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
     let mut lines = Vec::from_iter(news.map(shown));
     lines.push("The rescue has ended; `torc cluster status` shows what serves. Start new nodes with --join in place of the lost ones.".into());
     session.tell(&done, &lines.join("\n"));
+    // A bucket that was left out may have found a leader by itself.
+    for bucket in items(&plan["buckets"]).filter(|bucket| !items(&done["buckets"]).any(|rescued| rescued == *bucket)) {
+        let bucket = shown(bucket);
+        if session
+            .group_of(&bucket)?
+            .is_some_and(|group| group["state"] == "stopped")
+        {
+            let text =
+                format!("bucket '{bucket}' is still stopped; mend what the warning names, and run the rescue again");
+            return Err(Failure::local("change_refused", text));
+        }
+    }
     Ok(())
 }

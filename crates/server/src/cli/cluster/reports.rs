@@ -48,11 +48,21 @@ impl<'a> Reports<'a> {
     /// Lines for nodes that need somebody, whether anything moves or not.
     pub(super) fn troubles(&self) -> Vec<String> {
         let mut lines = Vec::from_iter(self.all.iter().filter_map(|report| report.not_ready.clone()));
-        let full = self.all.iter().filter(|report| report.status["store"]["full"] == true);
-        let full = Vec::from_iter(full.map(|report| shown(&report.node["name"]))).join(", ");
+        let names = |is_meant: fn(&Value) -> bool| {
+            let meant = self.all.iter().filter(|report| is_meant(&report.status["store"]));
+            Vec::from_iter(meant.map(|report| shown(&report.node["name"]))).join(", ")
+        };
+        // A store whose sync hangs takes no values either, and says that it is full.
+        let full = names(|store| store["full"] == true && store["slow"] != true);
         if !full.is_empty() {
             lines.push(format!(
                 "FULL {full}: no values are stored there; free space or add nodes (`torc status` there says what is lacking)"
+            ));
+        }
+        let slow = names(|store| store["slow"] == true && store["out_of_service"] != true);
+        if !slow.is_empty() {
+            lines.push(format!(
+                "SLOW {slow}: syncs take long there, and so do moves; look at the disk"
             ));
         }
         // A cluster of one may be so by mistake.
@@ -86,7 +96,7 @@ impl<'a> Reports<'a> {
             let its = self.of(&peer["node"]).filter(|its| !its.status.is_null());
             let kept = items(&status["hints"]["homes"]).find(|home| clears && home["home"] == peer["node"]);
             // A node whose store has failed greets no new peer, however good the network is.
-            if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some()) {
+            if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some() || self.is_changing) {
                 blocks.push(format!(
                     "{name} can't reach {other}, though both run: mend the network between them"
                 ));

@@ -44,7 +44,11 @@ pub(super) async fn measure(shell: Rc<Shell>) {
 fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
     let (node, store) = (engine.node(), engine.store().stats());
     let seconds = (last.at - first.at).max(MEASURE_EVERY).as_secs_f64();
-    let room_bytes = store.free_bytes.saturating_sub(store.free_bytes_min);
+    // A store that has not looked at its disk yet, or gets no answer, must not pass for a full one.
+    let room_bytes = match (store.free_bytes, store.free_bytes_min) {
+        (0, 0) => u64::MAX,
+        (free, kept) => free.saturating_sub(kept),
+    };
     let percent = |share: f64| (share * 100.0).round().min(100.0) as u8;
     // A node whose clients queue is as busy as it can be, even if its thread only waits for the disk.
     let busy = if node.admission().is_pressed {
