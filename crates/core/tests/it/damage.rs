@@ -260,13 +260,7 @@ fn a_single_node_gives_nothing_up() {
         cluster.ask(node, put(DEFAULT, "k", "v", None, Options::default())),
         Outcome::Written(_)
     ));
-    let everything = Spoiled {
-        first: Bytes::new(),
-        last: Bytes::from_static(&[0xff; 20]),
-        file: "table 1".into(),
-    };
-    cluster.disks.get_mut(&node).expect("a disk").spoiled.push(everything);
-    cluster.control(node, Work::Scrub, RUN);
+    spoil_everything(&mut cluster, node);
     cluster.run_for_ms(10_000);
     assert_eq!(cluster.disks[&node].records.len(), 1, "it is all there is");
     let unknown = cluster.ask(node, get(DEFAULT, "k", Options::default()));

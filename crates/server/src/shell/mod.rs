@@ -98,7 +98,7 @@ struct Shell {
 }
 
 impl Shell {
-    /// What a peer has said in the last seconds that runs, and takes no link from this node.
+    /// The words of a peer that has refused this node's call in the last seconds.
     fn why_turned_away(&self) -> Option<String> {
         let (at, why) = self.turned_away.borrow().clone()?;
         (at.ms_until(self.common.clock.time()) < TURNED_AWAY_MS).then_some(why)
