@@ -7,7 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
-use crate::config::{Config, Layers, Problem, Problems, ignored_variables, list};
+use crate::config::{Config, Layers, Problem, Problems, home, ignored_variables, list};
 use crate::{logging, shell};
 
 /// When the data directory is set aside, so that its copies are rebuilt.
@@ -25,7 +25,7 @@ pub enum Rebuild {
 #[derive(Clone, Debug, Args)]
 pub struct ServeArgs {
     /// The configuration file
-    #[arg(long, value_name = "FILE", env = "TORC_CONFIG")]
+    #[arg(long, value_name = "FILE", env = "TORC_CONFIG", value_parser = home::parser())]
     config: Option<PathBuf>,
 
     /// Report every problem of the configuration and of the data directory, and change nothing: a node may run on it
@@ -126,18 +126,21 @@ impl ServeArgs {
 pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let config = Config::load(args.config.as_deref(), |layers| args.lay_over(layers));
     if args.check {
-        let (problems, warning) = match config {
-            Ok(config) => (Vec::from_iter(config.directory_problem()), config.directory_warning()),
-            Err(Problems(problems)) => (problems, None),
+        let mut warnings = Vec::from_iter(ignored_variables());
+        let problems = match config {
+            Ok(config) => {
+                warnings.extend(config.tilde_warning().into_iter().chain(config.directory_warning()));
+                Vec::from_iter(config.directory_problem())
+            }
+            Err(Problems(problems)) => problems,
         };
-        let warnings = Vec::from_iter(ignored_variables().into_iter().chain(warning));
         return Ok(report(&problems, &warnings, as_json));
     }
     let config = config?;
     std::fs::create_dir_all(&config.dir)
         .with_context(|| format!("cannot make the data directory {}", config.dir.display()))?;
     let log = logging::start(config.log, &config.log_level, &config.dir)?;
-    if let Some(warning) = ignored_variables() {
+    for warning in ignored_variables().into_iter().chain(config.tilde_warning()) {
         tracing::warn!("{warning}");
     }
     shell::serve(config, log, args.exit_with_parent, args.rebuild)

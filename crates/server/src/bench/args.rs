@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args};
 
 use super::keys::{Distribution, KEYS_MAX};
 use super::mix::Mix;
+use crate::config::home;
 
 /// Generate load over the Redis protocol or HTTP and report throughput, latency percentiles and errors
 #[derive(Debug, Clone, Args)]
@@ -113,7 +114,7 @@ pub struct BenchArgs {
     pub json: bool,
 
     /// Also print this directory's file system and fdatasync rate; refuse one in memory
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub fsync_dir: Option<PathBuf>,
 
     /// Server processes on this machine whose CPU time and peak memory to report

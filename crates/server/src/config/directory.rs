@@ -4,10 +4,33 @@ use std::time::Duration;
 
 use torc_store::{OpenError, StoreOptions};
 
-use super::Config;
 use super::problem::Problem;
+use super::{Config, home};
 
 impl Config {
+    /// Replaces a leading `~` of `dir`.
+    pub(super) fn resolve_dir(&mut self, problems: &mut Vec<Problem>) {
+        match home::resolve(&self.dir) {
+            Ok(dir) => self.dir = dir,
+            Err(why) => problems.push(Problem::new(
+                format!("`dir` is {}", self.dir.display()),
+                why,
+                "write the whole path",
+            )),
+        }
+    }
+
+    /// What to say if the data lie in a folder that is really named `~`.
+    pub fn tilde_warning(&self) -> Option<String> {
+        let dir = self.dir.display();
+        self.dir.starts_with("~").then(|| {
+            format!(
+                "`dir` is {dir}, and this node's data lie in ./{dir}, below a folder named `~`, so it goes on there. To use the \
+                 home directory, stop the node and move them there; to keep them where they are, write their whole path"
+            )
+        })
+    }
+
     /// How the store is opened.
     pub fn store_options(&self) -> StoreOptions {
         StoreOptions {

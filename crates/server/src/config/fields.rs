@@ -19,6 +19,8 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     /// A list of `host:port`.
     Addresses,
+    /// A list of host names, without ports.
+    Hosts,
 }
 
 /// One field.
@@ -73,7 +75,7 @@ pub const FIELDS: &[Field] = &[
         "dir",
         Kind::Text,
         "torc-data",
-        "The data directory, relative to where the node is started",
+        "The data directory, relative to where the node is started; a leading `~/` is the home directory",
     ),
     field("host", Kind::Text, "127.0.0.1", "The address to bind"),
     field(
@@ -87,6 +89,12 @@ pub const FIELDS: &[Field] = &[
         PORT,
         "7000",
         "B: peers are served on B+1, HTTP on B+2, the Redis protocol on B+3",
+    ),
+    field(
+        "http_hosts",
+        Kind::Hosts,
+        "[]",
+        "Host names, beside `localhost`, under which a reverse proxy on the same machine reaches this node's HTTP port",
     ),
     field(
         "join",

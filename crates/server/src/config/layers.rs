@@ -174,11 +174,23 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             "a list of HOST:PORT, each with a node's base port + 1,",
             "[\"10.0.0.1:7001\", \"10.0.0.2:7001\"] in a file, and 10.0.0.1:7001,10.0.0.2:7001 elsewhere",
         )),
+        (Kind::Hosts, Value::Array(items)) if items.iter().all(is_host_name) => Ok(()),
+        (Kind::Hosts, _) => Err(kind(
+            "a list of host names, without scheme, port or wildcard,",
+            "[\"torc.example.com\", \"kv.internal\"] in a file, and torc.example.com,kv.internal elsewhere",
+        )),
     }
 }
 
 fn is_address(value: &Value) -> bool {
     value.as_str().and_then(split_address).is_some()
+}
+
+fn is_host_name(value: &Value) -> bool {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    value
+        .as_str()
+        .is_some_and(|name| !name.is_empty() && name.chars().all(is_legal))
 }
 
 /// A list that is written with commas.
@@ -198,7 +210,7 @@ fn from_text(field: &Field, text: &str) -> Value {
             _ => as_text(),
         },
         Kind::Text | Kind::Size(..) | Kind::Choice(_) => as_text(),
-        Kind::Addresses => list(text),
+        Kind::Addresses | Kind::Hosts => list(text),
     }
 }
 

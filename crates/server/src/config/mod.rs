@@ -4,6 +4,7 @@ mod alone;
 mod cluster;
 mod directory;
 mod fields;
+pub mod home;
 mod layers;
 mod problem;
 mod scaling;
@@ -50,6 +51,7 @@ pub struct Config {
     pub host: String,
     pub advertise: String,
     pub base_port: u16,
+    pub http_hosts: Vec<String>,
     pub join: Vec<String>,
     pub dc: String,
     pub rack: String,
@@ -137,6 +139,7 @@ impl Default for Config {
             host: "127.0.0.1".into(),
             advertise: String::new(),
             base_port: 7000,
+            http_hosts: Vec::new(),
             join: Vec::new(),
             dc: "dc1".into(),
             rack: "rack1".into(),
@@ -183,7 +186,7 @@ impl Config {
     /// Every problem at once.
     pub fn from_layers(layers: Layers) -> Result<Self, Problems> {
         let Layers { table, mut problems } = layers;
-        let config: Self = match table.try_into() {
+        let mut config: Self = match table.try_into() {
             Ok(config) => config,
             Err(error) => {
                 // The layers hold legal values only, so this names a field of which `fields.rs` and the struct disagree.
@@ -195,6 +198,7 @@ impl Config {
                 return Err(Problems(problems));
             }
         };
+        config.resolve_dir(&mut problems);
         config.validate(&mut problems);
         if problems.is_empty() {
             Ok(config)

@@ -180,3 +180,19 @@ fn a_cluster_in_memory_begins_with_two_buffered_buckets_there() {
     let names: Vec<&str> = buckets.iter().map(|bucket| &*bucket.name).collect();
     assert_eq!(names, ["default", "redis"]);
 }
+
+#[test]
+fn the_hosts_of_a_proxy_are_bare_names() {
+    let mut layers = Layers::default();
+    layers.environment(&BTreeMap::from([(
+        "TORC_HTTP_HOSTS".to_owned(),
+        "a.example, b".to_owned(),
+    )]));
+    assert_eq!(
+        Config::from_layers(layers).expect("legal").http_hosts,
+        ["a.example", "b"]
+    );
+    for name in ["https://a.example", "a.example:443", "*.example", ""] {
+        assert!(problems(&format!("http_hosts = [{name:?}]"))[0].contains("without scheme"));
+    }
+}
