@@ -1,12 +1,11 @@
-//! What a configuration says to a cluster: how this node describes itself, and what a cluster that it founds begins with.
+//! What a configuration says to a cluster: how this node describes itself.
 
 use std::net::IpAddr;
 
-use torc_core::bucket::{Bucket, Durability, Mode, StorageClass};
 use torc_core::cluster::Member;
 use torc_core::handshake::{FEATURES, Hello, PROTOCOL};
 
-use super::{Config, PEER_PORT, Storage, join_host, split_address};
+use super::{Config, PEER_PORT, join_host, split_address};
 
 impl Config {
     /// `host:base_port` under which the other nodes find this one.
@@ -42,18 +41,6 @@ impl Config {
             standing: None,
             to: None,
         }
-    }
-
-    /// The buckets of a cluster that this node founds.
-    pub fn first_buckets(&self) -> Vec<Bucket> {
-        let mut buckets = Bucket::initial();
-        for bucket in &mut buckets {
-            if self.storage == Storage::Memory && bucket.mode == Mode::Available {
-                bucket.storage = StorageClass::Memory;
-                bucket.durability = Durability::Buffered;
-            }
-        }
-        buckets
     }
 }
 

@@ -2,7 +2,9 @@
 //! `docs/configuration.md` is held to this list by a test.
 
 use torc_core::handshake::BASE_PORT_MAX;
-use torc_core::limits::{PARTITIONS_MAX, PARTITIONS_MIN};
+use torc_core::limits::{
+    PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
+};
 
 /// What a field may hold.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -17,6 +19,8 @@ pub enum Kind {
     Flag,
     /// One of these words.
     Choice(&'static [&'static str]),
+    /// A quorum, by number or by name.
+    Quorum,
     /// A list of `host:port`.
     Addresses,
     /// A list of host names, without ports.
@@ -206,6 +210,12 @@ pub const FIELDS: &[Field] = &[
         "Client connections at a time; fewer if the process may not open as many files",
     ),
     field(
+        "limits.output_bytes_max",
+        Kind::Size(0, 64 * GIB),
+        "0",
+        "A Redis connection is closed once more than this of its answers waits unsent; 0: only `in_flight_bytes_max` bounds them",
+    ),
+    field(
         "limits.in_flight_bytes_max",
         Kind::Size(1 << 20, 1 << 50),
         "256MiB",
@@ -309,12 +319,85 @@ pub const FIELDS: &[Field] = &[
     ),
 ];
 
+/// The fields of the entries of `[[members]]` and `[[buckets]]`, which stand in the file only.
+pub const LISTED_FIELDS: &[Field] = &[
+    field("members.name", Kind::Text, "", "The node's name"),
+    field(
+        "members.host",
+        Kind::Text,
+        "127.0.0.1",
+        "The address that it binds, and where the others find it",
+    ),
+    field("members.base_port", PORT, "7000", "Its base port"),
+    field("members.dc", Kind::Text, "dc1", "Its data centre"),
+    field("members.rack", Kind::Text, "rack1", "Its rack"),
+    field("members.capacity", CAPACITY, "1", "Its share of the data when it joins"),
+    field("buckets.name", Kind::Text, "", "1 to 64 of `a-z 0-9 _ -`"),
+    field(
+        "buckets.id",
+        Kind::Number(16, u32::MAX as i64),
+        "",
+        "The bucket's number if the cluster is founded with it; without one, 16 for the first entry, 17 for the second, and so on",
+    ),
+    field(
+        "buckets.mode",
+        Kind::Choice(&["available", "consistent"]),
+        "available",
+        "Or `consistent`; such a bucket takes only `n`, `ttl_seconds` and `value_bytes_max` of the fields below, and ignores the others",
+    ),
+    field("buckets.n", Kind::Number(1, REPLICAS_MAX as i64), "3", "Copies"),
+    field(
+        "buckets.r",
+        Kind::Quorum,
+        "quorum",
+        "Answers that a read waits for: a number, or the name of a [quorum](quorums.md)",
+    ),
+    field("buckets.w", Kind::Quorum, "quorum", "Answers that a write waits for"),
+    field(
+        "buckets.conflict",
+        Kind::Choice(&["siblings", "lww"]),
+        "siblings",
+        "Concurrent writes are all kept, or with `lww` the last one wins",
+    ),
+    field(
+        "buckets.durability",
+        Kind::Choice(&["synced", "buffered"]),
+        "synced",
+        "A write counts once it is synced to disk, or with `buffered` once it is applied",
+    ),
+    field(
+        "buckets.storage",
+        Kind::Choice(&["disk", "memory"]),
+        "disk",
+        "Where records live; a bucket in `memory` is `buffered`",
+    ),
+    field(
+        "buckets.ttl_seconds",
+        Kind::Number(1, TTL_SECONDS_MAX as i64),
+        "",
+        "Time to live of writes that name none",
+    ),
+    field(
+        "buckets.value_bytes_max",
+        Kind::Number(1, VALUE_BYTES_MAX_MAX as i64),
+        "1048576",
+        "Longest value",
+    ),
+    field(
+        "buckets.siblings_max",
+        Kind::Number(1, SIBLINGS_MAX_MAX as i64),
+        "100",
+        "Most siblings that a client's put may leave",
+    ),
+];
+
 /// The environment variable of a field: `limits.connections_max` is `TORC_LIMITS_CONNECTIONS_MAX`.
 pub fn variable(field: &Field) -> String {
     format!("TORC_{}", field.name.replace('.', "_").to_uppercase())
 }
 
 /// The field of this path.
+#[cfg(test)]
 pub fn find(name: &str) -> Option<&'static Field> {
     FIELDS.iter().find(|field| field.name == name)
 }
@@ -326,7 +409,7 @@ mod tests {
     #[test]
     fn the_page_names_every_field_with_its_default_and_meaning() {
         let page = include_str!("../../../../docs/configuration.md");
-        for field in FIELDS {
+        for field in FIELDS.iter().chain(LISTED_FIELDS) {
             let short = field.name.rsplit_once('.').map_or(field.name, |parts| parts.1);
             let default = if field.default.is_empty() {
                 String::new()

@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 
 use toml::{Table, Value};
+use torc_core::quorum::QuorumSize;
 
-use super::fields::{FIELDS, Field, Kind, find, variable};
+use super::fields::{FIELDS, Field, Kind, LISTED_FIELDS, variable};
 use super::problem::Problem;
 use super::size::ByteSize;
 use super::split_address;
@@ -36,6 +37,8 @@ impl std::fmt::Display for Origin {
 pub struct Layers {
     /// What was given, legal values only.
     pub table: Table,
+    /// Where each field of it was given.
+    pub origins: BTreeMap<String, Origin>,
     /// What could not be used.
     pub problems: Vec<Problem>,
 }
@@ -56,16 +59,7 @@ impl Layers {
         let origin = Origin::File(path.to_owned());
         for (name, value) in table {
             match (name.as_str(), value) {
-                ("members", _) => self.problems.push(Problem::new(
-                    format!("{path} lists [[members]]"),
-                    "the cluster keeps its members itself",
-                    "remove them, set this node's own `host`, and give every node the same `join = [\"HOST:7001\", …]`",
-                )),
-                ("buckets", _) => self.problems.push(Problem::new(
-                    format!("{path} lists [[buckets]]"),
-                    "the cluster keeps its buckets itself",
-                    "remove them, and run `torc bucket create` or `torc bucket set` once the cluster serves",
-                )),
+                ("members" | "buckets", value) => self.set_list(&name, value, &origin),
                 ("clock" | "limits" | "scaling", Value::Table(inner)) => {
                     for (inner_name, value) in inner {
                         self.set(&format!("{name}.{inner_name}"), value, &origin);
@@ -94,9 +88,10 @@ impl Layers {
 
     fn set(&mut self, path: &str, value: Value, origin: &Origin) {
         let told = format!("`{path}` ({origin})");
-        let Some(value) = self.legal(path, &told, value) else {
+        let Some(value) = self.legal(FIELDS, path, &told, value) else {
             return;
         };
+        self.origins.insert(path.to_owned(), origin.clone());
         match path.split_once('.') {
             None => {
                 self.table.insert(path.to_owned(), value);
@@ -110,10 +105,41 @@ impl Layers {
         }
     }
 
+    fn set_list(&mut self, list: &str, value: Value, origin: &Origin) {
+        let Ok(entries) = value.try_into::<Vec<Table>>() else {
+            self.problems.push(Problem::new(
+                format!("`{list}` ({origin}) is no list of tables"),
+                "each entry has fields of its own",
+                format!("write [[{list}]], with double brackets, above each entry"),
+            ));
+            return;
+        };
+        let mut kept = Vec::new();
+        for (entry, number) in entries.into_iter().zip(1..) {
+            let place = format!("entry {number} of [[{list}]] ({origin})");
+            if !entry.contains_key("name") {
+                let what = format!("{place} has no `name`");
+                self.problems
+                    .push(Problem::new(what, "the name is its identity", "add `name = \"…\"`"));
+            }
+            let legal: Table = entry
+                .into_iter()
+                .filter_map(|(name, value)| {
+                    let (path, told) = (format!("{list}.{name}"), format!("`{name}` of {place}"));
+                    Some((name, self.legal(LISTED_FIELDS, &path, &told, value)?))
+                })
+                .collect();
+            if legal.contains_key("name") {
+                kept.push(Value::Table(legal));
+            }
+        }
+        self.table.insert(list.to_owned(), Value::Array(kept));
+    }
+
     /// The value if the field exists and may hold it; else a problem.
-    fn legal(&mut self, path: &str, told: &str, value: Value) -> Option<Value> {
-        let Some(field) = find(path) else {
-            let remedy = match nearest(path, FIELDS.iter().map(|field| field.name)) {
+    fn legal(&mut self, fields: &[Field], path: &str, told: &str, value: Value) -> Option<Value> {
+        let Some(field) = fields.iter().find(|field| field.name == path) else {
+            let remedy = match nearest(path, fields.iter().map(|field| field.name)) {
                 Some(name) => format!("did you mean `{name}`? docs/configuration.md lists all fields"),
                 None => "docs/configuration.md lists all fields".to_owned(),
             };
@@ -125,6 +151,7 @@ impl Layers {
             return None;
         };
         match judge(field, &value) {
+            Ok(()) if field.kind == Kind::Quorum && value.is_integer() => Some(value.to_string().into()),
             Ok(()) => Some(value),
             Err((why, remedy)) => {
                 self.problems
@@ -169,6 +196,12 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             &format!("one of {}", words.join(", ")),
             &format!("\"{}\"", words[0]),
         )),
+        (Kind::Quorum, Value::Integer(1..=9)) => Ok(()),
+        (Kind::Quorum, Value::String(text)) if QuorumSize::parse(text).is_some() => Ok(()),
+        (Kind::Quorum, _) => Err(kind(
+            "1 to 9, one, quorum, all, local_one, local_quorum or each_quorum",
+            "2 or \"quorum\"",
+        )),
         (Kind::Addresses, Value::Array(items)) if items.iter().all(is_address) => Ok(()),
         (Kind::Addresses, _) => Err(kind(
             "a list of HOST:PORT, each with a node's base port + 1,",
@@ -209,7 +242,7 @@ fn from_text(field: &Field, text: &str) -> Value {
             "false" | "0" => Value::Boolean(false),
             _ => as_text(),
         },
-        Kind::Text | Kind::Size(..) | Kind::Choice(_) => as_text(),
+        Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
         Kind::Addresses | Kind::Hosts => list(text),
     }
 }

@@ -1,11 +1,13 @@
 //! One node's configuration: `torc.toml`, the environment and flags, read into one struct and judged as a whole.
 
 mod alone;
+mod buckets;
 mod cluster;
 mod directory;
 mod fields;
 pub mod home;
 mod layers;
+mod members;
 mod problem;
 mod scaling;
 mod size;
@@ -24,9 +26,11 @@ use torc_core::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
 use torc_core::seal::Seals;
 
 pub use alone::PEERS_FILE;
+use buckets::BucketConfig;
 pub use cluster::peer_address;
 pub use directory::why_not_opened;
 pub use layers::{Layers, list};
+use members::MemberConfig;
 pub use problem::{Problem, Problems};
 pub use scaling::{Executor, ScalingConfig};
 pub use size::ByteSize;
@@ -72,6 +76,10 @@ pub struct Config {
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
     pub scaling: ScalingConfig,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    members: Vec<MemberConfig>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    buckets: Vec<BucketConfig>,
 }
 
 /// Where the first buckets of a new cluster keep their records.
@@ -108,6 +116,7 @@ pub struct ClockConfig {
 #[allow(missing_docs)]
 pub struct LimitsConfig {
     pub connections_max: usize,
+    pub output_bytes_max: ByteSize,
     pub in_flight_bytes_max: ByteSize,
     pub idle_seconds_max: u64,
     pub transfer_seconds_max: u64,
@@ -120,6 +129,7 @@ impl Default for LimitsConfig {
     fn default() -> Self {
         Self {
             connections_max: 10_000,
+            output_bytes_max: ByteSize(0),
             in_flight_bytes_max: ByteSize(256 << 20),
             idle_seconds_max: 3_600,
             transfer_seconds_max: 60,
@@ -160,6 +170,8 @@ impl Default for Config {
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
             scaling: ScalingConfig::default(),
+            members: Vec::new(),
+            buckets: Vec::new(),
         }
     }
 }
@@ -185,7 +197,11 @@ impl Config {
     /// # Errors
     /// Every problem at once.
     pub fn from_layers(layers: Layers) -> Result<Self, Problems> {
-        let Layers { table, mut problems } = layers;
+        let Layers {
+            table,
+            origins,
+            mut problems,
+        } = layers;
         let mut config: Self = match table.try_into() {
             Ok(config) => config,
             Err(error) => {
@@ -199,6 +215,7 @@ impl Config {
             }
         };
         config.resolve_dir(&mut problems);
+        config.adopt_members(&origins, &mut problems);
         config.validate(&mut problems);
         if problems.is_empty() {
             Ok(config)
@@ -224,8 +241,18 @@ impl Config {
                 }
             }
         }
-        let variables: BTreeMap<String, String> =
-            std::env::vars().filter(|(name, _)| name.starts_with("TORC_")).collect();
+        let variables: BTreeMap<String, String> = std::env::vars_os()
+            .filter_map(|(name, value)| Some((name.into_string().ok()?, value)))
+            .filter(|(name, _)| name.starts_with("TORC_"))
+            .filter_map(|(name, value)| match value.into_string() {
+                Ok(text) => Some((name, text)),
+                Err(_) => {
+                    let problem = Problem::new(name, "its value is not UTF-8", "set it anew");
+                    layers.problems.push(problem);
+                    None
+                }
+            })
+            .collect();
         layers.environment(&variables);
         flags(&mut layers);
         Self::from_layers(layers)

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::bucket::{Durability, StorageClass};
+use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::id::BucketId;
+use torc_core::quorum::QuorumSize;
 
 use super::fields::{FIELDS, Kind};
 use super::{ByteSize, Config, Layers, Problems};
@@ -100,7 +102,7 @@ fn every_problem_is_told_at_once() {
     let told = problems(
         "nmae = \"x\"\nbase_port = 70000\nhost = \"0.0.0.0\"\nmemory_max = \"lots\"\nshards = 65\n\
          [limits]\nconnections_max = \"many\"\n\
-         [[buckets]]\nname = \"carts\"\n[[members]]\nname = \"n1\"\n",
+         [[buckets]]\nname = \"carts\"\nw = 4\n[[members]]\nhost = \"a\"\n",
     );
     for part in [
         "unknown field `nmae`",
@@ -110,8 +112,8 @@ fn every_problem_is_told_at_once() {
         "`memory_max` (in torc.toml) is \"lots\"",
         "`shards` (in torc.toml) is 65",
         "`limits.connections_max`",
-        "`torc bucket create`",
-        "the same `join = [",
+        "`w` of bucket carts is 4",
+        "entry 1 of [[members]] (in torc.toml) has no `name`",
     ] {
         assert!(
             told.iter().any(|line| line.contains(part)),
@@ -195,4 +197,76 @@ fn the_hosts_of_a_proxy_are_bare_names() {
     for name in ["https://a.example", "a.example:443", "*.example", ""] {
         assert!(problems(&format!("http_hosts = [{name:?}]"))[0].contains("without scheme"));
     }
+}
+
+const MEMBERS: &str = r#"members = [
+    { name = "n2", host = "localhost", base_port = 8000, dc = "west", rack = "b", capacity = 3 },
+    { name = "n1" },
+]"#;
+
+#[test]
+fn members_are_the_list_to_join_and_give_a_node_its_own_place() {
+    let config = read(&format!("name = 'n2'\nrack = 'b'\n{MEMBERS}")).expect("legal");
+    assert_eq!(config.join, ["127.0.0.1:7001", "localhost:8001"], "by name");
+    let own = config.hello(0).member;
+    assert_eq!(
+        (&*own.address, &*own.dc, &*own.rack, own.capacity),
+        ("localhost:8000", "west", "b", 3)
+    );
+    let newcomer = read(&format!("name = 'n3'\nbase_port = 9000\n{MEMBERS}")).expect("legal");
+    assert_eq!((newcomer.base_port, newcomer.join), (9000, config.join));
+    assert_eq!(
+        read(&format!("join = ['a:1']\n{MEMBERS}")).expect("legal").join,
+        ["a:1"]
+    );
+    let alone = read("insecure = true\n[[members]]\nname = 'n1'\nhost = '0.0.0.0'").expect("legal");
+    assert!(alone.join.is_empty());
+}
+
+#[test]
+fn lists_that_contradict_themselves_are_refused() {
+    for (text, part) in [
+        (&*format!("base_port = 1\n{MEMBERS}"), "and 7000 in [[members]]"),
+        (&*format!("name = 'nl'\n{MEMBERS}"), "has n1 at its address"),
+        ("members = [{ name = 'n1' }, { name = 'n1' }]", "are called n1"),
+        ("members = [{ name = 'n1' }, { name = 'n2' }]", "are both at"),
+        ("[buckets]\nname = 'a'", "double brackets"),
+        ("buckets = [{ name = 'A' }]", "no bucket name"),
+        ("buckets = [{ name = 'a', mod = 1 }]", "did you mean `buckets.mode`"),
+        ("buckets = [{ name = 'a' }, { name = 'a' }]", "are called a"),
+        ("buckets = [{ name = 'a' }, { name = 'b', id = 16 }]", "the id 16"),
+        (
+            "buckets = [{ name = 'a', storage = 'memory', durability = 'synced' }]",
+            "is `synced` in",
+        ),
+    ] {
+        let told = problems(text);
+        assert!(told.len() == 1 && told[0].contains(part), "{text}: {told:?}");
+    }
+}
+
+#[test]
+fn a_cluster_is_founded_with_the_listed_buckets() {
+    let text = r#"buckets = [
+        { name = "redis", storage = "memory" },
+        { name = "carts", n = 2, r = 1, w = "all", ttl_seconds = 9, value_bytes_max = 8, siblings_max = 7 },
+        { name = "jobs", id = 40, mode = "consistent", n = 5, conflict = "siblings", w = 1 },
+    ]"#;
+    let mut expected = Bucket::initial();
+    expected[1].storage = StorageClass::Memory;
+    expected[1].durability = Durability::Buffered;
+    expected.push(Bucket {
+        n: 2,
+        r: QuorumSize::Count(1),
+        w: QuorumSize::All,
+        ttl_seconds: Some(9),
+        value_bytes_max: 8,
+        siblings_max: 7,
+        ..Bucket::available(BucketId(17), "carts", Conflict::Siblings)
+    });
+    expected.push(Bucket {
+        n: 5,
+        ..Bucket::consistent(BucketId(40), "jobs")
+    });
+    assert_eq!(read(text).expect("legal").first_buckets(), expected);
 }

@@ -16,6 +16,7 @@ impl Config {
     pub(super) fn validate(&self, problems: &mut Vec<Problem>) {
         self.validate_names(problems);
         self.validate_host(problems);
+        self.validate_buckets(problems);
         self.scaling.validate(problems);
         self.validate_advertised(problems);
         for (field, secret) in [("secret", &self.secret), ("secret_other", &self.secret_other)] {

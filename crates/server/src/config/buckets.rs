@@ -1,0 +1,172 @@
+//! `[[buckets]]`: buckets that the cluster is to create, each once.
+
+use serde::{Deserialize, Serialize};
+use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::id::BucketId;
+use torc_core::limits::BUCKETS_MAX;
+use torc_core::quorum::QuorumSize;
+
+use super::problem::Problem;
+use super::{Config, Storage};
+
+/// The id of the first entry, if it names none.
+const FIRST_ID: u32 = 16;
+/// Later buckets are numbered on from the highest id, so founding with a higher one would leave too few.
+const FOUNDING_ID_MAX: u32 = 1 << 30;
+
+/// One entry; `fields.rs` says what each field is for.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[allow(missing_docs)]
+pub struct BucketConfig {
+    pub name: String,
+    pub id: Option<u32>,
+    pub mode: Option<String>,
+    pub n: Option<u8>,
+    pub r: Option<String>,
+    pub w: Option<String>,
+    pub conflict: Option<String>,
+    pub durability: Option<String>,
+    pub storage: Option<String>,
+    pub ttl_seconds: Option<u64>,
+    pub value_bytes_max: Option<u32>,
+    pub siblings_max: Option<u32>,
+}
+
+impl BucketConfig {
+    /// The bucket with all that this entry sets. The layers have let only legal words through.
+    fn lay_over(&self, mut bucket: Bucket) -> Bucket {
+        match self.mode.as_deref() {
+            Some("consistent") => bucket.mode = Mode::Consistent,
+            Some(_) => bucket.mode = Mode::Available,
+            None => {}
+        }
+        match self.conflict.as_deref() {
+            Some("lww") => bucket.conflict = Conflict::Lww,
+            Some(_) => bucket.conflict = Conflict::Siblings,
+            None => {}
+        }
+        match self.storage.as_deref() {
+            Some("memory") => bucket.storage = StorageClass::Memory,
+            Some(_) => bucket.storage = StorageClass::Disk,
+            None => {}
+        }
+        bucket.durability = match (self.durability.as_deref(), bucket.storage) {
+            (Some("synced"), _) | (None, StorageClass::Disk) => Durability::Synced,
+            (Some(_), _) | (None, StorageClass::Memory) => Durability::Buffered,
+        };
+        bucket.n = self.n.unwrap_or(bucket.n);
+        bucket.r = self.r.as_deref().and_then(QuorumSize::parse).unwrap_or(bucket.r);
+        bucket.w = self.w.as_deref().and_then(QuorumSize::parse).unwrap_or(bucket.w);
+        bucket.ttl_seconds = self.ttl_seconds;
+        bucket.value_bytes_max = self.value_bytes_max.unwrap_or(bucket.value_bytes_max);
+        bucket.siblings_max = self.siblings_max.unwrap_or(bucket.siblings_max);
+        match bucket.mode {
+            Mode::Available => bucket,
+            // The other settings ask for less than every consistent bucket gives.
+            Mode::Consistent => Bucket {
+                n: bucket.n,
+                ttl_seconds: bucket.ttl_seconds,
+                value_bytes_max: bucket.value_bytes_max,
+                ..Bucket::consistent(bucket.id, &bucket.name)
+            },
+        }
+    }
+}
+
+impl Config {
+    /// The buckets of the list. One that is named like an initial bucket has its id and its defaults.
+    pub fn listed_buckets(&self) -> Vec<Bucket> {
+        let initial = self.initial_buckets();
+        let listed = self.buckets.iter().zip(FIRST_ID..).map(|(entry, id)| {
+            let same = initial.iter().find(|bucket| *bucket.name == entry.name).cloned();
+            let id = BucketId(entry.id.unwrap_or(id));
+            entry.lay_over(same.unwrap_or_else(|| Bucket::available(id, &entry.name, Conflict::Siblings)))
+        });
+        listed.collect()
+    }
+
+    /// The buckets of a cluster that this node founds. The rest of the list is created as soon as it serves.
+    pub fn first_buckets(&self) -> Vec<Bucket> {
+        let mut buckets = self.all_buckets();
+        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX);
+        buckets
+    }
+
+    fn all_buckets(&self) -> Vec<Bucket> {
+        let mut buckets = self.initial_buckets();
+        buckets.retain(|bucket| self.buckets.iter().all(|entry| entry.name != *bucket.name));
+        buckets.extend(self.listed_buckets());
+        buckets.sort_by_key(|bucket| bucket.id);
+        buckets
+    }
+
+    fn initial_buckets(&self) -> Vec<Bucket> {
+        let mut buckets = Bucket::initial();
+        for bucket in &mut buckets {
+            if self.storage == Storage::Memory && bucket.mode == Mode::Available {
+                bucket.storage = StorageClass::Memory;
+                bucket.durability = Durability::Buffered;
+            }
+        }
+        buckets
+    }
+
+    pub(super) fn validate_buckets(&self, problems: &mut Vec<Problem>) {
+        let all = self.all_buckets();
+        if all.len() > BUCKETS_MAX {
+            problems.push(Problem::new(
+                format!("[[buckets]] and the initial ones are {} buckets", all.len()),
+                format!("a cluster can have {BUCKETS_MAX}"),
+                "list fewer, and share one by prefixes of keys",
+            ));
+        }
+        for (at, bucket) in all.iter().enumerate() {
+            validate_bucket(bucket, problems);
+            let earlier = &all[..at];
+            if earlier.iter().any(|other| other.name == bucket.name) {
+                problems.push(Problem::new(
+                    format!("two [[buckets]] are called {}", bucket.name),
+                    "a name stands for one bucket",
+                    "remove one of them",
+                ));
+            } else if let Some(other) = earlier.iter().find(|other| other.id == bucket.id) {
+                problems.push(Problem::new(
+                    format!(
+                        "the buckets {} and {} both have the id {}",
+                        other.name, bucket.name, bucket.id.0
+                    ),
+                    "records carry the id, so each would show the other's",
+                    "give one of them another `id`",
+                ));
+            }
+        }
+    }
+}
+
+fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
+    let Bucket { name, n, .. } = bucket;
+    if !Bucket::is_name(name) {
+        problems.push(Problem::new(
+            format!("{name:?} is no bucket name"),
+            "it stands in paths",
+            "use 1 to 64 of a-z, 0-9, _ and -",
+        ));
+    }
+    if (bucket.storage, bucket.durability) == (StorageClass::Memory, Durability::Synced) {
+        problems.push(Problem::new(
+            format!("bucket {name} is `synced` in `memory`"),
+            "nothing of such a bucket is on disk",
+            "leave `durability` out, or write `storage = \"disk\"`",
+        ));
+    }
+    for (field, quorum) in [("r", bucket.r), ("w", bucket.w)] {
+        if matches!(quorum, QuorumSize::Count(count) if count > *n) {
+            problems.push(Problem::new(
+                format!("`{field}` of bucket {name} is {}", quorum.as_text()),
+                format!("there are only n = {n} copies"),
+                format!("use 1 to {n}, or a name such as quorum"),
+            ));
+        }
+    }
+}
