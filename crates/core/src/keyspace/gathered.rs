@@ -130,9 +130,11 @@ pub fn field_sort_key(field: &[u8]) -> Option<Bytes> {
 pub fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
     let whole_key = |position: &Position, records_max, bytes_max: usize| {
         let fields = head.with_sort_key(&[FIELD_PREFIX]);
+        let first_field = position.first_field.as_deref().and_then(field_sort_key);
+        let skipped_to = first_field.map(|sort_key| head.with_sort_key(&sort_key).to_bytes());
         let range = Range {
             bucket: head.bucket(),
-            start: position.from.clone().unwrap_or_else(|| head.to_bytes()),
+            start: position.from.clone().max(skipped_to).unwrap_or_else(|| head.to_bytes()),
             end: after_prefix(fields.as_bytes()),
         };
         ReadWant::Range {
@@ -148,7 +150,10 @@ pub fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
             whole_key(&Position::default(), EXISTENCE_RECORDS_MAX, bytes_max)
         }
         // The head and so many fields.
-        Want::AllFields(position) => whole_key(position, STEP_RECORDS_MAX + 1, position.part_bytes_max()),
+        Want::AllFields(position) => {
+            let fields_max = position.fields_max.unwrap_or(u32::MAX).min(STEP_RECORDS_MAX);
+            whole_key(position, fields_max + 1, position.part_bytes_max())
+        }
         Want::Fields(fields) => {
             let mut keys: Vec<RecordKey> = fields
                 .iter()

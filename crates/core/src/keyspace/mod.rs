@@ -52,6 +52,10 @@ pub struct Position {
     head: Option<Arc<LwwRecord>>,
     /// How many parts were read before.
     parts: u32,
+    /// Fields before this one are not read.
+    first_field: Option<Bytes>,
+    /// Most fields of the part, deleted ones included; `None`: as many as one step reads.
+    fields_max: Option<u32>,
 }
 
 impl Position {
@@ -62,6 +66,20 @@ impl Position {
             parts: 16,
             ..Self::default()
         }
+    }
+
+    /// The same for a part of at most so many fields.
+    #[must_use]
+    pub fn limited(self, fields: usize) -> Self {
+        let fields_max = u32::try_from(fields).ok();
+        Self { fields_max, ..self }
+    }
+
+    /// The same without the fields before this one. A read that has not found the head yet skips nothing.
+    #[must_use]
+    pub fn skipping_to(self, field: Bytes) -> Self {
+        let first_field = self.from.is_some().then_some(field);
+        Self { first_field, ..self }
     }
 
     /// About how many bytes the part from here on may have. The first is short, because nobody knows yet how much there is and

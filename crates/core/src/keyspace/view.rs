@@ -51,6 +51,7 @@ pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
                 from: Some(from),
                 head: gathered.head.clone(),
                 parts: position.parts + 1,
+                ..Position::default()
             });
             if fields.is_empty() && next.is_none() && position.from.is_none() {
                 KeyView::Absent

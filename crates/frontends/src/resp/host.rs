@@ -10,6 +10,7 @@ use torc_core::outcome::Outcome;
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
 
+use crate::resp::hash_cursors::HashCursors;
 use crate::resp::scope::Scope;
 
 /// Names a submitted command of one connection.
@@ -32,6 +33,10 @@ pub trait Host {
     ) -> bool;
     /// The next commands will probably name these keys. Only speed may depend on it.
     fn look_ahead(&self, _bucket: BucketId, _keys: &mut dyn Iterator<Item = &[u8]>) {}
+    /// The cursors of HSCAN that this node has given. Without them, each page searches its hash.
+    fn hash_cursors(&self) -> Option<&HashCursors> {
+        None
+    }
     /// The buckets.
     fn catalog(&self) -> &Arc<Catalog>;
     /// What the cluster seals contexts with.

@@ -8,6 +8,7 @@ mod call;
 mod channels;
 mod commands;
 mod connection;
+mod hash_cursors;
 mod host;
 mod inline;
 mod matcher;
@@ -26,5 +27,6 @@ mod tests;
 
 pub use channels::{Channels, SHORT_INBOX_BYTES};
 pub use connection::Connection;
+pub use hash_cursors::HashCursors;
 pub use host::{Host, ServerFacts, Ticket};
 pub use scope::Scope;

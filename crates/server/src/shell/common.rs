@@ -10,6 +10,7 @@ use torc_core::id::NodeId;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::time::{Now, Time, Wall};
+use torc_frontends::resp::HashCursors;
 
 use super::clients::Clients;
 use super::clock::Clock;
@@ -50,6 +51,8 @@ pub struct Common {
     pub clock: Clock,
     /// The client connections of all shards.
     pub clients: Arc<Clients>,
+    /// The cursors that HSCAN has given.
+    pub hash_cursors: HashCursors,
     /// How the node is called, if nobody but its own machine can reach it.
     pub local_name: Option<String>,
     /// When the process began to serve.
@@ -72,6 +75,7 @@ impl Common {
             id,
             seals: config.seals(),
             clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits)),
+            hash_cursors: HashCursors::default(),
             local_name: facts.is_local.then(|| config.host.clone()),
             config,
             ring: watch::Sender::new(ring),

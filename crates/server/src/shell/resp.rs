@@ -18,7 +18,7 @@ use torc_core::outcome::Outcome;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
-use torc_frontends::resp::{Connection, Host, SHORT_INBOX_BYTES, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, HashCursors, Host, SHORT_INBOX_BYTES, Scope, ServerFacts, Ticket};
 
 use super::clients::{
     Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
@@ -439,6 +439,10 @@ impl Host for TalkHost<'_> {
 
     fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
         self.shard.look_ahead(bucket, keys);
+    }
+
+    fn hash_cursors(&self) -> Option<&HashCursors> {
+        Some(&self.shard.common.hash_cursors)
     }
 
     fn catalog(&self) -> &Arc<Catalog> {

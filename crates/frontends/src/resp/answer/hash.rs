@@ -75,7 +75,11 @@ pub struct AllFields {
 impl AllFields {
     /// The first part, and the answer that asks for the others.
     pub fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
-        let first = scope.view(key.clone(), Want::AllFields(Position::default()));
+        let position = match &fields {
+            Fields::Scanned(scan) => scan.first_part(),
+            Fields::Shown(..) | Fields::Counted(_) | Fields::ByChance(_) => Position::default(),
+        };
+        let first = scope.view(key.clone(), Want::AllFields(position));
         let part_bytes = 0;
         let all = Self {
             scope,
@@ -117,6 +121,10 @@ impl AllFields {
             KeyView::Hash { fields, next, .. } => (fields, next),
         };
         self.take(part, turn)?;
+        let next = match &mut self.fields {
+            Fields::Scanned(scan) => scan.next_part(next),
+            Fields::Shown(..) | Fields::Counted(_) | Fields::ByChance(_) => next,
+        };
         if let Some(next) = next {
             self.part_bytes = PARTS_AHEAD * next.part_bytes_max();
             let command = self.scope.view(self.key.clone(), Want::AllFields(next));
@@ -147,7 +155,7 @@ impl AllFields {
             }
             Fields::Counted(count) => *count += part.len() as i64,
             Fields::ByChance(chance) => chance.take(part)?,
-            Fields::Scanned(scan) => scan.take(part)?,
+            Fields::Scanned(scan) => scan.take(part),
         }
         Ok(())
     }

@@ -1,116 +1,147 @@
-//! HSCAN. The cursor is the hash of the last field shown: fields are walked in the order of their hashes, so one that is there
-//! during the whole walk is shown exactly once. Every page reads the whole hash, and keeps the fields next to the cursor.
+//! HSCAN. Fields are walked in the order of their names, and a page reads little more than it shows.
+//!
+//! A cursor is a number and can't hold a name, so it is a hash of the next field's name. The node that gave it remembers the name
+//! (`hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted by then, the walk begins again:
+//! fields may be shown twice, as in Redis, and none is missed.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use torc_core::keyspace::Position;
+use torc_core::limits::PAGE_BYTES_MAX;
 
 use crate::resp::answer::Turn;
 use crate::resp::answer::hash::{Field, weight};
-use crate::resp::answer::items::fits;
 use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
+use crate::resp::hash_cursors::{HashCursors, Walked};
 use crate::resp::matcher::keep_matching;
 
-/// See the module.
+/// Where a page begins.
+#[derive(Debug)]
+enum Start {
+    /// At this name, or behind it.
+    At(Bytes),
+    /// At the cursor's field, which is looked for from this name on, and then from the first.
+    Sought(Bytes),
+}
+
+/// One page, under way.
 #[derive(Debug)]
 pub struct HashScan {
+    hash: Walked,
     cursor: u64,
     /// MATCH.
     pattern: Option<Bytes>,
     /// COUNT.
     count: usize,
-    /// How many fields the hash has, as far as it was read.
-    fields: usize,
-    /// The first fields behind the cursor.
-    found: Vec<(u64, Field)>,
-    has_more: bool,
+    start: Start,
+    /// The fields of the page, and what they hold in memory.
+    found: Vec<Field>,
+    found_bytes: usize,
+    /// The first field of the next page.
+    next: Option<Bytes>,
+    /// Each part reads twice as much as the one before, so that a long run of deleted fields is soon passed.
+    growth: usize,
     /// Redis would keep the hash as a listpack, and scans one of these in one page.
     is_small: bool,
 }
 
 impl HashScan {
     /// Of which no field is known yet.
-    pub fn new(cursor: u64, pattern: Option<Bytes>, count: usize) -> Self {
+    pub fn new(hash: Walked, cursor: u64, pattern: Option<Bytes>, count: usize, known: Option<&HashCursors>) -> Self {
+        let start = match known.and_then(|known| known.field(cursor)) {
+            _ if cursor == 0 => Start::At(Bytes::new()),
+            Some(name) => Start::At(name),
+            // A walk that goes from node to node has got on only a little since it was here.
+            None => Start::Sought(known.and_then(|known| known.last_field(hash)).unwrap_or_default()),
+        };
         Self {
+            hash,
             cursor,
             pattern,
             count,
-            fields: 0,
+            start,
             found: Vec::new(),
-            has_more: false,
-            is_small: true,
+            found_bytes: 0,
+            next: None,
+            growth: 1,
+            is_small: cursor == 0,
         }
     }
 
-    /// Some of the fields.
-    ///
-    /// # Errors
-    /// TOOLARGE.
-    pub fn take(&mut self, part: Vec<Field>) -> Result<(), Cow<'static, str>> {
-        self.fields += part.len();
-        self.is_small &= self.fields <= LISTPACK_FIELDS_MAX && part.iter().all(is_short);
-        let cursor = self.cursor;
-        let placed = part.into_iter().map(|field| (place(&field.0), field));
-        self.found
-            .extend(placed.filter(|(place, _)| cursor == 0 || *place > cursor));
-        if !self.is_small {
-            self.keep(self.count);
+    /// What to read first. Fields tell nothing without the head, so even a later page begins with that.
+    pub fn first_part(&self) -> Position {
+        Position::default().limited(if self.cursor == 0 { self.lacking() } else { 0 })
+    }
+
+    /// Some of the fields, in order.
+    pub fn take(&mut self, part: Vec<Field>) {
+        for field in part {
+            match &self.start {
+                Start::At(first) if field.0 < first => continue,
+                Start::At(_) => {}
+                Start::Sought(_) if self.hash.cursor(&field.0) != self.cursor => continue,
+                Start::Sought(_) => self.start = Start::At(field.0.clone()),
+            }
+            self.is_small &= self.found.len() < LISTPACK_FIELDS_MAX && is_short(&field);
+            if !self.is_small && (self.found.len() >= self.count || self.found_bytes >= PAGE_BYTES_MAX) {
+                let rest = self.found.split_off(self.count.min(self.found.len()));
+                self.next = Some(rest.into_iter().next().unwrap_or(field).0);
+                return;
+            }
+            self.found_bytes += weight(&field);
+            self.found.push(field);
         }
-        fits(self.held_bytes())
+    }
+
+    /// What to read next, given where the hash goes on; `None` if the page is complete.
+    pub fn next_part(&mut self, rest: Option<Position>) -> Option<Position> {
+        if self.next.is_some() {
+            return None;
+        }
+        let fields = self.lacking().saturating_mul(self.growth);
+        self.growth = self.growth.saturating_mul(2);
+        match (&self.start, rest) {
+            (Start::At(name) | Start::Sought(name), Some(rest)) => Some(rest.skipping_to(name.clone()).limited(fields)),
+            (Start::At(_), None) => None,
+            (Start::Sought(from), None) => {
+                let again = if from.is_empty() { Start::At } else { Start::Sought };
+                self.start = again(Bytes::new());
+                Some(self.first_part())
+            }
+        }
+    }
+
+    /// The fields that the page lacks, and the one that tells where the next page begins.
+    fn lacking(&self) -> usize {
+        let page = if self.is_small { LISTPACK_FIELDS_MAX } else { self.count };
+        (page + 1).saturating_sub(self.found.len())
     }
 
     /// What the fields hold that are to be shown. A few short ones may be there whatever others hold: nobody knows yet whether they
     /// are shown.
     pub fn held_bytes(&self) -> usize {
-        if self.is_small {
-            return 0;
-        }
-        self.found.iter().map(|(_, field)| weight(field)).sum()
+        if self.is_small { 0 } else { self.found_bytes }
     }
 
     /// The cursor and the fields.
     pub fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
-        self.keep(if self.is_small { usize::MAX } else { self.count });
-        let last = self.found.last().map_or(0, |entry| entry.0);
-        let cursor = if self.has_more { last } else { 0 };
+        if let (Some(next), Some(known)) = (&self.next, turn.host.hash_cursors()) {
+            known.remember(self.hash, next);
+        }
+        let cursor = self.next.map_or(0, |next| self.hash.cursor(&next));
         if let Some(pattern) = &self.pattern {
-            keep_matching(
-                &mut self.found,
-                |(_, (name, _))| name,
-                &[pattern],
-                &mut turn.session.steps,
-            )?;
+            keep_matching(&mut self.found, |(name, _)| name, &[pattern], &mut turn.session.steps)?;
         }
         let reply = &mut turn.reply;
         let mut digits = itoa::Buffer::new();
         reply.array(2);
         reply.bulk(digits.format(cursor).as_bytes());
         reply.array(self.found.len() * 2);
-        for (_, (name, value)) in self.found {
+        for (name, value) in self.found {
             reply.bulk(&name);
             reply.bulk(value.as_deref().unwrap_or_default());
         }
         Ok(())
     }
-
-    /// Keeps the first `count` in order. Equal hashes are never split between two pages.
-    fn keep(&mut self, count: usize) {
-        self.found.sort_by_key(|entry| entry.0);
-        let mut end = count.min(self.found.len());
-        while end > 0 && end < self.found.len() && self.found[end].0 == self.found[end - 1].0 {
-            end += 1;
-        }
-        self.has_more |= end < self.found.len();
-        self.found.truncate(end);
-    }
-}
-
-/// Where a field stands in a walk; never 0. Any node must give the same, so this is FNV-1a, finished by multiplication.
-fn place(name: &[u8]) -> u64 {
-    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    for &byte in name {
-        hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-    }
-    hash = (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (hash ^ hash >> 29).max(1)
 }

@@ -9,6 +9,7 @@ use crate::resp::answer::{
 };
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::scans::Page;
+use crate::resp::hash_cursors::Walked;
 use crate::resp::refused::{Refused, of_failure};
 
 /// `HSET key field value …`, `HMSET`
@@ -127,7 +128,8 @@ pub fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`
 pub fn hscan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 2, false)?;
-    let scan = HashScan::new(page.cursor, page.pattern, page.count as usize);
+    let (hash, known) = (Walked::of(call.args.at(1)), call.host.hash_cursors());
+    let scan = HashScan::new(hash, page.cursor, page.pattern, page.count as usize, known);
     let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(1), Fields::Scanned(scan));
     // As with SCAN, a connection matches one page at a time.
     Ok(Plan::Barrier(command, answer))

@@ -17,7 +17,7 @@ use torc_core::seal::Seals;
 use torc_core::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
-use crate::resp::{Connection, Host, Scope, ServerFacts, Ticket};
+use crate::resp::{Connection, HashCursors, Host, Scope, ServerFacts, Ticket};
 
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
 pub struct World {
@@ -36,6 +36,9 @@ pub struct World {
     random: u64,
     /// Commands that ran in parts.
     pub run_in_parts: Vec<&'static str>,
+    /// Records that scans of the store have given.
+    pub scanned: usize,
+    pub hash_cursors: HashCursors,
 }
 
 impl World {
@@ -67,6 +70,8 @@ impl World {
             answers_now: false,
             submitted: Vec::new(),
             run_in_parts: Vec::new(),
+            scanned: 0,
+            hash_cursors: HashCursors::default(),
             waiting: VecDeque::new(),
             outcomes: BTreeMap::new(),
             next_request: 0,
@@ -134,6 +139,7 @@ impl World {
                     }
                     page.records.push((key.clone(), Arc::clone(record)));
                 }
+                self.scanned += page.records.len();
                 StoreReply::Page(page)
             }
             StoreOp::Commit { writes, .. } => {
@@ -221,6 +227,10 @@ impl Host for World {
     fn submit(&mut self, ticket: Ticket, command: Command) {
         self.submitted.push((ticket, command.clone()));
         self.waiting.push_back((ticket, command));
+    }
+
+    fn hash_cursors(&self) -> Option<&HashCursors> {
+        Some(&self.hash_cursors)
     }
 
     fn catalog(&self) -> &Arc<Catalog> {

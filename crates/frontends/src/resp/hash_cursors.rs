@@ -1,0 +1,74 @@
+//! The cursors of HSCAN in available buckets, and the fields that the latest of them stand for.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+
+/// Of a cursor. Clients keep cursors in doubles, which hold 53 bits. And to a node of release 0.2, which walks fields by a hash of
+/// 64 bits, so small a number is the beginning of the walk for all but one field in a million.
+const CURSOR_BITS: u32 = 44;
+/// Names that a node remembers: 4 MiB if each is as long as a field's can be.
+const SLOTS: usize = 4_096;
+
+/// Stands for a hash that is walked.
+#[derive(Clone, Copy, Debug)]
+pub struct Walked(u64);
+
+impl Walked {
+    /// The hash under this key.
+    pub fn of(key: &[u8]) -> Self {
+        Self(digest(0xcbf2_9ce4_8422_2325, key))
+    }
+
+    /// The cursor of a page that begins at this field; never 0.
+    pub fn cursor(self, field: &[u8]) -> u64 {
+        (digest(self.0, field) >> (u64::BITS - CURSOR_BITS)).max(1)
+    }
+}
+
+/// Any node must give the same, so this is FNV-1a, finished by multiplication.
+fn digest(seed: u64, bytes: &[u8]) -> u64 {
+    let mut hash = seed;
+    for &byte in bytes {
+        hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    }
+    hash = (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    hash ^ hash >> 29
+}
+
+/// A cache for all connections of a node. A new name takes the slot of an old one.
+#[derive(Debug)]
+pub struct HashCursors(Mutex<Vec<Option<(u64, Bytes)>>>);
+
+impl Default for HashCursors {
+    fn default() -> Self {
+        Self(Mutex::new(vec![None; SLOTS]))
+    }
+}
+
+impl HashCursors {
+    /// A client was given the cursor of this field.
+    pub(crate) fn remember(&self, hash: Walked, field: &[u8]) {
+        // A slice would keep the whole message that the name came in.
+        let name = Bytes::copy_from_slice(field);
+        let mut slots = self.slots();
+        for id in [hash.0, hash.cursor(field)] {
+            slots[id as usize % SLOTS] = Some((id, name.clone()));
+        }
+    }
+
+    /// The field of a cursor.
+    pub(crate) fn field(&self, cursor: u64) -> Option<Bytes> {
+        let (id, name) = self.slots()[cursor as usize % SLOTS].clone()?;
+        (id == cursor).then_some(name)
+    }
+
+    /// The field of the last cursor that was given for a hash.
+    pub(crate) fn last_field(&self, hash: Walked) -> Option<Bytes> {
+        self.field(hash.0)
+    }
+
+    fn slots(&self) -> MutexGuard<'_, Vec<Option<(u64, Bytes)>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
