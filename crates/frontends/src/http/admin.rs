@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use torc_core::background::{Pace, PaceChange};
 
-use crate::http::object::Object;
+use crate::http::object;
 use crate::http::problem::Problem;
 
 /// What an operator asks for.
@@ -21,10 +21,8 @@ struct PaceBody {
 /// # Errors
 /// 400 naming what is unknown or out of bounds.
 pub fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
-    let Object(body): Object<PaceBody> = serde_json::from_slice(body).map_err(|error| {
-        let error: String = error.to_string().chars().take(300).collect();
-        Problem::bad_request(format!("the body says nothing of a pace: {error}"))
-    })?;
+    let body: PaceBody = object::parse(body)
+        .map_err(|error| Problem::bad_request(format!("the body says nothing of a pace: {error}")))?;
     if body.bytes_per_second == Some(0) {
         return Err(Problem::bad_request(
             "'bytes_per_second' can be 1 or more; to stop the work, set \"paused\":true",

@@ -20,7 +20,7 @@ use torc_core::seal::Seal;
 use crate::http::consistent::{self, Access, Awaited, Conditions};
 use crate::http::json;
 use crate::http::names::NodeNames;
-use crate::http::object::{Capped, NumberOrName, Object};
+use crate::http::object::{self, Capped, NumberOrName, Object};
 use crate::http::percent;
 use crate::http::plan::{content_type_of, context_of, delete_context, needs_agreement, ttl_at};
 use crate::http::problem::{Code, Problem, result_too_large};
@@ -85,8 +85,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
         let actual = request.body.len() as u64;
         return Err(Problem::new(Code::BodyTooLarge, text).with_size(BATCH_BYTES_MAX as u64, Some(actual)));
     }
-    let Object(body): Object<Body<'_>> = serde_json::from_slice(&request.body).map_err(|error| {
-        let error: String = error.to_string().chars().take(200).collect();
+    let body: Body<'_> = object::parse(&request.body).map_err(|error| {
         Problem::bad_request(format!(
             "the body is no batch: {error}; it is {{\"operations\":[{{\"op\":\"put\",\"bucket\":…,\"key\":…,\"value\":…}}]}}"
         ))

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::http::object::Object;
+use crate::http::object;
 use crate::http::problem::Problem;
 
 /// Longest delay and longest pretended sync, in milliseconds.
@@ -62,10 +62,8 @@ impl FaultSet {
     /// # Errors
     /// 400 naming what is unknown or out of bounds.
     pub fn parse(body: &[u8]) -> Result<Self, Problem> {
-        let Object(mut set): Object<Self> = serde_json::from_slice(body).map_err(|error| {
-            let error: String = error.to_string().chars().take(300).collect();
-            Problem::bad_request(format!("the body is no set of faults: {error}"))
-        })?;
+        let mut set: Self = object::parse(body)
+            .map_err(|error| Problem::bad_request(format!("the body is no set of faults: {error}")))?;
         if set.fsync == FsyncFault::Slow {
             set.fsync_ms.get_or_insert(SLOW_FSYNC_MS_DEFAULT);
         }

@@ -25,6 +25,7 @@ mod reply;
 mod route;
 mod status;
 mod table;
+mod warnings;
 
 #[cfg(test)]
 mod tests;
@@ -52,3 +53,4 @@ pub use status::{
     ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,
     QueuesView, ReapingView, ScalingView, ScrubView, StatusView, StoreView, TransferView, WaitView,
 };
+pub use warnings::with_warning;

@@ -15,12 +15,17 @@ pub(crate) fn read<T: DeserializeOwned + Default>(body: &[u8], what: &str) -> Re
     if body.is_empty() {
         return Ok(T::default());
     }
-    match serde_json::from_slice(body) {
+    parse(body).map_err(|why| Problem::bad_request(format!("the body is not {what}: {why}")))
+}
+
+/// Reads a body that is one object, or says in short why it is none. Editors may put a byte order mark before it.
+pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, String> {
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] = body {
+        return Err("it is UTF-16, and JSON is sent as UTF-8; save it as that".to_owned());
+    }
+    match serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)) {
         Ok(Object(read)) => Ok(read),
-        Err(error) => Err(Problem::bad_request(format!(
-            "the body is not {what}: {:.300}",
-            error.to_string()
-        ))),
+        Err(error) => Err(format!("{:.300}", error.to_string())),
     }
 }
 

@@ -12,19 +12,20 @@ use crate::http::problem::{Code, Problem};
 /// The ends of names that nobody can register for the whole internet.
 const PRIVATE_ENDS: [&str; 3] = ["localhost", "local", "internal"];
 
-/// Why a request is refused that a page of another origin has made; `None` for all others. `own_name` is how the node is
+/// Why a request is refused that a page of another origin has made; `None` for all others. `own_names` are how the node is
 /// configured to be called if it serves its own machine alone: then it is reached by names that lead to no other machine.
 #[must_use]
-pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_name: Option<&str>) -> Option<Problem> {
+pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[String]>) -> Option<Problem> {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let host = headers.get(HOST).map_or("", |value| value.to_str().unwrap_or("?"));
-    if let Some(own_name) = own_name
-        && !is_private(name_of(host), own_name)
+    if let Some(own_names) = own_names
+        && !is_private(name_of(host), own_names)
     {
         let name: String = name_of(host).chars().take(256).collect();
         return Some(refused(format!(
             "this node serves its own machine alone, and whoever owns the name '{name}' could make a browser take the node for \
-             a server of theirs; use localhost or an address, and have a proxy send 'Host: localhost'"
+             a server of theirs; use localhost or an address; for a proxy on this machine, add its name to the setting \
+             `http_hosts`, or have it send 'Host: localhost'"
         )));
     }
     let is_foreign = match text("sec-fetch-site") {
@@ -58,10 +59,10 @@ fn name_of(host: &str) -> &str {
 }
 
 /// True for addresses, names without a dot and names that nobody but this network can have.
-fn is_private(name: &str, own_name: &str) -> bool {
+fn is_private(name: &str, own_names: &[String]) -> bool {
     let last = name.rsplit_once('.').map(|parts| parts.1);
     last.is_none_or(|last| PRIVATE_ENDS.iter().any(|end| last.eq_ignore_ascii_case(end)))
-        || name.eq_ignore_ascii_case(own_name)
+        || own_names.iter().any(|own| name.eq_ignore_ascii_case(name_of(own)))
         || name.parse::<IpAddr>().is_ok()
 }
 
@@ -76,7 +77,8 @@ mod tests {
             let name = http::HeaderName::from_static(name);
             (name, HeaderValue::from_static(value))
         });
-        refuse_foreign(method, &headers.collect(), own_name).is_some()
+        let own_names = own_name.map(|name| vec![name.to_owned()]);
+        refuse_foreign(method, &headers.collect(), own_names.as_deref()).is_some()
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
-use http::header::HeaderValue;
+use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{Method, StatusCode};
 use torc_core::bucket::Bucket;
 use torc_core::causality::codec;
@@ -17,7 +17,7 @@ use torc_core::seal::Seal;
 
 use crate::http::batch::{self, Slot};
 use crate::http::consistent::Awaited;
-use crate::http::json::{self, OCTET_STREAM};
+use crate::http::json;
 use crate::http::names::NodeNames;
 use crate::http::problem::{Code, Problem};
 use crate::http::reply::{HttpReply, names};
@@ -128,11 +128,7 @@ pub(crate) fn nothing_there(found: &Found) -> Problem {
 fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) -> HttpReply {
     let mut reply = match &found.siblings[..] {
         [] => nothing_there(&found).reply(),
-        [only] if !wants_json => HttpReply::of(
-            StatusCode::OK,
-            content_type(&only.value.content_type),
-            only.value.data.clone(),
-        ),
+        [only] if !wants_json => HttpReply::stored(&only.value.content_type, only.value.data.clone()),
         siblings => {
             let status = if wants_json || siblings.len() == 1 {
                 StatusCode::OK
@@ -146,6 +142,15 @@ fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) ->
             HttpReply::json(status, body)
         }
     };
+    if !found.siblings.is_empty() {
+        reply.push_vary();
+    }
+    // Browsers keep a 300 for ever unless they are told otherwise.
+    if reply.status == StatusCode::MULTIPLE_CHOICES {
+        reply
+            .headers
+            .push((CACHE_CONTROL, HeaderValue::from_static("no-cache")));
+    }
     if let Some(context) = &found.context {
         reply.push_context(context, seal);
     }
@@ -170,11 +175,7 @@ fn exported(inspected: &Inspected) -> HttpReply {
         return Problem::from(Failure::refused(Cause::NotEnoughReplicas { needed, answered, n })).reply();
     }
     let mut reply = match &inspected.merged {
-        Some(record) => HttpReply::of(
-            StatusCode::OK,
-            HeaderValue::from_static(OCTET_STREAM),
-            codec::encode(record).into(),
-        ),
+        Some(record) => HttpReply::stored(&Bytes::new(), codec::encode(record).into()),
         None => Problem::new(Code::NotFound, "the key was never written").reply(),
     };
     reply.push_answered(Answered {
@@ -190,14 +191,6 @@ fn acknowledged(written: &Written, seal: &Seal) -> HttpReply {
     reply.push_context(&written.context, seal);
     reply.push_answered(written.answered);
     reply
-}
-
-/// As the client gave it. Bytes that no header may hold (they came by another protocol) are not repeated.
-pub(crate) fn content_type(stored: &Bytes) -> HeaderValue {
-    if stored.is_empty() {
-        return HeaderValue::from_static(OCTET_STREAM);
-    }
-    HeaderValue::from_maybe_shared(stored.clone()).unwrap_or(HeaderValue::from_static(OCTET_STREAM))
 }
 
 fn sort_keys(listed: &Listed, seal: &Seal, nodes: &impl NodeNames) -> HttpReply {

@@ -1,13 +1,16 @@
 //! An answer as values: status, headers, body. The shell adds what belongs to the connection (date, length, framing).
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName, HeaderValue};
+use http::header::{
+    CONTENT_LENGTH, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, HeaderValue, VARY, X_CONTENT_TYPE_OPTIONS,
+};
 use http::{Method, StatusCode};
 use serde::Serialize;
 use torc_core::causality::{ClientContext, token};
 use torc_core::outcome::Answered;
 use torc_core::seal::Seal;
 
+use crate::http::json::OCTET_STREAM;
 use crate::http::problem::{Code, Problem};
 
 /// The headers that are Torc's own.
@@ -26,7 +29,12 @@ pub mod names {
     pub static TORC_EXPIRES: HeaderName = HeaderName::from_static("torc-expires");
     /// The client's id of a put or delete, answered back.
     pub static TORC_REQUEST_ID: HeaderName = HeaderName::from_static("torc-request-id");
+    /// The request may not mean what its sender meant.
+    pub static TORC_WARNING: HeaderName = HeaderName::from_static("torc-warning");
 }
+
+/// A browser shows a stored page, and gives it an origin of its own: no scripts, no forms, and no requests.
+const SANDBOX: &str = "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:";
 
 /// `0/0`, `0/1` … `9/9`, three characters each: an answer's header costs no allocation.
 const FRACTIONS: [u8; 300] = {
@@ -120,9 +128,30 @@ impl HttpReply {
     }
 
     pub(crate) fn of(status: StatusCode, content_type: HeaderValue, body: Bytes) -> Self {
-        let mut headers = Vec::with_capacity(6);
+        let mut headers = Vec::with_capacity(8);
         headers.push((CONTENT_TYPE, content_type));
+        headers.push((X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")));
         Self { status, headers, body }
+    }
+
+    /// 200 with a client's value and its type. A type that no header may hold (it came by another protocol) is not repeated.
+    pub(crate) fn stored(content_type: &Bytes, data: Bytes) -> Self {
+        let given = HeaderValue::from_maybe_shared(content_type.clone()).ok();
+        let given = given.filter(|given| !given.is_empty());
+        let mut reply = Self::of(
+            StatusCode::OK,
+            given.unwrap_or(HeaderValue::from_static(OCTET_STREAM)),
+            data,
+        );
+        reply
+            .headers
+            .push((CONTENT_SECURITY_POLICY, HeaderValue::from_static(SANDBOX)));
+        reply
+    }
+
+    /// A value has a raw form and a JSON form, and a cache must not give one for the other.
+    pub(crate) fn push_vary(&mut self) {
+        self.headers.push((VARY, HeaderValue::from_static("Accept")));
     }
 
     pub(crate) fn push_answered(&mut self, answered: Answered) {

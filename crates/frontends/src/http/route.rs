@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use http::header::{CONTENT_RANGE, TRANSFER_ENCODING};
 use http::{HeaderMap, Method};
 use torc_core::background::{PaceChange, Work};
 use torc_core::bucket::{Bucket, Catalog, Mode};
@@ -21,7 +22,7 @@ use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
 use crate::http::rendering::Rendering;
 use crate::http::reply::{HttpReply, names};
-use crate::http::table::{Endpoint, Operation, Resource, find};
+use crate::http::table::{Content, Endpoint, Operation, Resource, find};
 use crate::http::{batch, consistent, openapi, percent, plan};
 
 /// Most bytes of a body that nothing asks for: read and ignored, so that the connection can go on.
@@ -207,6 +208,9 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
         .operation(method)
         .ok_or_else(|| no_such_method(method, resource))?;
     let query = Query::read(query, operation.parameters)?;
+    if operation.body != Content::Nothing {
+        check_whole(request.headers)?;
+    }
     if !bucket.is_empty()
         && let Ok(bucket) = request.bucket(bucket)
         && bucket.mode == Mode::Consistent
@@ -215,6 +219,22 @@ fn try_route(method: &Method, target: &str, request: Request<'_>) -> Result<Rout
         return Ok(Route::Command(planned));
     }
     dispatch(operation, bucket, key, query, request)
+}
+
+/// A body that is only a part, or is coded for the way, would be taken for the whole (RFC 9110 §14.5, RFC 9112 §6.1).
+fn check_whole(headers: &HeaderMap) -> Result<(), Problem> {
+    let mut codings = headers.get_all(TRANSFER_ENCODING).iter();
+    if headers.contains_key(CONTENT_RANGE) {
+        Err(Problem::bad_request(
+            "a part of a value can't be written; send all of it without Content-Range, or use SETRANGE at the Redis port",
+        ))
+    } else if codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"chunked")) {
+        Err(Problem::bad_request(
+            "Transfer-Encoding can be 'chunked', and nothing else",
+        ))
+    } else {
+        Ok(())
+    }
 }
 
 fn dispatch(

@@ -54,7 +54,7 @@ pub struct Common {
     /// The cursors that HSCAN has given.
     pub hash_cursors: HashCursors,
     /// How the node is called, if nobody but its own machine can reach it.
-    pub local_name: Option<String>,
+    pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
     pub started: Instant,
     /// Requests that the core began, as the node's thread told last.
@@ -76,7 +76,12 @@ impl Common {
             seals: config.seals(),
             clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits)),
             hash_cursors: HashCursors::default(),
-            local_name: facts.is_local.then(|| config.host.clone()),
+            local_names: facts.is_local.then(|| {
+                [config.host.clone()]
+                    .into_iter()
+                    .chain(config.http_hosts.clone())
+                    .collect()
+            }),
             config,
             ring: watch::Sender::new(ring),
             clock,

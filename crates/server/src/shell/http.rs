@@ -40,6 +40,8 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
     let connection = http1::Builder::new()
         // `Client` knows how long it may take.
         .header_read_timeout(None)
+        // A client may shut its sending side and still wait for its answers.
+        .half_close(true)
         .max_headers(64)
         .max_buf_size(READ_BYTES_MAX)
         .serve_connection(TokioIo::new(Watched::new(stream, Rc::clone(client))), service);
@@ -96,8 +98,8 @@ async fn answer(shard: &Shard, client: &Rc<Client>, request: Request<Incoming>) 
     // Its first bytes may have come while the client still read the answer before.
     client.enter(State::Sending);
     let (head, body) = request.into_parts();
-    let local_name = shard.common.local_name.as_deref();
-    let response = match frontend::refuse_foreign(&head.method, &head.headers, local_name) {
+    let local_names = shard.common.local_names.as_deref();
+    let response = match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
         Some(problem) => refuse(&head, problem.reply().for_method(&head.method), body, false),
         None => answer_own(shard, client, &head, body).await,
     };
@@ -113,7 +115,8 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     let Unread { why, rest, is_begun } = match read(client, body, limit).await {
         Ok(body) => {
             client.enter(State::Waiting);
-            return respond(reply(shard, client, head, target, body).await);
+            let reply = reply(shard, client, head, target, body).await;
+            return respond(frontend::with_warning(reply, target, &head.headers));
         }
         Err(unread) => unread,
     };

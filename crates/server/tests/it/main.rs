@@ -17,6 +17,7 @@ mod exports;
 mod greedy;
 mod hints;
 mod hostile;
+mod http_manners;
 mod joining;
 mod large_values;
 mod limits;

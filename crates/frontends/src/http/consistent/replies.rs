@@ -13,7 +13,6 @@ use torc_redis::{Reply, names_revision};
 
 use crate::http::consistent::Conditions;
 use crate::http::problem::{Code, Problem, result_too_large};
-use crate::http::rendering::content_type;
 use crate::http::reply::{HttpReply, names};
 use crate::http::{batch, dates, json, percent};
 
@@ -139,8 +138,9 @@ fn value(parts: &[Reply], wants_json: bool, conditions: &Conditions) -> Option<H
         body.extend(expires.iter().map(|at| format!(r#","expires_at":"{at}""#)));
         HttpReply::json(StatusCode::OK, body + r#"}],"tombstones":0}"#)
     } else {
-        HttpReply::of(StatusCode::OK, content_type(kind), data.clone())
+        HttpReply::stored(kind, data.clone())
     };
+    reply.push_vary();
     if let Some(at) = expires {
         reply.headers.push((names::TORC_EXPIRES.clone(), at.try_into().ok()?));
     }

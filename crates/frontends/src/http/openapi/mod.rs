@@ -113,14 +113,11 @@ fn responses(operation: &Operation) -> Value {
             description.push_str(&named);
             continue;
         }
-        let mut response = json!({
+        let response = json!({
             "description": named,
+            "headers": error_headers(operation, code),
             "content": { "application/json": { "schema": schemas::reference("Error") } },
         });
-        let headers = error_headers(operation, code);
-        if !headers.is_empty() {
-            response["headers"] = Value::Object(headers);
-        }
         responses.insert(status, response);
     }
     Value::Object(responses)
@@ -128,18 +125,26 @@ fn responses(operation: &Operation) -> Value {
 
 fn of_answer(answer: &Answer) -> Value {
     let mut response = json!({ "description": answer.about });
-    let headers: Map<String, Value> = answer.headers.iter().map(|&header| reply_header(header)).collect();
-    if !headers.is_empty() {
-        response["headers"] = Value::Object(headers);
-    }
+    let headers = answer.headers.iter().chain(usual_headers(answer.content));
+    response["headers"] = Value::Object(headers.map(|&header| reply_header(header)).collect());
     if answer.content != Content::Nothing {
         response["content"] = content(answer.content);
     }
     response
 }
 
+/// What every answer with such a body may carry.
+fn usual_headers(content: Content) -> &'static [ReplyHeader] {
+    match content {
+        Content::Nothing => &[ReplyHeader::Warning],
+        Content::Json(_) | Content::Text => &[ReplyHeader::Warning, ReplyHeader::NoSniff],
+        Content::Raw | Content::RawOr(_) => &[ReplyHeader::Warning, ReplyHeader::NoSniff, ReplyHeader::Sandbox],
+    }
+}
+
 fn error_headers(operation: &Operation, code: Code) -> Map<String, Value> {
-    let mut headers = Map::new();
+    let usual = usual_headers(Content::Json("Error"));
+    let mut headers: Map<String, Value> = usual.iter().map(|&header| reply_header(header)).collect();
     let is_about_data = operation.errors.contains(&Code::Deadline);
     headers.extend(is_about_data.then(|| reply_header(ReplyHeader::Answered)));
     match code {
@@ -244,6 +249,14 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
         ),
         ReplyHeader::Expires => ("Torc-Expires", "When the value expires, RFC 3339."),
         ReplyHeader::RequestId => ("Torc-Request-Id", "The request's own."),
+        ReplyHeader::Vary => ("Vary", "`Accept`: it chooses between the raw and the JSON form."),
+        ReplyHeader::CacheControl => ("Cache-Control", "`no-cache`, with status 300."),
+        ReplyHeader::Sandbox => ("Content-Security-Policy", "A sandbox: browsers run no stored value."),
+        ReplyHeader::NoSniff => ("X-Content-Type-Options", "`nosniff`."),
+        ReplyHeader::Warning => (
+            "Torc-Warning",
+            "The query has a raw `+`, or the body a Content-Encoding.",
+        ),
     };
     (
         name.to_owned(),

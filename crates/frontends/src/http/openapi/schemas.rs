@@ -85,9 +85,17 @@ pub(crate) fn all() -> Map<String, Value> {
     named
         .into_iter()
         .chain(super::cluster::all())
-        .map(|(name, schema)| (name.to_owned(), schema))
+        .map(|(name, mut schema)| {
+            if MAY_WARN.contains(&name) {
+                schema["properties"]["warning"] = text();
+            }
+            (name.to_owned(), schema)
+        })
         .collect()
 }
+
+/// The answers to queries that name keys or owners.
+const MAY_WARN: [&str; 6] = ["Error", "Siblings", "Lock", "SortKeysPage", "Inspected", "Ring"];
 
 pub(super) fn object(required: &[(&str, Value)], optional: &[(&str, Value)]) -> Value {
     let properties: Map<String, Value> = required

@@ -204,6 +204,16 @@ pub enum ReplyHeader {
     Skipped,
     /// The request's id.
     RequestId,
+    /// The form depends on `Accept`.
+    Vary,
+    /// Siblings are not to be kept.
+    CacheControl,
+    /// A browser does not run a stored value.
+    Sandbox,
+    /// Nor does it guess a type.
+    NoSniff,
+    /// The request may not mean what its sender meant.
+    Warning,
 }
 
 /// What a body is.

@@ -29,6 +29,8 @@ const FOUND_HEADERS: &[ReplyHeader] = &[
     ReplyHeader::Answered,
     ReplyHeader::Sloppy,
     ReplyHeader::Expires,
+    ReplyHeader::Vary,
+    ReplyHeader::CacheControl,
     ReplyHeader::RequestId,
 ];
 const LIST_HEADERS: &[ReplyHeader] = &[ReplyHeader::Answered, ReplyHeader::Sloppy];

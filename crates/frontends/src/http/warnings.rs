@@ -1,0 +1,37 @@
+//! Requests that are legal, and that many clients send while they mean something else. They are carried out as they stand, and
+//! the answer says so.
+
+use http::HeaderMap;
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_SECURITY_POLICY, HeaderValue};
+
+use crate::http::reply::{HttpReply, names};
+
+/// It stands in JSON as it is.
+const RAW_PLUS: &str = "'+' in a query is a plus sign, not a space; write a space as %20, and a plus sign as %2B";
+const ENCODED_BODY: &str = "Content-Encoding is neither undone nor kept: the body is taken byte for byte";
+
+/// The answer to this request, with `Torc-Warning` if there is something to warn of. A raw `+` makes a client miss keys, so
+/// the node's own JSON documents also name it in the field `warning`.
+#[must_use]
+pub fn with_warning(mut reply: HttpReply, target: &str, headers: &HeaderMap) -> HttpReply {
+    let warning = if target.split_once('?').is_some_and(|(_, query)| query.contains('+')) {
+        RAW_PLUS
+    } else if headers.get(CONTENT_ENCODING).is_some_and(|coding| coding != "identity") {
+        ENCODED_BODY
+    } else {
+        return reply;
+    };
+    let header = (names::TORC_WARNING.clone(), HeaderValue::from_static(warning));
+    reply.headers.push(header);
+    // Only stored values are sandboxed.
+    if warning == RAW_PLUS && reply.header(CONTENT_SECURITY_POLICY.as_str()).is_none() {
+        // An answer to HEAD names the length of the document without the field.
+        reply.headers.retain(|(name, _)| name != CONTENT_LENGTH);
+        if let [fields @ .., b'}'] = &reply.body[..]
+            && fields.starts_with(b"{\"")
+        {
+            reply.body = [fields, b",\"warning\":\"", warning.as_bytes(), b"\"}"].concat().into();
+        }
+    }
+    reply
+}
