@@ -1,15 +1,18 @@
 //! One thread of load: an edge-triggered epoll loop over its share of the connections.
 //!
 //! Closed loop: an idle connection sends the next batch at once. Open loop: operations come due by the [`Schedule`] and
-//! leave as soon as their connection has room. Timers come from epoll's own nanosecond timeout: nothing spins.
+//! leave as soon as their connection has room. A timerfd wakes the loop to the nanosecond, which epoll's own timeout can
+//! only from Linux 5.11 on. Nothing spins.
 
 use std::net::SocketAddr;
-use std::num::NonZeroU64;
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use rustix::event::Timespec;
 use rustix::event::epoll;
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime,
+};
 
 use super::connection::{Connection, Link, Workbench};
 use super::protocol::Protocol;
@@ -20,6 +23,9 @@ use super::value::Values;
 
 /// How often timeouts and pauses are looked at.
 const TICK_NS: u64 = 20_000_000;
+
+/// Stands for the timer where other events have the index of a connection.
+const TIMER: u64 = u64::MAX;
 
 /// A run that a number of operations should end is given up when nothing was answered for so many timeouts.
 const SILENT_TIMEOUTS_MAX: u64 = 3;
@@ -60,11 +66,14 @@ pub fn work<P: Protocol>(
     pace: &Pace,
     gauge: &Gauge,
 ) -> std::io::Result<Recorder> {
-    // The default slack of 50 µs would delay every send of the open loop by as much.
-    rustix::thread::set_current_timer_slack(NonZeroU64::new(1))?;
+    let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+    let timer = timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?;
+    epoll::add(&epoll, &timer, epoll::EventData::new_u64(TIMER), epoll::EventFlags::IN)?;
     let schedule = |rate| Schedule::new(pace.start_ns, rate, nodes.len());
     let worker = Worker {
-        epoll: epoll::create(epoll::CreateFlags::CLOEXEC)?,
+        epoll,
+        timer,
+        timer_ns: None,
         schedule: pace.operations_per_second.map(schedule),
         connections: nodes.into_iter().map(Connection::new).collect(),
         bench: Workbench {
@@ -86,7 +95,10 @@ pub fn work<P: Protocol>(
 }
 
 struct Worker<'a, P> {
-    epoll: std::os::fd::OwnedFd,
+    epoll: OwnedFd,
+    timer: OwnedFd,
+    /// For when the timer is set.
+    timer_ns: Option<u64>,
     connections: Vec<Connection>,
     schedule: Option<Schedule>,
     bench: Workbench<'a, P>,
@@ -113,18 +125,14 @@ impl<P: Protocol> Worker<'_, P> {
             {
                 deadline_ns = deadline_ns.min(schedule.next_due_ns());
             }
-            let wait_ns = deadline_ns.saturating_sub(now_ns);
-            let timeout = Timespec {
-                tv_sec: (wait_ns / 1_000_000_000) as i64,
-                tv_nsec: (wait_ns % 1_000_000_000) as i64,
-            };
+            self.wake_at(deadline_ns, now_ns)?;
             events.clear();
-            match epoll::wait(&self.epoll, rustix::buffer::spare_capacity(&mut events), Some(&timeout)) {
+            match epoll::wait(&self.epoll, rustix::buffer::spare_capacity(&mut events), None) {
                 Ok(_) | Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
             }
             now_ns = self.now_ns();
-            for event in &events {
+            for event in events.iter().filter(|event| event.data.u64() != TIMER) {
                 self.on_event(event.data.u64() as usize, event.flags, now_ns);
             }
             now_ns = self.now_ns();
@@ -137,6 +145,24 @@ impl<P: Protocol> Worker<'_, P> {
         }
         self.finish(now_ns);
         Ok(self.bench.recorder)
+    }
+
+    /// Setting the timer also clears it. Once it has fired, it stays ready until then.
+    fn wake_at(&mut self, deadline_ns: u64, now_ns: u64) -> std::io::Result<()> {
+        if self.timer_ns.replace(deadline_ns) == Some(deadline_ns) {
+            return Ok(());
+        }
+        // Zero would switch it off.
+        let wait_ns = deadline_ns.saturating_sub(now_ns).max(1);
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: Timespec {
+                tv_sec: (wait_ns / 1_000_000_000) as i64,
+                tv_nsec: (wait_ns % 1_000_000_000) as i64,
+            },
+        };
+        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+        Ok(())
     }
 
     fn now_ns(&self) -> u64 {
