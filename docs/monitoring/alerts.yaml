@@ -25,12 +25,18 @@ groups:
           summary: "more than 1 % of the requests at {{ $labels.instance }} fail"
           action: "GET /v1/status shows queues, peers and warnings."
       - alert: TorcSlow
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(torc_request_duration_seconds_bucket{operation=~"get|put"}[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (instance, operation, le) (rate(torc_request_duration_seconds_bucket{operation=~"get|view|put|delete|update|call"}[5m]))) > 0.1
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "one in a hundred gets and puts at {{ $labels.instance }} takes over 100 ms"
-          action: "Compare torc_store_slow_batches_total, torc_store_stalls_total and the queues of peers."
+          summary: "one in a hundred requests of the kind {{ $labels.operation }} at {{ $labels.instance }} takes over 100 ms"
+          action: "Compare torc_store_slow_batches_total, torc_store_stalls_total and the queues of peers. A call is a request to a consistent bucket: look at its leader."
+      - alert: TorcLogDropsLines
+        expr: increase(torc_log_dropped_lines_total[15m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} drops lines of its log"
+          action: "Whatever reads its stderr, or the disk of its log file, does not keep up. The node serves on."
       - alert: TorcStoreOutOfService
         expr: torc_store_out_of_service == 1
         labels: { severity: page }

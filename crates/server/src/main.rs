@@ -42,13 +42,14 @@ fn main() -> ExitCode {
         Task::Bench(args) => bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),
     };
+    logging::flush();
     result.unwrap_or_else(|error| {
         let message = format!("{error:#}");
         if common.json {
             let error = serde_json::json!({"error": "failed", "message": message, "outcome": "not_applied"});
-            eprintln!("{error}");
+            logging::last_words(error.to_string());
         } else {
-            eprintln!("torc: {message}");
+            logging::last_words(format!("torc: {message}"));
         }
         ExitCode::FAILURE
     })

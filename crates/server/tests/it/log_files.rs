@@ -1,7 +1,11 @@
-//! The log can be moved away while the node runs, as logrotate does, and its disk can be full.
+//! The log can be moved away while the node runs, as logrotate does, its disk can be full, and its reader can stall.
 
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
+use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
 use rustix::process::Signal;
 
 use crate::harness::{Cluster, Settings, eventually};
@@ -48,4 +52,49 @@ fn a_log_without_space_ends_nothing() {
         node.ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
         node.stop();
     }
+}
+
+/// The node stood still at its next line.
+#[test]
+fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_stopping() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let node = &mut cluster[0];
+    node.stop();
+    let log = node.config.with_extension("log");
+    std::fs::remove_file(&log).expect("a log");
+    mkfifoat(CWD, &log, Mode::RWXU).expect("a pipe");
+    let mut options = File::options();
+    options
+        .read(true)
+        .write(true)
+        .custom_flags(OFlags::NONBLOCK.bits() as i32);
+    let mut pipe = options.open(&log).expect("both ends");
+    while pipe.write(b"x").is_ok() {}
+    node.start();
+    // Whoever reads the log from here on must not wait for the pipe.
+    std::fs::remove_file(&log).expect("a pipe");
+    node.await_ready();
+    node.ask("PUT", "/v1/buckets/logged", &[], b"{}").expect(201);
+    node.ask("PUT", "/v1/kv/logged/k", &[], b"v").expect(204);
+    node.stop();
+}
+
+#[test]
+fn text_from_outside_stays_within_its_line_of_the_log() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let node = &mut cluster[0];
+    node.stop();
+    let dir = node.dir.with_file_name("a\x1b[31m\nsecond line");
+    node.start_with(&["--dir", dir.to_str().expect("text")]);
+    node.await_ready();
+    node.stop();
+    let log = node.log();
+    assert!(log.contains("a\\u{1b}[31m\\nsecond line"), "{log}");
+    assert!(!log.contains('\x1b') && !log.contains("\nsecond line"), "{log}");
 }

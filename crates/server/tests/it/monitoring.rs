@@ -150,3 +150,16 @@ fn a_family_or_a_series_that_comes_twice_is_seen() {
     assert!(is_refused("# TYPE a gauge\na{x=\"1\"} 1\na{x=\"1\"} 2\n"));
     assert!(!is_refused("# TYPE a gauge\na{x=\"1\"} 1\na{x=\"2\"} 1\n"));
 }
+
+/// They looked at gets and puts alone, so a slow consistent bucket showed nowhere.
+#[test]
+fn the_alert_and_the_panels_of_latency_cover_both_modes_of_bucket() {
+    for file in [ALERTS, DASHBOARD] {
+        let selectors = file.split("torc_request_duration_seconds_bucket{").skip(1);
+        let selectors = selectors.filter_map(|rest| rest.split('}').next());
+        let named: BTreeSet<&str> = selectors.flat_map(|selector| selector.split(|c| !is_word(c))).collect();
+        for operation in ["get", "view", "put", "delete", "update", "call"] {
+            assert!(named.contains(operation), "{operation} among {named:?}");
+        }
+    }
+}

@@ -52,9 +52,9 @@ impl Departure {
         );
         match self {
             Self::Left => {
-                eprintln!(
+                crate::logging::last_words(format!(
                     "torc: node '{name}' has left cluster '{cluster}' and was removed from its members; {remedy}"
-                );
+                ));
                 Ok(ExitCode::SUCCESS)
             }
             Self::Removed => anyhow::bail!(

@@ -149,6 +149,11 @@ fn process(shell: &Shell, exposition: &mut Exposition) {
             .map(|(thread, seconds)| (vec![("thread", thread)], seconds))
             .collect(),
     );
+    exposition.counter_of(
+        "torc_log_dropped_lines",
+        "Lines that the log has dropped because its reader or disk did not keep up",
+        crate::logging::dropped_lines() as f64,
+    );
     let labels = vec![("version", env!("CARGO_PKG_VERSION").to_owned())];
     exposition.gauges("torc_build_info", "The version that runs", vec![(labels, 1.0)]);
 }

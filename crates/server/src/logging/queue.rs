@@ -1,0 +1,105 @@
+//! Lines on their way to the log. A thread of its own writes them, so a reader or a disk that stalls holds up nobody else. Lines
+//! that find no room are dropped and counted.
+
+use std::io::Write;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// Most bytes that wait: some thousand lines. As many may be in the writer's hands.
+const BYTES_MAX: usize = 1 << 20;
+
+/// The queue, shared by all who log and the one who writes.
+#[derive(Default)]
+pub struct Queue {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    lines: Vec<u8>,
+    is_writing: bool,
+    dropped: u64,
+}
+
+impl Queue {
+    /// Writes lines as they come, for ever. After a loss `on_dropped` is told of how many.
+    pub fn drain(&self, mut write: impl FnMut(&[u8]), on_dropped: impl Fn(u64)) {
+        let mut told = 0;
+        loop {
+            let waited = self.changed.wait_while(self.state(), |state| state.lines.is_empty());
+            let mut state = waited.unwrap_or_else(PoisonError::into_inner);
+            let (lines, dropped) = (std::mem::take(&mut state.lines), state.dropped);
+            state.is_writing = true;
+            drop(state);
+            // One call a line: others may write to the same pipe or file.
+            lines.split_inclusive(|&byte| byte == b'\n').for_each(&mut write);
+            if dropped > told {
+                on_dropped(dropped - std::mem::replace(&mut told, dropped));
+            }
+            self.state().is_writing = false;
+            self.changed.notify_all();
+        }
+    }
+
+    /// Waits until all lines are written; false if that takes longer than `patience`.
+    pub fn await_empty(&self, patience: Duration) -> bool {
+        let is_busy = |state: &mut State| state.is_writing || !state.lines.is_empty();
+        let waited = self.changed.wait_timeout_while(self.state(), patience, is_busy);
+        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+    }
+
+    /// How many lines have found no room.
+    pub fn dropped(&self) -> u64 {
+        self.state().dropped
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Each call takes one whole line.
+impl Write for &Queue {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        let mut state = self.state();
+        if state.lines.len() < BYTES_MAX {
+            state.lines.extend_from_slice(line);
+            self.changed.notify_all();
+        } else {
+            state.dropped += 1;
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, mpsc};
+
+    use super::*;
+
+    #[test]
+    fn a_full_queue_drops_whole_lines_and_tells_how_many_once_it_moves_again() {
+        let queue = Arc::new(Queue::default());
+        let line = format!("{:1023}\n", "x");
+        for _ in 0..1_024 + 7 {
+            (&*queue).write_all(line.as_bytes()).expect("it never fails");
+        }
+        assert_eq!(queue.dropped(), 7);
+        assert!(!queue.await_empty(Duration::ZERO));
+        let ((lines, written), (losses, lost)) = (mpsc::channel(), mpsc::channel());
+        let writer = Arc::clone(&queue);
+        std::thread::spawn(move || {
+            let write = |line: &[u8]| lines.send(line.len()).expect("the test listens");
+            writer.drain(write, |count| losses.send(count).expect("the test listens"));
+        });
+        assert!(queue.await_empty(Duration::from_secs(60)));
+        assert_eq!(Vec::from_iter(written.try_iter()), [1_024; 1_024]);
+        assert_eq!(Vec::from_iter(lost.try_iter()), [7]);
+    }
+}
