@@ -1,7 +1,7 @@
 //! The cluster as it is founded: its first members and buckets, all placed at once.
 
 use crate::bucket::Bucket;
-use crate::cluster::{Cluster, Member, Part, Placement, PlacementId};
+use crate::cluster::{Cluster, Copies, Member, Part, Placement, PlacementId};
 use crate::ring::Wanted;
 
 impl Cluster {
@@ -11,6 +11,21 @@ impl Cluster {
     /// If no member has any capacity.
     #[must_use]
     pub fn found(id: u64, partitions: u32, members: Vec<Member>, buckets: Vec<Bucket>) -> Self {
+        Self::found_placed(id, partitions, members, buckets, Self::place_new)
+    }
+
+    /// The same for nodes that hold data already: `place` says who has each partition of the buckets that want so many copies.
+    ///
+    /// # Panics
+    /// If no member has any capacity.
+    #[must_use]
+    pub fn found_placed(
+        id: u64,
+        partitions: u32,
+        members: Vec<Member>,
+        buckets: Vec<Bucket>,
+        place: impl Fn(&Self, &Wanted) -> Vec<Copies>,
+    ) -> Self {
         assert!(members.iter().any(Member::may_hold), "somebody holds the data");
         let mut cluster = Self {
             id,
@@ -24,18 +39,18 @@ impl Cluster {
         cluster.raise_features();
         cluster.mark_settled();
         for bucket in buckets {
-            let placement = cluster.first_placement(Wanted::Copies(bucket.n));
+            let placement = cluster.first_placement(Wanted::Copies(bucket.n), &place);
             cluster.last_bucket = bucket.id.0.max(cluster.last_bucket);
             cluster.buckets.insert(bucket.id, (bucket, placement));
         }
         cluster
     }
 
-    fn first_placement(&mut self, wanted: Wanted) -> PlacementId {
+    fn first_placement(&mut self, wanted: Wanted, place: impl Fn(&Self, &Wanted) -> Vec<Copies>) -> PlacementId {
         if let Some((id, _)) = self.placements().find(|(_, placement)| placement.wanted == wanted) {
             return id;
         }
-        let parts = self.place_new(&wanted).into_iter().map(|copies| Part {
+        let parts = place(self, &wanted).into_iter().map(|copies| Part {
             homes: copies.homes,
             stand_ins: copies.stand_ins,
             ..Part::default()
