@@ -18,7 +18,7 @@ use crate::time::{Hlc, Wall};
 
 /// The version of tokens, in the upper half of their first byte; the kind is in the lower.
 const VERSION: u8 = 2;
-/// The version that had a checksum which anybody could make; nodes use it among themselves.
+/// The version with a checksum that anybody can make. Nodes use it among themselves, and Torc 0.1.0 gave it to clients.
 const VERSION_UNSEALED: u8 = 1;
 const KIND_DOTS: u8 = 0;
 const KIND_CLOCK: u8 = 1;
@@ -45,7 +45,7 @@ pub enum TokenError {
     /// Not base64url without padding.
     #[error("the context is not base64url without padding")]
     NotBase64,
-    /// Given out by a version of Torc whose contexts anybody could make.
+    /// Given out by a version of Torc whose contexts anybody could make, and this cluster has a secret.
     #[error("the context was given out before an upgrade")]
     Outdated,
     /// Given out by a version of Torc that this node does not know.
@@ -93,12 +93,15 @@ pub fn encode_into(context: &ClientContext, seal: &Seal, out: &mut String) {
 }
 
 /// Reads a token that a client sends back with a write of the record that `seal` is of. Where anybody can make seals, a clock
-/// counts up to a minute ahead and no further: it may be nobody's.
+/// counts up to a minute ahead and no further: it may be nobody's. A token without a seal is then as good as one with.
 ///
 /// # Errors
 /// [`TokenError`], by cause.
 pub fn decode(token: impl AsRef<[u8]>, seal: &Seal, now: Wall) -> Result<ClientContext, TokenError> {
-    let context = open(token.as_ref(), |raw| seal.broken(raw).ok_or(TokenError::BadSeal))?;
+    let context = open(token.as_ref(), |raw| match raw {
+        [VERSION_UNSEALED, ..] if seal.is_secret() => Err(TokenError::Outdated),
+        _ => read(raw, |raw| seal.broken(raw).ok_or(TokenError::BadSeal)),
+    })?;
     let latest = Hlc::at(Wall(now.0.saturating_add(CLOCK_AHEAD_MS_MAX)));
     Ok(match context {
         ClientContext::Clock(hlc) if !seal.is_secret() && !active(Mutant::ClockFollowsClients) => {
@@ -114,10 +117,10 @@ pub fn decode(token: impl AsRef<[u8]>, seal: &Seal, now: Wall) -> Result<ClientC
 /// [`TokenError`], by cause, but for a bad seal.
 pub fn peek(token: impl AsRef<[u8]>) -> Result<ClientContext, TokenError> {
     let without_seal = |raw: &[u8]| raw.len().checked_sub(SEAL_BYTES).ok_or(TokenError::Malformed);
-    open(token.as_ref(), |raw| Ok(&raw[..without_seal(raw)?]))
+    open(token.as_ref(), |raw| read(raw, |raw| Ok(&raw[..without_seal(raw)?])))
 }
 
-fn open(token: &[u8], unseal: impl Fn(&[u8]) -> Result<&[u8], TokenError>) -> Result<ClientContext, TokenError> {
+fn open(token: &[u8], read: impl Fn(&[u8]) -> Result<ClientContext, TokenError>) -> Result<ClientContext, TokenError> {
     if token.len() > CONTEXT_TOKEN_CHARS_MAX {
         return Err(TokenError::TooLong);
     }
@@ -125,10 +128,13 @@ fn open(token: &[u8], unseal: impl Fn(&[u8]) -> Result<&[u8], TokenError>) -> Re
     let length = URL_SAFE_NO_PAD
         .decode_slice(token, &mut raw)
         .map_err(|_| TokenError::NotBase64)?;
-    let raw = &raw[..length];
+    read(&raw[..length])
+}
+
+fn read(raw: &[u8], unseal: impl Fn(&[u8]) -> Result<&[u8], TokenError>) -> Result<ClientContext, TokenError> {
     match raw.first() {
         None => return Err(TokenError::Malformed),
-        Some(&VERSION_UNSEALED) => return Err(TokenError::Outdated),
+        Some(&VERSION_UNSEALED) => return Ok(from_raw(raw)?),
         Some(form) if form >> 4 != VERSION => return Err(TokenError::BadVersion(form >> 4)),
         Some(_) => {}
     }
@@ -268,6 +274,15 @@ mod tests {
             decoded(sealed(&[0x20, 0xff, 0xff, 0xff, 0xff, 0x0f])),
             Err(TokenError::Malformed)
         );
+    }
+
+    #[test]
+    fn a_token_of_the_first_release_is_taken_by_a_cluster_without_a_secret() {
+        let token = "AQACAQAAAAgHBgUEAwIBrAICAgAAAAgHBgUEAwIBrAIAAQEFUipOdg";
+        let public = Seals::public().of_key("carts", b"k");
+        assert_eq!(decode(token, &public, NOW), Ok(golden()));
+        let damaged = token.replacen("rAIC", "rAID", 1);
+        assert_eq!(decode(damaged, &public, NOW), Err(TokenError::Malformed));
     }
 
     #[test]
