@@ -125,18 +125,23 @@ impl ServeArgs {
 /// What keeps it from starting.
 pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let config = Config::load(args.config.as_deref(), |layers| args.lay_over(layers));
+    let migration = |config: &Config| config.migration_problem(args.config.as_deref(), args.dir.as_deref());
     if args.check {
         let mut warnings = Vec::from_iter(ignored_variables());
         let problems = match config {
             Ok(config) => {
                 warnings.extend(config.tilde_warning().into_iter().chain(config.directory_warning()));
-                Vec::from_iter(config.directory_problem())
+                Vec::from_iter(migration(&config).or_else(|| config.directory_problem()))
             }
             Err(Problems(problems)) => problems,
         };
         return Ok(report(&problems, &warnings, as_json));
     }
     let config = config?;
+    // Before the log is opened, which may lie in the directory. Plain `--rebuild` is for damage, and this is none.
+    if let Some(problem) = migration(&config).filter(|_| args.rebuild != Some(Rebuild::Always)) {
+        anyhow::bail!("{problem}");
+    }
     std::fs::create_dir_all(&config.dir)
         .with_context(|| format!("cannot make the data directory {}", config.dir.display()))?;
     let log = logging::start(config.log, &config.log_level, &config.dir)?;

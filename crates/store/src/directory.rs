@@ -62,6 +62,10 @@ impl Directory {
     pub fn claim(options: &StoreOptions) -> Result<Self, OpenError> {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
+        // Taking the lock writes to its file, and the directory of another release is to stay as it is.
+        if format_of(&dir).is_some_and(|format| format != FORMAT) {
+            salt_if_ours(options)?;
+        }
         let _lock = lock(&dir)?;
         let (salt, is_new) = match salt_if_ours(options)? {
             Some(salt) => (salt, false),
@@ -117,6 +121,13 @@ pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
     let nearest = dir.ancestors().find(|part| part.exists()).unwrap_or(Path::new("."));
     rustix::fs::access(nearest, Access::WRITE_OK | Access::EXEC_OK)
         .map_err(|error| OpenError::io(nearest)(error.into()))
+}
+
+/// The format that a directory says it has; `None` if it says none.
+#[must_use]
+pub fn format_of(dir: &Path) -> Option<u32> {
+    let identity = std::fs::read_to_string(dir.join(IDENTITY)).ok()?;
+    identity.strip_prefix(BEGINNING)?.lines().next()?.parse().ok()
 }
 
 /// Moves what a data directory holds into a new directory inside it, `damaged-1` and so on, and deletes nothing: the next
@@ -196,8 +207,11 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
     let mut next = || lines.next().unwrap_or_default();
     // The format comes first: a newer one may have other lines and another checksum.
     let found = next().parse().map_err(|_| damaged("no format"))?;
+    if found == 1 {
+        return Err(OpenError::Unmigrated(dir.into()));
+    }
     if found < FORMAT {
-        return Err(OpenError::OlderFormat(dir.into(), found));
+        return Err(OpenError::UnreleasedFormat(dir.into(), found));
     }
     if found > FORMAT {
         let why = format!("has format {found}, and this version of Torc reads formats up to {FORMAT}");

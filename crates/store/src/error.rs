@@ -9,11 +9,14 @@ pub enum OpenError {
     /// Another process has the directory open, or it belongs to another node or a later version.
     #[error("{0} {1}")]
     NotOurs(PathBuf, String),
-    /// An earlier version of Torc has written the directory, in a format that is not read any more.
+    /// Torc 0.1.0 has written the directory, with another storage engine.
+    #[error("{0} has format 1, of Torc 0.1.0: stop the node, and convert it with `torc-migrate` (docs/upgrades.md)")]
+    Unmigrated(PathBuf),
+    /// A build between two releases has written the directory.
     #[error(
-        "{0} has format {1}, which this version of Torc does not read: take the data along with `torc export --all` of the old version and `torc import --all` of this one; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"
+        "{0} has format {1}, which was never released: export its buckets with the build that wrote it, and import them; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"
     )]
-    OlderFormat(PathBuf, u32),
+    UnreleasedFormat(PathBuf, u32),
     /// Something is missing in this file or directory, or is not what was written.
     #[error(
         "{0} is damaged ({1}): restore it, or run `torc serve --rebuild`, which sets the damaged data aside and fetches this node's copies from the others"
@@ -36,7 +39,10 @@ impl OpenError {
     /// True if the data can't be used as they are: then this node's copies can be rebuilt from the other nodes.
     #[must_use]
     pub fn is_damage(&self) -> bool {
-        matches!(self, Self::Damaged(..) | Self::OlderFormat(..))
+        matches!(
+            self,
+            Self::Damaged(..) | Self::Unmigrated(..) | Self::UnreleasedFormat(..)
+        )
     }
 }
 

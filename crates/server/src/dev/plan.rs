@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
-use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT};
+use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT, migration_command, needs_migration};
 use crate::shell::Departure;
 
 use super::scale::{self, Scale};
@@ -66,6 +66,13 @@ impl NodePlan {
     pub fn config(&self) -> PathBuf {
         self.dir.join("torc.toml")
     }
+
+    /// Its entry in `[[members]]`.
+    fn as_member(&self) -> Value {
+        let name = ("name".to_owned(), Value::String(self.name.clone()));
+        let base_port = ("base_port".to_owned(), Value::Integer(self.base_port.into()));
+        Value::Table(Table::from_iter([name, base_port]))
+    }
 }
 
 impl Plan {
@@ -90,6 +97,7 @@ impl Plan {
     }
 
     fn make_in(args: &DevArgs, dir: &Path, temporary: bool) -> anyhow::Result<Self> {
+        check_formats(dir)?;
         let lock = lock(dir)?;
         fs::write(dir.join(LOCK), args.base_port.to_string())?;
         let mut plan = Self {
@@ -166,7 +174,12 @@ impl Plan {
     /// The storage of a bucket can't change, so a directory keeps what its cluster was founded with.
     fn keep_storage(&mut self) {
         let Some(held) = self.held_configs().next() else { return };
-        let is_in_memory = held.get("storage").and_then(Value::as_str) == Some("memory");
+        let says_memory = |storage: Option<&Value>| storage.and_then(Value::as_str) == Some("memory");
+        // Torc 0.1.0 said it bucket by bucket.
+        let mut buckets = held.get("buckets").and_then(Value::as_array).into_iter().flatten();
+        let is_default = |bucket: &&Value| bucket.get("name").and_then(Value::as_str) == Some("default");
+        let is_in_memory =
+            says_memory(held.get("storage")) || says_memory(buckets.find(is_default).and_then(|it| it.get("storage")));
         let dir = self.dir.display();
         match (is_in_memory, self.is_in_memory) {
             (true, false) => eprintln!(
@@ -218,23 +231,29 @@ impl Plan {
         Ok(())
     }
 
-    /// The secret that a file of the cluster has, or a new one.
-    fn secret(&self) -> anyhow::Result<Value> {
+    /// The secret that a file of the cluster has, or a new one. A cluster of Torc 0.1.0 gets none: it would refuse the
+    /// contexts that its clients hold.
+    fn secret(&self) -> anyhow::Result<Option<Value>> {
         if let Some(held) = self.held_configs().find_map(|mut table| table.remove("secret")) {
-            return Ok(held);
+            return Ok(Some(held));
+        }
+        if self.held_configs().any(|table| table.contains_key("members")) {
+            return Ok(None);
         }
         let mut bytes = [0_u8; 16];
         getrandom::fill(&mut bytes).context("the system gives no random bytes for a secret")?;
-        Ok(Value::String(format!("{:032x}", u128::from_le_bytes(bytes))))
+        Ok(Some(Value::String(format!("{:032x}", u128::from_le_bytes(bytes)))))
     }
 
     fn write_configs(&self) -> anyhow::Result<()> {
         let secret = self.secret()?;
-        self.nodes.iter().try_for_each(|node| self.write_config(node, &secret))
+        self.nodes
+            .iter()
+            .try_for_each(|node| self.write_config(node, secret.as_ref()))
     }
 
     /// Writes a node's file; what somebody changed by hand in an existing one stays, addresses aside.
-    fn write_config(&self, node: &NodePlan, secret: &Value) -> anyhow::Result<()> {
+    fn write_config(&self, node: &NodePlan, secret: Option<&Value>) -> anyhow::Result<()> {
         fs::create_dir_all(&node.dir)?;
         let path = node.config();
         let mut table: Table = match fs::read_to_string(&path) {
@@ -248,9 +267,18 @@ impl Plan {
         table.insert("dir".into(), text(&node.dir.display().to_string()));
         table.insert("base_port".into(), Value::Integer(node.base_port.into()));
         table.insert("allow_faults".into(), Value::Boolean(self.allows_faults));
-        table.entry("secret").or_insert_with(|| secret.clone());
-        let join = self.nodes.iter().map(|member| text(&member.address(PEER_PORT)));
-        table.insert("join".into(), Value::Array(join.collect()));
+        if let Some(secret) = secret {
+            table.entry("secret").or_insert_with(|| secret.clone());
+        }
+        // A file of Torc 0.1.0 keeps its form, so that 0.1.0 can still read it after `torc-migrate --back`.
+        if table.contains_key("members") {
+            table.remove("join");
+            let members = self.nodes.iter().map(NodePlan::as_member);
+            table.insert("members".into(), Value::Array(members.collect()));
+        } else {
+            let join = self.nodes.iter().map(|member| text(&member.address(PEER_PORT)));
+            table.insert("join".into(), Value::Array(join.collect()));
+        }
         scale::configure(&mut table, self.scale, self.base_port)?;
         // By rename: the node may be reading the file right now.
         let unfinished = path.with_extension("toml.new");
@@ -288,6 +316,23 @@ impl Plan {
 
 fn name(number: u16) -> String {
     format!("n{number}")
+}
+
+/// Refuses a cluster of Torc 0.1.0, before anything is written.
+fn check_formats(dir: &Path) -> anyhow::Result<()> {
+    let nodes = (1..=NODES_MAX).map(|number| dir.join(name(number)));
+    // With --dir, because the file names the place where the directory was when it ran last.
+    let commands: Vec<String> = nodes
+        .filter(|node| needs_migration(node))
+        .map(|node| migration_command(Some(&node.join("torc.toml")), Some(&node)))
+        .collect();
+    ensure!(
+        commands.is_empty(),
+        "{} holds a cluster of Torc 0.1.0, and was left as it is; stop it and convert it (docs/upgrades.md):\n  {}",
+        dir.display(),
+        commands.join("\n  ")
+    );
+    Ok(())
 }
 
 /// The numbers of the nodes that a directory holds. A node whose own directory was deleted is still one of them.

@@ -47,9 +47,10 @@ fn a_directory_can_be_checked_before_it_is_there() {
 fn data_of_another_version_are_refused_with_advice_and_can_be_set_aside() {
     let dir = Dir::new();
     std::fs::create_dir(dir.join("engine")).expect("writable");
-    for (format, advice) in [(99, "install a newer one"), (1, "--rebuild"), (6, "torc export")] {
+    for (format, advice) in [(99, "install a newer one"), (1, "torc-migrate"), (6, "never released")] {
         std::fs::write(dir.join("identity"), format!("torc-store\nformat {format}\nmore\n")).expect("writable");
         assert_eq!(dir.refuses(advice).is_damage(), format < 99);
+        assert!(!dir.join("lock").exists(), "nothing is written");
     }
     let aside = torc_store::set_aside(&dir.options.dir).expect("movable");
     assert!(aside.join("engine").exists() && aside.join("identity").exists());
