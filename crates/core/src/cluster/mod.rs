@@ -3,6 +3,7 @@
 //! the same state, and a command that is said again does nothing twice. The proposer has seen to it that a step may be taken;
 //! what is judged here is whether it is the next one.
 
+mod bucket_history;
 mod buckets;
 mod charters;
 mod codec;
@@ -32,6 +33,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::bucket::{Bucket, Databases};
+pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::charters::Charter;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};

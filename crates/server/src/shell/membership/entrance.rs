@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use torc_core::cluster::{Cluster, Page};
+use torc_core::cluster::{Cluster, Page, known};
 use torc_core::handshake::{Entrance, FEATURES, Hello, Next, Reply};
 use torc_core::id::{NodeId, Token};
 use torc_core::seal::Seals;
@@ -21,6 +21,7 @@ use super::lobby::Lobby;
 use super::{Departure, remembered};
 use crate::config::{Config, peer_address};
 use crate::shell::completions::Completions;
+use crate::shell::steering::begin_bucket_history;
 use crate::shell::stop::Stop;
 use crate::shell::{Ports, seed};
 
@@ -71,6 +72,9 @@ pub async fn enter(
         return found.map(|_| None);
     };
     opened.boot.change_log(&change);
+    if let Some((_, cluster)) = known(&opened.boot) {
+        begin_bucket_history(&config.dir, &cluster).with_context(|| format!("cannot write to {dir}"))?;
+    }
     let (store, token) = (&mut opened.store, Token(1));
     let reply = match store.submit(token, StoreOp::ChangeLog(Box::new(change))) {
         Some(reply) => reply,

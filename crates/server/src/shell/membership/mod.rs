@@ -28,7 +28,7 @@ use crate::config::peer_address;
 pub use call::STRANGERS_MAX;
 pub use departure::Departure;
 pub use entrance::{enter, resume};
-pub use remembered::knows_others;
+pub use remembered::{knows_others, replace_file};
 
 /// How often a node proposes its new address or release until the cluster shows it.
 const DESCRIBE_EVERY: Duration = Duration::from_millis(300);

@@ -1,11 +1,12 @@
 //! Asks the cluster group for a decision, waits for it, and logs what the group decides.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use torc_core::cluster::{Answer, Command, Refusal};
-use torc_core::id::NodeId;
+use torc_core::id::{BucketId, NodeId};
 use torc_core::node::Node;
 use torc_core::outcome::Certainty;
 use torc_core::ring::Ring;
@@ -30,6 +31,8 @@ type Verdict = Result<Answer, Refusal>;
 #[derive(Debug, Default)]
 pub struct Decisions {
     awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
+    /// Buckets that were created since the last look, which follows each change of the ring. They may be gone again by then.
+    created: Vec<(BucketId, Arc<str>)>,
 }
 
 impl Decisions {
@@ -40,8 +43,15 @@ impl Decisions {
         receiver
     }
 
+    pub(super) fn take_created(&mut self) -> Vec<(BucketId, Arc<str>)> {
+        std::mem::take(&mut self.created)
+    }
+
     /// The group has judged a command. The first verdict counts: later ones are on its repetitions.
     pub fn on_decided(&mut self, command: &Command, verdict: Verdict) {
+        if let (Command::Create { bucket, .. }, Ok(Answer::Bucket(id))) = (command, verdict) {
+            self.created.push((id, Arc::clone(&bucket.name)));
+        }
         for (_, sender) in self.awaited.extract_if(.., |(awaited, _)| awaited == command) {
             // The client may have hung up.
             let _ = sender.send(verdict);

@@ -1,6 +1,7 @@
 //! What steers the cluster from this node: operators' orders, the steward at the leader, and what both need to know.
 
 mod decisions;
+mod listed_buckets;
 mod orders;
 mod rescue;
 mod usage;
@@ -12,6 +13,7 @@ use torc_core::cluster::{Chore, Steward};
 
 use super::Shell;
 pub use decisions::{Decisions, log};
+pub use listed_buckets::begin_bucket_history;
 pub use orders::carry_out;
 
 /// How often the steward looks at the cluster.
@@ -35,6 +37,7 @@ async fn take_census(shell: &Shell) {
 /// Starts the tasks that run as long as the node.
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
+    tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell)));
     tokio::task::spawn_local(drive_steward(Rc::clone(shell)));
     tokio::task::spawn_local(super::scaling::drive(Rc::clone(shell)));
 }
