@@ -1,7 +1,7 @@
 //! The command line of `torc bench`, and what is wrong with it.
 
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 
@@ -109,6 +109,14 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 
+    /// A name for this run, in the table, the JSON and the picture
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub label: String,
+
+    /// Draw latency by percentile, and throughput over time, into this file
+    #[arg(long, value_name = "FILE", value_parser = home::parser())]
+    pub svg: Option<PathBuf>,
+
     /// Print JSON
     #[arg(long)]
     pub json: bool,
@@ -180,6 +188,11 @@ impl BenchArgs {
         refuse(
             !self.resp.is_empty() && self.r.is_some() != self.w.is_some(),
             "over RESP, --r and --w go together (TORC.QUORUM takes both)".to_owned(),
+        );
+        let svg_dir = self.svg.as_deref().and_then(Path::parent);
+        refuse(
+            svg_dir.is_some_and(|dir| dir != Path::new("") && !dir.is_dir()),
+            "--svg must name a file in a directory that exists".to_owned(),
         );
         problems
     }

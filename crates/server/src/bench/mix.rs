@@ -23,6 +23,21 @@ pub enum Kind {
     Rmw,
 }
 
+impl Kind {
+    /// All kinds, in the order of their histograms.
+    pub const ALL: [Kind; 4] = [Kind::Get, Kind::Set, Kind::Insert, Kind::Rmw];
+
+    /// The name in the picture.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Get => "get",
+            Kind::Set => "set",
+            Kind::Insert => "insert",
+            Kind::Rmw => "rmw",
+        }
+    }
+}
+
 /// A mix of operations, as named on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]

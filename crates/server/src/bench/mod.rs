@@ -10,6 +10,7 @@ mod http;
 mod keys;
 mod mix;
 mod phase;
+mod plot;
 mod process;
 mod progress;
 mod protocol;
@@ -106,6 +107,15 @@ pub fn run(mut args: BenchArgs, common: &Common) -> anyhow::Result<ExitCode> {
         println!("{}", serde_json::to_string_pretty(&report)?);
     } else {
         print!("{}", report.table());
+    }
+    if let Some(path) = &args.svg {
+        let title = if args.label.is_empty() {
+            "torc bench"
+        } else {
+            &args.label
+        };
+        let picture = plot::draw(title, &report.setup.line(), &recorder);
+        std::fs::write(path, picture).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(if recorder.completed > 0 {
         ExitCode::SUCCESS

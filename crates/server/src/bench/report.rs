@@ -119,6 +119,7 @@ pub struct ServerReport {
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
 pub struct Setup {
+    pub label: String,
     pub protocol: &'static str,
     pub targets: Vec<String>,
     pub bucket: Option<String>,
@@ -145,6 +146,7 @@ impl Setup {
     /// The setup that arguments describe.
     pub fn of(args: &BenchArgs) -> Setup {
         Setup {
+            label: args.label.clone(),
             protocol: if args.resp.is_empty() { "http" } else { "resp" },
             targets: args.resp.iter().chain(&args.http).cloned().collect(),
             bucket: args.bucket.clone(),
@@ -168,7 +170,7 @@ impl Setup {
         }
     }
 
-    /// One line for the table.
+    /// One line for the table and the picture.
     pub fn line(&self) -> String {
         let mix = serde_json::to_value(self.mix)
             .ok()
@@ -300,6 +302,9 @@ impl Report {
     /// The report as a person reads it.
     pub fn table(&self) -> String {
         let mut text = String::new();
+        if !self.setup.label.is_empty() {
+            let _ = writeln!(text, "{}", self.setup.label.replace(char::is_control, " "));
+        }
         let _ = writeln!(text, "{}", self.setup.line());
         if let Some(disk) = &self.disk {
             let _ = writeln!(
