@@ -22,6 +22,8 @@ const DECREASE: f64 = 0.7;
 const DECREASE_GAP_MS: u64 = 100;
 /// The least latency is that of one or two of these.
 const FLOOR_WINDOW_MS: u64 = 30_000;
+/// The share of itself by which the estimate of a percentile moves at most with one answer.
+const P95_STEP: f64 = 0.1;
 
 /// What is known of a peer.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -32,6 +34,8 @@ pub struct CircuitView {
     pub in_flight: usize,
     /// Most reads in flight.
     pub limit: usize,
+    /// An estimate of the 95th percentile of its reads, in microseconds; 0 before its first answer.
+    pub p95_us: u64,
     /// How often it ceased to answer reads.
     pub opened: u64,
     /// Reads that avoided the peer.
@@ -50,6 +54,7 @@ struct Circuit {
     floor_us: u64,
     floor_before_us: u64,
     floor_ends_at: Time,
+    p95_us: Option<f64>,
     is_open: bool,
     opened: u64,
     avoided: u64,
@@ -67,6 +72,7 @@ impl Circuit {
             floor_us: u64::MAX,
             floor_before_us: u64::MAX,
             floor_ends_at: now.plus_ms(FLOOR_WINDOW_MS),
+            p95_us: None,
             is_open: false,
             opened: 0,
             avoided: 0,
@@ -128,6 +134,13 @@ impl Circuit {
     fn on_answer(&mut self, took_us: u64, now: Time) {
         self.answered_at = now;
         self.note_latency(took_us, now);
+        // It rests where one answer in twenty is slower, and pushes it up as far as the nineteen others push it down.
+        let took = took_us.max(1) as f64;
+        self.p95_us = Some(match self.p95_us {
+            None => took,
+            Some(p95) if took > p95 => p95 * (1.0 + 0.95 * P95_STEP),
+            Some(p95) => p95 * (1.0 - 0.05 * P95_STEP),
+        });
         // What comes late does not say that the next one comes sooner.
         self.is_open &= took_us > self.stall_us();
         if took_us > self.slow_us(SLOW_US_MIN) {
@@ -258,6 +271,7 @@ impl Circuits {
                 is_open: circuit.is_open,
                 in_flight: circuit.in_flight.len(),
                 limit: circuit.limit as usize,
+                p95_us: circuit.p95_us.unwrap_or(0.0) as u64,
                 opened: circuit.opened,
                 avoided: circuit.avoided,
                 says_slow: circuit.says_slow,
@@ -289,6 +303,16 @@ mod tests {
             circuits.on_answer(PEER, OpId(read), 1, now);
         }
         now
+    }
+
+    #[test]
+    fn the_estimate_of_the_95th_percentile_follows_the_answers() {
+        let mut circuit = Circuit::new(Time(0));
+        for answer in 0..5_000 {
+            circuit.on_answer(1_000 * (1 + answer * 37 % 100), Time(0));
+        }
+        let p95_us = circuit.p95_us.expect("it has answered");
+        assert!((85_000.0..110_000.0).contains(&p95_us), "{p95_us}");
     }
 
     #[test]

@@ -13,6 +13,12 @@ pub struct Stats {
     pub commits: u64,
     /// Homes that a read found behind and sent what they lacked.
     pub read_repairs: u64,
+    /// Reads that asked other nodes.
+    pub remote_reads: u64,
+    /// Reads that left out a slow home.
+    pub reads_held_back: u64,
+    /// Slow homes that were asked after all.
+    pub slow_homes_called: u64,
     /// Strict reads that wrote back before they answered.
     pub write_backs: u64,
     /// Puts and updates signed anew above a stamp that they had not seen.

@@ -271,6 +271,7 @@ impl ReadRound {
         };
         if is_needed {
             let homes = std::mem::take(&mut held_back.homes);
+            site.stats.slow_homes_called += homes.len() as u64;
             site.ask_reads(&homes, self.attempt, &self.want);
         }
     }
@@ -579,6 +580,7 @@ fn hold_back(ask: &mut SmallVec<[NodeId; 3]>, tally: &Tally, meta: Meta, site: &
     if ask.iter().all(|&node| node == site.id) {
         return None;
     }
+    site.stats.remote_reads += 1;
     let now = site.now.time;
     let mut homes: SmallVec<[NodeId; 3]> = SmallVec::new();
     for &node in ask.iter() {
@@ -591,6 +593,7 @@ fn hold_back(ask: &mut SmallVec<[NodeId; 3]>, tally: &Tally, meta: Meta, site: &
     if homes.is_empty() || without.verdict() == Verdict::Unreachable {
         return None;
     }
+    site.stats.reads_held_back += 1;
     ask.retain(|node| !homes.contains(node));
     let until = now.plus_ms(HOLD_BACK_MS_MAX);
     site.looks.insert(until, meta.id);

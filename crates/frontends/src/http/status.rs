@@ -218,6 +218,8 @@ pub struct PeerQueue {
     pub circuit: &'static str,
     /// Reads that may be in flight to it.
     pub reads_max: u64,
+    /// A running estimate: it answers nineteen of twenty reads sooner. 0 before its first answer.
+    pub read_p95_us: u64,
     /// It says of itself that its syncs are slow.
     pub says_slow: bool,
     /// It answers this node, which therefore asks it.

@@ -30,7 +30,7 @@ pub struct DevArgs {
     pub nodes: Option<u16>,
 
     /// Where the nodes keep their data; kept at the end and found again [default: a temporary directory, removed at the end]
-    #[arg(long)]
+    #[arg(long, value_parser = crate::config::home::parser())]
     pub dir: Option<PathBuf>,
 
     /// Node i gets the base port P + 10·i

@@ -211,6 +211,7 @@ fn status(shell: &Shell) -> StatusView {
             Some(_) | None => "closed",
         },
         reads_max: circuits.get(&peer).map_or(0, |circuit| circuit.limit as u64),
+        read_p95_us: circuits.get(&peer).map_or(0, |circuit| circuit.p95_us),
         says_slow: circuits.get(&peer).is_some_and(|circuit| circuit.says_slow),
         reachable: node.is_reachable(peer),
         says_ready: node

@@ -175,6 +175,11 @@ impl Talk {
                 return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
             }
             if is_unsent {
+                let limit = self.shard.common.config.limits.output_bytes_max;
+                if limit.0 > 0 && self.connection.output().len() as u64 > limit.0 {
+                    tracing::warn!(address = %self.client.address(), %limit, "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
+                    return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+                }
                 return Poll::Pending;
             }
             if self.connection.has_more_messages() {

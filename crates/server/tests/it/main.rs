@@ -5,6 +5,7 @@ mod harness;
 mod anti_entropy;
 mod changes;
 mod commands;
+mod configurations;
 mod consistent;
 mod crashes;
 mod curl;

@@ -342,7 +342,7 @@ fn status() -> Value {
         ],
         &[],
     );
-    let mut peer = wholes(&["bytes", "reads_max"]);
+    let mut peer = wholes(&["bytes", "read_p95_us", "reads_max"]);
     peer.extend([
         ("node", text()),
         ("up", truth()),

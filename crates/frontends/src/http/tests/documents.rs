@@ -129,6 +129,7 @@ fn the_shells_documents_are_as_documented() {
         bytes: 0,
         circuit: "closed",
         reads_max: 256,
+        read_p95_us: 900,
         says_slow: false,
         reachable: true,
         says_ready: true,

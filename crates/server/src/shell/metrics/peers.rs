@@ -81,6 +81,27 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
         "Reads that may be in flight to the peer",
         of(|view| view.limit as f64),
     );
+    exposition.gauges(
+        "torc_circuit_read_p95_seconds",
+        "A running estimate: the peer answers nineteen of twenty reads sooner; 0 before its first answer",
+        of(|view| view.p95_us as f64 / 1e6),
+    );
+    let stats = node.stats();
+    for (name, help, value) in [
+        ("torc_hedged_reads", "Reads that asked other nodes", stats.remote_reads),
+        (
+            "torc_hedged_reads_held_back",
+            "Reads that left out a slow home",
+            stats.reads_held_back,
+        ),
+        (
+            "torc_hedged_called",
+            "Slow homes that were asked after all, because the others failed or took long",
+            stats.slow_homes_called,
+        ),
+    ] {
+        exposition.counter(name, help, value);
+    }
     let counts = |value: fn(&CircuitView) -> u64| {
         let labelled = |(peer, view)| (vec![("peer", name(&shell.common.ring(), peer))], value(&view));
         node.circuits().map(labelled).collect::<Vec<_>>()

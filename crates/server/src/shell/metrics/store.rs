@@ -41,6 +41,16 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             stats.flushes,
         ),
         ("torc_store_merges", "Merges of tables", stats.merges),
+        (
+            "torc_store_memtables_rotated",
+            "Another name of torc_store_flushes_total",
+            stats.flushes,
+        ),
+        (
+            "torc_store_compactions",
+            "Another name of torc_store_merges_total",
+            stats.merges,
+        ),
     ] {
         exposition.counter(name, help, value);
     }
@@ -56,6 +66,16 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             stats.disk_bytes as f64,
         ),
         ("torc_store_log_bytes", "The log among them", stats.log_bytes as f64),
+        (
+            "torc_store_journal_bytes",
+            "Another name of torc_store_log_bytes",
+            stats.log_bytes as f64,
+        ),
+        (
+            "torc_store_memtable_bytes",
+            "Another name of torc_store_names_bytes",
+            stats.names_bytes as f64,
+        ),
         (
             "torc_store_free_bytes",
             "Free space of the file system",
