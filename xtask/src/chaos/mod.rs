@@ -16,6 +16,7 @@ mod sample;
 mod stages;
 mod strong;
 mod trouble;
+pub mod upgrade;
 mod wave;
 mod writer;
 
@@ -81,6 +82,9 @@ pub struct Options {
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long)]
     torc: Option<PathBuf>,
+    /// No troubles but restarts: replace --torc by this one, node by node.
+    #[arg(long, value_name = "TORC", requires = "torc", conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave", "stages"])]
+    upgrade_to: Option<PathBuf>,
     /// Where chaos.json, chaos.svg and the history strong.jsonl go.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
@@ -161,7 +165,9 @@ fn make_trouble(
         })
     };
     let ended = under_load(writers, beside, || {
-        if options.stages {
+        if let Some(program) = &options.upgrade_to {
+            upgrade::run(program, cluster, &strong, tally, &mut marks)
+        } else if options.stages {
             stages::run(options, cluster, &mut marks)
         } else {
             rounds::run(options, cluster, &strong, tally, &mut marks)

@@ -37,10 +37,11 @@ pub struct Node {
     pub is_damaged: AtomicBool,
     /// The end of its configuration.
     pub settings: Mutex<String>,
+    /// What it runs from its next start on.
+    pub program: Mutex<PathBuf>,
     base_port: u16,
     partitions: u32,
     config: PathBuf,
-    program: PathBuf,
     standing: Mutex<Standing>,
     process: Mutex<Option<Child>>,
 }
@@ -57,7 +58,7 @@ impl Node {
             settings: Mutex::default(),
             base_port,
             partitions,
-            program: program.to_owned(),
+            program: Mutex::new(program.to_owned()),
             standing: Mutex::new(Standing::Spare),
             process: Mutex::new(None),
         }
@@ -104,7 +105,7 @@ impl Node {
     }
 
     pub fn start_with_clock(&self, clock_offset_ms: i64) -> anyhow::Result<()> {
-        let mut command = server::serve(&self.program, &self.config)?;
+        let mut command = server::serve(&self.program.lock().expect("no holder panics"), &self.config)?;
         command
             // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
             .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))

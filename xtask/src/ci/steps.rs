@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 
 use super::programs::{Kind, Program};
-use super::{Round, clients, testing};
+use super::{Round, clients, previous, testing};
 use crate::children::cargo;
 use crate::simulator::Job;
 use crate::{children, packages, simulator, tidy};
@@ -63,6 +63,7 @@ pub const PLAN: &[Round] = &[
             step("redis-suite", &[], redis_suite),
             step("failing-calls", &[], failing_calls),
             step("judge", &[], judge),
+            step("upgrade", &[], upgrade),
             step("search", &[], search),
             step("mutants", &[], mutants),
         ]],
@@ -238,6 +239,13 @@ fn failing_calls(root: &Path) -> anyhow::Result<String> {
 fn judge(root: &Path) -> anyhow::Result<String> {
     let words = "test --locked --manifest-path xtask/judge/Cargo.toml --target-dir target/judge";
     children::run(cargo(root).args(words.split(' ')), STEP_TIME_MAX).map(|()| String::new())
+}
+
+/// A rolling upgrade from the previous release, under the clients of `cargo xtask chaos`.
+fn upgrade(root: &Path) -> anyhow::Result<String> {
+    let (from, to) = (previous::build(root)?, crate::server::build_quickly(root)?);
+    crate::chaos::upgrade::check(root, &from, &to)?;
+    Ok(format!(": from {:.7}", previous::COMMIT))
 }
 
 fn mutants(root: &Path) -> anyhow::Result<String> {
