@@ -1,0 +1,129 @@
+//! Clusters that earlier releases have filled and stopped, and their exports.
+
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::questions::{Client, Expected};
+use super::{read, root};
+use crate::harness::{Cluster, Dev, Http, Resp, Settings, Turn, done, eventually, torc};
+
+/// The releases that have one.
+const FIXTURES: [&str; 1] = ["0.2.0"];
+/// The nodes of a fixture remember one another's addresses, which lie in this block of ports.
+const BASE_PORT: u16 = 25_800;
+
+fn unpack(release: &str) -> (TempDir, Expected) {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let archive = root().join("releases").join(release).join("cluster.tar.gz");
+    let mut tar = Command::new("tar");
+    done(
+        &tar.arg("-xzf")
+            .arg(archive)
+            .current_dir(&dir)
+            .output()
+            .expect("tar is installed"),
+    );
+    let expected: Expected = serde_json::from_str(&read(&dir.path().join("expected.json"))).expect("questions");
+    assert!(!expected.asks.is_empty());
+    (dir, expected)
+}
+
+/// Claims the fixtures' block as a [`Turn`] claims one: by its last port.
+fn claim_ports() -> TcpListener {
+    let mut claim = None;
+    eventually("the ports of the fixtures are free", Duration::from_secs(300), || {
+        claim = TcpListener::bind(("127.0.0.1", BASE_PORT + 99)).ok();
+        claim.is_some() && (BASE_PORT..BASE_PORT + 99).all(|port| TcpStream::connect(("127.0.0.1", port)).is_err())
+    });
+    claim.expect("it is bound")
+}
+
+fn client_of(dev: &Dev, node: usize) -> Client {
+    Client {
+        http: dev.http(node),
+        resp: Resp::connect(dev.text(node, "redis")).expect("the node takes Redis clients"),
+    }
+}
+
+fn format_of(dir: &Path) -> String {
+    let identity = read(&dir.join("identity"));
+    let line = identity.lines().find(|line| line.starts_with("format "));
+    line.expect("a directory names its format").to_owned()
+}
+
+fn assert_nothing_was_mended(http: &mut Http) {
+    let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer");
+    for what in ["damaged", "rebuilt", "lost"] {
+        assert_eq!(metrics.metric(&format!("torc_{what}_records_total")), 0.0, "{what}");
+    }
+}
+
+#[test]
+fn a_cluster_of_each_format_opens_whole_and_goes_on() {
+    let _ports = claim_ports();
+    let _turn = Turn::take();
+    for release in FIXTURES {
+        let (dir, expected) = unpack(release);
+        let dir = dir.path().join("cluster");
+        let dev = Dev::start(&dir, BASE_PORT, &[]);
+        expected.check_copies(&mut client_of(&dev, 0));
+        for node in 0..dev.nodes.len() {
+            let mut client = client_of(&dev, node);
+            expected.asks.iter().for_each(|question| question.ask(&mut client));
+            expected.check_buckets(&mut client, &[]);
+            assert_eq!(client.get("/v1/cluster").json()["databases"], expected.databases);
+            assert_nothing_was_mended(&mut client.http);
+        }
+        let mut client = client_of(&dev, 1);
+        expected.asks.iter().for_each(|question| question.write_on(&mut client));
+        for bucket in ["redis", "strong"] {
+            assert_eq!(
+                client.redis(bucket, &[json!("APPEND"), json!("table:s"), json!("!")]),
+                6
+            );
+        }
+        assert_eq!(dev.end(Signal::INT), Some(0));
+        let dev = Dev::start(&dir, BASE_PORT, &[]);
+        for bucket in ["redis", "strong"] {
+            assert_eq!(
+                client_of(&dev, 2).redis(bucket, &[json!("GET"), json!("table:s")]),
+                "hello!"
+            );
+        }
+        assert_eq!(dev.end(Signal::INT), Some(0));
+    }
+}
+
+#[test]
+fn the_export_of_each_imports_and_the_format_of_today_is_among_them() {
+    for release in FIXTURES {
+        let (dir, expected) = unpack(release);
+        let cluster = Cluster::start(&Settings {
+            nodes: 1,
+            ..Settings::default()
+        });
+        if Some(&release) == FIXTURES.last() {
+            assert_eq!(
+                format_of(&cluster[0].dir),
+                format_of(&dir.path().join("cluster/n1")),
+                "the store writes a format that has no fixture: see releases/README.md"
+            );
+        }
+        let export = dir.path().join("export");
+        done(&torc(&cluster, &["import", "--all", export.to_str().expect("UTF-8")]));
+        let mut client = Client {
+            http: cluster[0].http(),
+            resp: cluster[0].resp(),
+        };
+        let kept = expected.asks.iter().filter(|question| question.in_export);
+        kept.for_each(|question| question.ask(&mut client));
+        // One node has one copy.
+        expected.check_buckets(&mut client, &["n"]);
+    }
+}

@@ -1,0 +1,16 @@
+//! The two promises, held against the files in `releases/`: what a release offered is still offered, and what it stored opens whole.
+
+mod fixtures;
+mod lists;
+mod questions;
+mod surface;
+
+use std::path::{Path, PathBuf};
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
