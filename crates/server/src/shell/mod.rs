@@ -304,6 +304,9 @@ fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
 
 /// On fewer nodes than copies, the copies are what there is: said, because it surprises.
 fn warn_about_copies(ring: &Ring) {
+    if ring.members().len() == 1 {
+        return tracing::info!("this node is alone, so each record has one copy until others join");
+    }
     for bucket in ring.catalog().iter() {
         let copies = ring.copies(bucket.id);
         if copies < bucket.n {

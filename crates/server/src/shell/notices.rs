@@ -32,8 +32,12 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         Notice::Regressed => {
             tracing::warn!("a peer remembers more of this node than its disk does: it rebuilds from the other nodes");
         }
-        Notice::Rebuilding { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is being rebuilt"),
-        Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete again"),
+        // Every new node begins so. Where something was lost, another line says that.
+        Notice::Rebuilding { bucket } => tracing::info!(
+            bucket = name_of(*bucket),
+            "this node asks the other homes for their records"
+        ),
+        Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete"),
         Notice::DamagedRecord { key } => {
             tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another home mends it");
         }
@@ -99,7 +103,8 @@ fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &R
     let peer = name(ring, node);
     let reason = match reason {
         Reason::Unheard => "it was not heard of yet".to_owned(),
-        Reason::Heard => "it is heard for the first time since this node started".to_owned(),
+        // Nobody had suspected it.
+        Reason::Heard => return tracing::info!(peer, "a peer is alive"),
         Reason::HeardAgain => "it is heard again".to_owned(),
         Reason::Returned => "it has started anew, or says that it is not dead".to_owned(),
         Reason::Silent {

@@ -146,13 +146,16 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::Found { bucket, after, voters } => {
             let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
             let voters = Vec::from_iter(voters.iter().map(|seat| name(&seat.node)));
-            tracing::info!(
-                entry,
-                bucket,
-                ?voters,
-                is_rescue = *after > 0,
-                "the group of a consistent bucket is founded"
-            );
+            let voters = voters.join(", ");
+            match after {
+                0 => tracing::info!(entry, bucket, voters, "the group of a consistent bucket is founded"),
+                _ => tracing::warn!(
+                    entry,
+                    bucket,
+                    voters,
+                    "the group of a consistent bucket is founded anew by a rescue"
+                ),
+            }
         }
         Command::Drop(id) => {
             let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
