@@ -118,6 +118,9 @@ fn first_with<'a>(cluster: &'a Cluster, release: &str) -> anyhow::Result<Option<
 
 /// The release that a node says it runs.
 fn version(node: &Node) -> anyhow::Result<String> {
-    let status = patiently(MIXED_TIME_MAX, || node.ask("/v1/status"))?;
-    Ok(status["version"].as_str().context("a status has a version")?.to_owned())
+    let document = patiently(MIXED_TIME_MAX, || node.ask("/openapi.json"))?;
+    let version = document["info"]["version"]
+        .as_str()
+        .context("a node names its version")?;
+    Ok(version.to_owned())
 }

@@ -47,7 +47,7 @@ fn claim_ports() -> TcpListener {
 fn client_of(dev: &Dev, node: usize) -> Client {
     Client {
         http: dev.http(node),
-        resp: Resp::connect(dev.text(node, "redis")).expect("the node takes Redis clients"),
+        resp: Resp::connect(dev.text(node, "resp")).expect("the node takes Redis clients"),
     }
 }
 
