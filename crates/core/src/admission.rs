@@ -245,8 +245,8 @@ impl<R> Admission<R> {
     }
 
     /// True if a command of another node may begin here; it must then be followed by [`Self::leave_forwarded`].
-    pub fn enter_forwarded(&mut self) -> bool {
-        let has_room = self.forwarded < self.limits.running_max.saturating_mul(FORWARDED_PER_RUNNING);
+    pub fn enter_forwarded(&mut self, has_memory: bool) -> bool {
+        let has_room = has_memory && self.forwarded < self.limits.running_max.saturating_mul(FORWARDED_PER_RUNNING);
         if has_room {
             self.forwarded += 1;
         } else {
@@ -398,11 +398,11 @@ mod tests {
         assert!(admission.enter() && admission.enter() && !admission.enter());
         let most = BOUND.running_max * FORWARDED_PER_RUNNING;
         for _ in 0..most {
-            assert!(admission.enter_forwarded());
+            assert!(admission.enter_forwarded(true));
         }
-        assert!(!admission.enter_forwarded(), "it is refused, and tried elsewhere");
+        assert!(!admission.enter_forwarded(true), "it is refused, and tried elsewhere");
         admission.leave_forwarded();
-        assert!(admission.enter_forwarded());
+        assert!(admission.enter_forwarded(true));
     }
 
     #[test]

@@ -37,6 +37,18 @@ pub enum Change {
 }
 
 impl Change {
+    /// About how many bytes it brings.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        let of_base = |base: &Option<Arc<Record>>| base.as_deref().map_or(0, Record::weight);
+        match self {
+            Self::Merge(record) | Self::TakePut(record) => record.weight(),
+            Self::Put(put) => put.payload.bytes() + of_base(&put.base),
+            Self::Registers(update) => update.registers.payload.bytes() + of_base(&update.base),
+            Self::Reap(_) | Self::Fold(..) => 0,
+        }
+    }
+
     /// True for a put that needs to know nothing of the record that it changes.
     #[must_use]
     pub fn reads_nothing(&self) -> bool {

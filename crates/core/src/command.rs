@@ -318,6 +318,19 @@ impl Update {
 }
 
 impl Command {
+    /// The bytes that a put or an update brings.
+    #[must_use]
+    pub fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Put(Put {
+                action: PutAction::Value(value, _),
+                ..
+            }) => value.data.len(),
+            Self::Update(update) => update.update.payload_bytes(),
+            _ => 0,
+        }
+    }
+
     /// The partition key that the command works on; `None` if it works on many.
     #[must_use]
     pub fn key(&self) -> Option<&Bytes> {

@@ -6,6 +6,7 @@
 
 pub mod admission;
 pub mod background;
+mod backlog;
 mod boot;
 pub mod bucket;
 pub mod causality;

@@ -6,6 +6,10 @@ pub const HINTS_BYTES_MAX: usize = 64 << 20;
 /// hours. From then on comparing the homes costs less than what is kept.
 pub const HINT_AGE_MS_MAX: u64 = 3 * 60 * 60 * 1_000;
 
+/// Bytes of other nodes' writes that wait for the store, if the driver says nothing else: what a fast disk takes in eight syncs.
+/// The bounds of other unfinished work follow from it.
+pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
+
 /// Longest partition key, in bytes: long enough for URLs, short enough for an index block.
 pub const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 /// Longest sort key, in bytes.

@@ -160,6 +160,16 @@ pub enum Mutant {
     NameTaken,
     /// The autoscaler lets nodes go as quickly as it calls them.
     NoRest,
+    /// A replica takes other homes' writes however much waits for its disk.
+    MergesUnbounded,
+    /// A node signs writes however much waits for its disk.
+    SignsUnbounded,
+    /// Commits are bounded by their number, not by the bytes of their records.
+    GrowthUncharged,
+    /// A stand-in takes hints however much waits for its disk.
+    HintsUnbounded,
+    /// A write gives up a home that was busy for a moment.
+    BusyHomeLost,
     /// A move is called off although all homes were removed.
     LastCopyCalledOff,
     /// A former stand-in drops a hint for removed homes before they have a successor.
@@ -278,7 +288,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 84] = [
+    pub const ALL: [Self; 89] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -357,6 +367,11 @@ impl Mutant {
         Self::BucketIdReused,
         Self::NameTaken,
         Self::NoRest,
+        Self::MergesUnbounded,
+        Self::SignsUnbounded,
+        Self::GrowthUncharged,
+        Self::HintsUnbounded,
+        Self::BusyHomeLost,
         Self::LastCopyCalledOff,
         Self::LastHintDropped,
         Self::HeirsGoTogether,

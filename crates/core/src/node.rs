@@ -3,6 +3,7 @@
 
 mod admitted;
 mod at_once;
+mod backpressure;
 mod copies;
 mod liveness;
 mod messages;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::admission::Admission;
+use crate::backlog::Charge;
 use crate::boot::Boots;
 use crate::cluster::group::Group;
 use crate::command::Command;
@@ -30,6 +32,7 @@ use crate::hints::Hints;
 use crate::id::{CommitId, NodeId, OpId, RequestId, Token};
 use crate::leftovers::Leftovers;
 use crate::limits::OPERATIONS_MAX;
+use crate::map::FastMap;
 use crate::message::{self, Message, Refusal, WriteReply};
 use crate::moves::Moves;
 use crate::node::admitted::WaitingRequest;
@@ -61,7 +64,13 @@ pub struct Node {
     site: Site,
     operations: Operations,
     admission: Admission<WaitingRequest>,
+    /// What the commands hold that other nodes have forwarded.
+    forwarded: FastMap<(NodeId, OpId), Charge>,
     replica: Replica,
+    /// The store says that its syncs are slow.
+    has_slow_syncs: bool,
+    /// Writes have waited long to be signed: the node calls itself slow until then.
+    behind_until: Time,
     boots: Boots,
     rebuild: Rebuild,
     gossip: Gossip,
@@ -125,6 +134,9 @@ impl Node {
             site,
             operations,
             admission: Admission::default(),
+            forwarded: FastMap::default(),
+            has_slow_syncs: false,
+            behind_until: Time(0),
             boots,
             rebuild: Rebuild::default(),
             gossip,
@@ -215,6 +227,7 @@ impl Node {
             .next()
             .min(self.site.looks.next())
             .min(self.admission.due())
+            .min(self.replica.due())
             .min(self.housekeeping_at)
             .min(self.gossip.next_deadline())
             .min(self.scrub.due())
@@ -340,6 +353,8 @@ impl Node {
                 if !self.hints.on_stored(token, is_done, &mut self.site) {
                     self.boots.on_stored(token, is_done, &mut self.site);
                 }
+                // Hints take from the same room.
+                self.replica.sign_waiting(&mut self.site);
             }
         }
     }
@@ -353,6 +368,7 @@ impl Node {
             }
         }
         self.turn_away_late();
+        self.replica.turn_away_late(&mut self.site);
         self.refuse_postponed();
         self.site.background.set_yielding(self.admission.is_pressed(now.time));
         while let Some(due) = self.site.looks.pop_due(now.time) {
@@ -380,6 +396,7 @@ impl Node {
         }
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
+        self.judge_disk();
         self.replica.tighten();
         self.site.traffic.look(self.site.stats.requests);
         self.boots.retain_kept(|place| {
@@ -427,15 +444,15 @@ impl Node {
                     let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
                     self.replica.merge(asker, records, space, &mut self.site);
                 }
-                Local::Change(attempt, changes, space) => {
-                    self.replica.change(attempt, changes, space, &mut self.site);
+                Local::Change(attempt, changes, space, deadline) => {
+                    self.replica.change(attempt, changes, space, deadline, &mut self.site);
                 }
                 Local::SignFor(home, attempt, key, put) => {
                     self.hints.sign(home, attempt, key, *put, &mut self.site);
                 }
                 Local::Begin(origin, command, deadline, place) => self.begin(origin, *command, deadline, place),
                 Local::HandOver(why, Origin::Forwarder(node, op), ..) => {
-                    self.admission.leave_forwarded();
+                    self.leave_forwarded(node, op);
                     self.site.refuse(node, Some(op), 0, why);
                 }
                 // Until this node acts on the ring it would refuse the command again.
@@ -476,7 +493,7 @@ impl Node {
                 self.reply(request, outcome);
             }
             Origin::Forwarder(node, op) => {
-                self.admission.leave_forwarded();
+                self.leave_forwarded(node, op);
                 self.site
                     .send(&[node], Message::ForwardReply(message::ForwardReply { op, outcome }));
             }

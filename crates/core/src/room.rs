@@ -17,6 +17,8 @@ pub type WaitingRead = (OpId, OpId);
 pub struct Room {
     /// Longer answers need room.
     pub short_bytes_max: usize,
+    /// Clients hold all that there is.
+    pub is_spent: bool,
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
     waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
@@ -28,6 +30,7 @@ impl Default for Room {
     fn default() -> Self {
         Self {
             short_bytes_max: SHORT_ANSWER_BYTES_MAX,
+            is_spent: false,
             bytes_max: usize::MAX,
             taken: Rc::default(),
             waiting: Rc::default(),
@@ -90,10 +93,11 @@ impl Room {
         }
     }
 
-    /// Where nobody has taken any there is enough, or a very long value could never be read.
+    /// Where nobody has taken any there is enough, or a very long value could never be read. But not if unread answers have left
+    /// none at all: read after read would add to them.
     fn has(&self, bytes: usize) -> bool {
         let taken = self.taken.get();
-        taken == 0 || taken.saturating_add(bytes) <= self.bytes_max
+        (taken == 0 && !self.is_spent) || taken.saturating_add(bytes) <= self.bytes_max
     }
 }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::background::{Background, Traffic};
+use crate::backlog::Backlog;
 use crate::bucket::{Bucket, Catalog, StorageClass};
 use crate::causality::{ContextLimits, Record};
 use crate::change::{Change, PutToSign};
@@ -58,8 +59,8 @@ pub enum Local {
     Read(Attempt, ReadWant),
     /// A local operation asks the local replica to merge records; nobody waits if there is no operation.
     Merge(Option<Attempt>, Vec<(RecordKey, Arc<Record>)>, Space),
-    /// A local operation asks the local replica to make and commit changes.
-    Change(Attempt, Vec<(RecordKey, Change)>, Space),
+    /// A local operation asks the local replica to make and commit changes, by its deadline.
+    Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
     /// Something happened to an operation.
     Event(OpId, Event),
     /// A local operation asks for a signature on what this node keeps for a home, as its stand-in.
@@ -112,7 +113,9 @@ pub struct Site {
     pub circuits: Circuits,
     /// For what homes answer.
     pub room: Room,
-    /// As the shell last said.
+    /// What unfinished work holds.
+    pub backlog: Backlog,
+    /// As the shell last said; slow also while writes wait long for their turn.
     pub health: StoreHealth,
     /// A commit failed: no write is taken until the node is restarted.
     pub out_of_service: bool,
@@ -183,6 +186,7 @@ impl Site {
             looks: Deadlines::default(),
             circuits,
             room: Room::default(),
+            backlog: Backlog::default(),
             health: StoreHealth::default(),
             out_of_service: false,
             incarnation: 0,
@@ -444,9 +448,9 @@ impl Site {
 
     /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are signed and as
     /// `Event::Wrote` when they are durable (or if the store took none of them).
-    pub fn ask_change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space) {
+    pub fn ask_change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space, deadline: Time) {
         let attempt = self.of_write(attempt, &changes);
-        self.local.push_back(Local::Change(attempt, changes, space));
+        self.local.push_back(Local::Change(attempt, changes, space, deadline));
     }
 
     fn of_write<T>(&self, attempt: Attempt, records: &[(RecordKey, T)]) -> Attempt {

@@ -9,6 +9,8 @@ pub struct Stats {
     pub busy: u64,
     /// Reads given up because there was no room for long answers.
     pub without_room: u64,
+    /// Writes of other homes and repairs that were refused, because too much waited for the store.
+    pub merges_refused: u64,
     /// Commits asked of the store.
     pub commits: u64,
     /// Homes that a read found behind and sent what they lacked.

@@ -1,5 +1,7 @@
 //! What a replica holds for one key, in either kind of bucket.
 
+use bytes::Bytes;
+
 use crate::causality::{LwwRecord, Payload, RequestMarks, SiblingsRecord};
 use crate::time::Hlc;
 
@@ -70,6 +72,23 @@ impl Record {
             }
             Self::Lww(record) => record.payload.bytes() + record.marks.weight() + 128,
         }
+    }
+
+    /// The same record in memory of its own. A value that is a slice of a connection's buffer keeps all of that buffer.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        let detach = |payload: &mut Payload| {
+            if let Payload::Value(value) = payload {
+                value.data = Bytes::copy_from_slice(&value.data);
+                value.content_type = Bytes::copy_from_slice(&value.content_type);
+            }
+        };
+        let mut copy = self.clone();
+        match &mut copy {
+            Self::Lww(record) => detach(&mut record.payload),
+            Self::Siblings(record) => record.siblings.iter_mut().for_each(|one| detach(&mut one.1.payload)),
+        }
+        copy
     }
 
     /// The client requests that it remembers.

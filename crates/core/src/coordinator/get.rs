@@ -64,7 +64,7 @@ impl Getting {
                 RoundState::Ready => self.reply(site),
             }
         }
-        if self.round.is_over() {
+        if self.round.is_over(site) {
             self.finish(site)
         } else {
             Progress::Continue

@@ -29,6 +29,9 @@ use crate::ring::placement_hash;
 use crate::site::Site;
 use crate::time::{Hlc, Wall};
 
+/// Why a write fails that has waited in vain for room to be signed. The disk needs more than a moment then.
+pub const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
+
 /// A put in flight.
 #[derive(Debug)]
 pub struct Putting {
@@ -103,6 +106,11 @@ impl Putting {
                 if from == site.id && attempt == self.attempt =>
             {
                 self.plan_anew(site)
+            }
+            (Stage::Signing, Event::Refused(from, attempt, Refusal::Busy))
+                if from == site.id && attempt == self.attempt =>
+            {
+                self.fail(DISK_IS_BEHIND, site)
             }
             (Stage::Waiting, Event::Look) => self.plan_anew(site),
             (Stage::Signing | Stage::Waiting, _) => Progress::Continue,
@@ -287,7 +295,12 @@ impl Putting {
         };
         match self.stands_in_for {
             Some(home) => site.ask_signature_for(home, attempt, key, Box::new(put)),
-            None => site.ask_change(attempt, vec![(key, Change::Put(Box::new(put)))], self.space()),
+            None => site.ask_change(
+                attempt,
+                vec![(key, Change::Put(Box::new(put)))],
+                self.space(),
+                self.meta.deadline,
+            ),
         }
         Progress::Continue
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::causality::Record;
 use crate::coordinator::long_answers::LongAnswers;
 use crate::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
@@ -72,6 +73,8 @@ pub struct ReadRound {
     write_back: Option<Box<WriteBack>>,
     /// What was not asked of slow homes yet.
     held_back: Option<Box<HeldBack>>,
+    /// What it holds after the reply.
+    charge: Option<Charge>,
 }
 
 /// Homes that a round has not asked, because the others are enough.
@@ -137,6 +140,7 @@ impl ReadRound {
             bytes_max: usize::MAX,
             write_back: None,
             held_back: None,
+            charge: None,
         };
         round.ask(homes.epoch, site);
         round
@@ -319,11 +323,18 @@ impl ReadRound {
         })
     }
 
-    /// True if nothing more is to be heard once the reply is given. What is long is not waited for, because it takes room: homes
-    /// that lack it are left to anti-entropy.
-    #[must_use]
-    pub fn is_over(&self) -> bool {
-        self.is_complete() || (self.long_answers.have_room() && self.is_ready())
+    /// True if nothing more is to be heard once the reply is given. What is long is not waited for, because it takes room. Nor is
+    /// anything while too many reads wait for slow homes. What those lack is left to anti-entropy.
+    pub fn is_over(&mut self, site: &Site) -> bool {
+        if self.is_complete() || (self.long_answers.have_room() && self.is_ready()) {
+            return true;
+        }
+        if self.charge.is_none() && !site.backlog.is_full(Account::Repairs) {
+            let records = self.answers.iter().flat_map(|(_, answer)| &answer.records);
+            let bytes: usize = records.map(|(key, record)| bytes_of(key, Some(record))).sum();
+            self.charge = Some(site.backlog.charge(Account::Repairs, JOB_BYTES + bytes));
+        }
+        self.charge.is_none()
     }
 
     /// True once every home that was asked has answered or failed.

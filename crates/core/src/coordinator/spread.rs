@@ -7,6 +7,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::causality::{Record, Stamp};
+use crate::coordinator::busy_homes::BusyHomes;
 use crate::coordinator::other_ring::OtherRing;
 use crate::coordinator::{Event, Meta};
 use crate::id::NodeId;
@@ -70,6 +71,7 @@ pub struct Spread {
     yields: bool,
     full: u8,
     other_ring: OtherRing,
+    busy: BusyHomes,
 }
 
 impl Spread {
@@ -142,6 +144,7 @@ impl Spread {
             yields: false,
             full: 0,
             other_ring: OtherRing::default(),
+            busy: BusyHomes::default(),
         };
         away.iter().for_each(|home| spread.tally.fail(home.node));
         spread.replace(&away, site);
@@ -156,10 +159,14 @@ impl Spread {
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, Refusal::StaleSession) => self.on_stale_session(from, site),
             Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
+            Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyHomeLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
-            Event::Look if self.is_outdated(site) => {}
             Event::Look => {
-                let due = self.other_ring.take_due(site);
+                let mut due = self.busy.take_due(site.now.time);
+                due.retain(|node| self.is_awaited(*node));
+                if !self.is_outdated(site) {
+                    due.extend(self.other_ring.take_due(site));
+                }
                 due.iter().for_each(|&node| self.send_again(node, site));
             }
             Event::Deadline => return SpreadState::Failed(self.deadline()),
@@ -248,9 +255,30 @@ impl Spread {
         }
     }
 
+    fn is_awaited(&self, node: NodeId) -> bool {
+        self.tally.waiting().any(|waiting| waiting == node)
+    }
+
+    /// A node has no room for the records now. The others may be enough, so it is compared with first in any case.
+    fn on_busy(&mut self, node: NodeId, site: &mut Site) {
+        if !self.is_awaited(node) {
+            return;
+        }
+        let is_stand_in = self.tally.is_stand_in(node);
+        if let Some((key, _)) = self.records.first().filter(|_| !is_stand_in && node != site.id) {
+            let (partition, bucket) = site.places.place_of(key);
+            site.dirty.push((partition, bucket, node));
+        }
+        if self.busy.stays_busy(node) && !self.stand_ins.is_empty() {
+            self.lose(node, site);
+        } else {
+            self.busy.note(node, self.meta, site);
+        }
+    }
+
     /// A home, or who stands in for it, takes nothing: the next node in line does.
     fn lose(&mut self, node: NodeId, site: &mut Site) {
-        if self.tally.waiting().all(|waiting| waiting != node) {
+        if !self.is_awaited(node) {
             return;
         }
         self.tally.fail(node);

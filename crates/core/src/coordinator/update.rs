@@ -14,7 +14,7 @@ use crate::cluster;
 use crate::command::{Command, UpdateKey};
 use crate::coordinator::earlier::Earlier;
 use crate::coordinator::locks::WaitingUpdate;
-use crate::coordinator::put::{cannot_sign, ring_changed};
+use crate::coordinator::put::{DISK_IS_BEHIND, cannot_sign, ring_changed};
 use crate::coordinator::read_round::{RoundState, Sources};
 use crate::coordinator::riders::{RiderFate, Riders};
 use crate::coordinator::spread::{Signer, Spread, SpreadState};
@@ -123,6 +123,11 @@ impl Updating {
                 if from == site.id && attempt == self.attempt =>
             {
                 self.plan_anew(site)
+            }
+            (Stage::Committing, Event::Refused(from, attempt, Refusal::Busy))
+                if from == site.id && attempt == self.attempt =>
+            {
+                self.fail(DISK_IS_BEHIND, Certainty::NotApplied, site)
             }
             (Stage::Committing, Event::Deadline) => self.fail(self.deadline(), Certainty::Unknown, site),
             (Stage::Committing, _) => Progress::Continue,
@@ -332,7 +337,7 @@ impl Updating {
             number: self.attempt,
             epoch: self.plan.homes.epoch,
         };
-        site.ask_change(attempt, changes, space);
+        site.ask_change(attempt, changes, space, self.meta.deadline);
         Progress::Continue
     }
 

@@ -85,7 +85,7 @@ impl View {
             }
         }
         self.replied = true;
-        if self.gathering.round.is_over() {
+        if self.gathering.round.is_over(site) {
             self.gathering.repair(site);
             return Progress::Done;
         }
@@ -169,7 +169,7 @@ impl Gathering {
     /// An answer that came after the reply; true once all have come.
     pub fn on_late(&mut self, event: Event, site: &mut Site) -> bool {
         let _ = self.round.on(event, site);
-        self.round.is_over()
+        self.round.is_over(site)
     }
 
     /// Mends the homes that were behind in the last round.

@@ -17,12 +17,14 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::background::Runs;
+use crate::backlog::{Account, Charge, JOB_BYTES};
 use crate::causality::{Dot, Record, Stamp};
 use crate::event::Event;
 use crate::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::limits::{HINT_AGE_MS_MAX, HINTS_BYTES_MAX};
-use crate::message::{Message, WriteRecords, WriteReply, WriteResult};
+use crate::message::{Message, Refusal, WriteRecords, WriteReply, WriteResult};
+use crate::mutants::{Mutant, active};
 use crate::random::Random;
 use crate::site::Site;
 use crate::storage::{HintMemory, Meta, StoreOp};
@@ -49,7 +51,7 @@ const LOOK_MS: u64 = 10_000;
 /// Hints draw their numbers from a generator of their own, so that what they do moves no other choice.
 const SEED: u64 = 0x6869_6e74_7300_0001;
 /// The weight of a hint beside its name and record, in bytes.
-const OVERHEAD_BYTES: usize = 96;
+const OVERHEAD_BYTES: usize = 384;
 
 /// What a node takes on for others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,6 +96,8 @@ struct Keeping {
     records: Vec<(RecordKey, Arc<Record>)>,
     /// The greatest stamp that is kept above one that was sent.
     winner: Option<Stamp>,
+    /// Counts the records until the store answers.
+    _charge: Charge,
 }
 
 /// One home's hints on their way.
@@ -291,6 +295,11 @@ impl Hints {
             answer(asker, op, attempt, result, site);
             return;
         }
+        if site.backlog.is_full(Account::Merged) && !active(Mutant::HintsUnbounded) {
+            site.stats.merges_refused += 1;
+            return site.refuse(asker, op, attempt, Refusal::Busy);
+        }
+        let mut charge = site.backlog.charge(Account::Merged, JOB_BYTES);
         let mut last = None;
         let mut winner: Option<Stamp> = None;
         let mut kept = Vec::with_capacity(records.len());
@@ -304,6 +313,7 @@ impl Hints {
             {
                 winner = winner.max(Some(stands));
             }
+            charge.add(weight(&key, &record));
             kept.push((key.clone(), Arc::clone(&record)));
             last = Some(store(home, key, record, since, site));
         }
@@ -319,6 +329,7 @@ impl Hints {
             home,
             records: kept,
             winner,
+            _charge: charge,
         };
         self.keeping.insert(token, keeping);
     }
@@ -335,7 +346,7 @@ impl Hints {
         if !self.has_for(place, site) {
             site.begin_keeping(place);
         }
-        let now = site.now.wall;
+        let (record, now) = (&Arc::new(record.detached()), site.now.wall);
         let of_home = self.kept.entry(home).or_default();
         let Some(hint) = of_home.get_mut(key) else {
             let hint = Hint {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use super::{Hints, Keeping, answer, merged, store, weight};
+use crate::backlog::{Account, JOB_BYTES};
 use crate::causality::{Dot, Payload, Record};
 use crate::change::{self, Changed, PutToSign, Signed};
 use crate::event::Event;
@@ -43,7 +44,7 @@ impl Hints {
             | Changed::Unchanged {
                 record: Some(ref record),
                 ..
-            } if !self.has_room_for(home, &key, record) => {
+            } if !self.has_room_for(home, &key, record) || site.backlog.is_full(Account::Signed) => {
                 site.stats.hints_refused += 1;
                 let retry_after_ms = RETRY_AFTER_MS;
                 Changed::Refused(Failure::refused(Cause::Busy { retry_after_ms }))
@@ -91,6 +92,7 @@ impl Hints {
         site.stats.hints_signed += 1;
         let token = store(home, key.clone(), Arc::clone(&record), since, site);
         let keeping = Keeping {
+            _charge: site.backlog.charge(Account::Signed, JOB_BYTES + weight(key, &record)),
             asker: site.id,
             op: Some(op).filter(|_| !active(Mutant::StandInCountsUndurable)),
             attempt,

@@ -28,6 +28,11 @@ impl Node {
         self.site.room.set_bytes_max(bytes_max);
     }
 
+    /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the only one.
+    pub fn set_room_spent(&mut self, is_spent: bool) {
+        self.site.room.is_spent = is_spent;
+    }
+
     /// What they have taken of it.
     #[must_use]
     pub fn room_taken(&self) -> usize {

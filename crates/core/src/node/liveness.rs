@@ -55,14 +55,12 @@ impl Node {
         }
     }
 
-    /// The store's health is another. A node whose syncs have become slow says so at once: the others must not wait for it
-    /// until its next turn to speak.
+    /// The store's health is another.
     pub(super) fn on_health(&mut self, health: StoreHealth) {
-        let was_slow = std::mem::replace(&mut self.site.health, health).slow;
-        if health.slow != was_slow {
-            let load = self.load();
-            self.gossip.announce(load, self.site.now.time);
-        }
+        let slow = self.site.health.slow;
+        self.site.health = StoreHealth { slow, ..health };
+        self.has_slow_syncs = health.slow;
+        self.judge_disk();
         if health.is_damaged {
             self.scrub.on_damage(&self.site);
         }
@@ -132,7 +130,7 @@ impl Node {
     }
 
     /// What gossip says of this node.
-    fn load(&self) -> Load {
+    pub(super) fn load(&self) -> Load {
         Load {
             operations: self.operations.len() as u32,
             full: self.site.health.room != DiskRoom::Enough,

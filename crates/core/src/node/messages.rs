@@ -1,6 +1,7 @@
 //! What peers say, and to which part of the node it goes.
 
 use super::Node;
+use crate::backlog::Account;
 use crate::boot::DiskFinding;
 use crate::cluster::group::CLUSTER_GROUP;
 use crate::command::Command;
@@ -112,6 +113,10 @@ impl Node {
                 }
             }
             Message::Pull(pull) => self.on_pull(from, pull),
+            // It was asked for before the pages that fill the room had come.
+            Message::PullReply(reply) if self.site.backlog.is_full(Account::Copied) => {
+                self.rebuild.on_refused(from, reply.op, self.site.now.time);
+            }
             Message::PullReply(reply) => {
                 if self.rebuild.on_page(from, &reply, &mut self.site) {
                     self.replica.merge_rebuilt(reply.records, &mut self.site);
@@ -185,7 +190,7 @@ impl Node {
         }
         // It would be removed with what is older than what the others have forgotten.
         if self.site.is_unsettled {
-            self.site.refuse(from, write.op, write.attempt, Refusal::Busy);
+            self.site.refuse(from, write.op, write.attempt, Refusal::CannotMint);
             return;
         }
         let places = &self.site.places;
@@ -245,7 +250,8 @@ impl Node {
             // Its checks fail: run it, so that the client is told which.
             Err(_) => None,
         };
-        let reason = reason.or_else(|| (!self.admission.enter_forwarded()).then_some(Refusal::Busy));
+        let reason =
+            reason.or_else(|| (!self.enter_forwarded(from, forward.op, &forward.command)).then_some(Refusal::Busy));
         if let Some(reason) = reason {
             self.site.refuse(from, Some(forward.op), 0, reason);
             return;

@@ -10,6 +10,7 @@ mod sources;
 use std::collections::BTreeMap;
 
 use crate::background::Runs;
+use crate::backlog::Account;
 use crate::causality::Record;
 use crate::causality::codec;
 use crate::causality::codec::record_hash;
@@ -176,6 +177,7 @@ impl Rebuild {
             PULLS_MAX_REBUILDING
         };
         while self.pulling.len() + merging < pulls_max
+            && !site.backlog.is_full(Account::Copied)
             && self.gap_until.is_none_or(|until| until <= now)
             && let Some((aim, place, from, range)) = self.choose(site)
         {

@@ -30,13 +30,18 @@ impl Asker {
         }
     }
 
-    /// Says that nothing was done, as the ring has changed since that was planned, or here not yet.
+    /// Says that nothing was done, and that it is to be planned anew: as a rule the ring has changed since, or here not yet.
     pub fn refuse(self, site: &mut Site) {
+        self.refuse_as(Refusal::WrongEpoch, site);
+    }
+
+    /// Says that nothing was done, and why.
+    pub fn refuse_as(self, reason: Refusal, site: &mut Site) {
         let Self { node, op, attempt, .. } = self;
         if node == site.id {
-            site.notify(op, Event::Refused(node, attempt, Refusal::WrongEpoch));
+            site.notify(op, Event::Refused(node, attempt, reason));
         } else {
-            site.refuse(node, Some(op), attempt, Refusal::WrongEpoch);
+            site.refuse(node, Some(op), attempt, reason);
         }
     }
 }

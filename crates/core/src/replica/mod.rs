@@ -1,6 +1,7 @@
 //! A node's replica of the partitions it is home to: reads answer durable state, writes merge, mints sign new versions.
 
 mod asker;
+mod backpressure;
 pub mod clears;
 pub mod held;
 pub mod reads;

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::bucket::Bucket;
 use crate::causality::Record;
 use crate::event::Event;
@@ -34,12 +35,14 @@ pub struct ReadJob {
     pub above: Hlc,
     /// What the answer may have.
     pub limit: AnswerLimit,
+    /// What it holds, but for records that writes hold too.
+    pub charge: Charge,
 }
 
 impl ReadJob {
     /// A read of which nothing is known yet.
     #[must_use]
-    pub fn new(asker: Asker, limit: AnswerLimit) -> Self {
+    pub fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
         Self {
             asker,
             answer: ReadAnswer::default(),
@@ -48,6 +51,7 @@ impl ReadJob {
             is_late: false,
             above: Hlc::ZERO,
             limit,
+            charge,
         }
     }
 
@@ -61,7 +65,10 @@ impl ReadJob {
     /// Adds what the store said of one record.
     pub fn add_result(&mut self, key: RecordKey, result: Result<Option<Arc<Record>>, StoreError>) {
         match result {
-            Ok(record) => self.add(key, record),
+            Ok(record) => {
+                self.charge.add(bytes_of(&key, record.as_deref()));
+                self.add(key, record);
+            }
             Err(StoreError::Damaged) if active(Mutant::DamagedIsAbsent) => {}
             Err(StoreError::Damaged) => self.answer.damaged.push(key),
             Err(StoreError::Unreadable) if active(Mutant::UnreadableIsAbsent) => {}
@@ -73,7 +80,11 @@ impl ReadJob {
 impl Replica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
     pub fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
-        let mut job = ReadJob::new(asker, want.limit());
+        // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
+        if site.health.slow && site.backlog.is_full(Account::Reads) {
+            return asker.refuse_as(Refusal::Busy, site);
+        }
+        let mut job = ReadJob::new(asker, want.limit(), site.backlog.charge(Account::Reads, JOB_BYTES));
         let id = self.new_job_id();
         match want {
             ReadWant::Records { keys, .. } => {
@@ -255,6 +266,7 @@ impl Replica {
             let hidden_up_to = cleared_at.max(job.above);
             let is_gone = record.as_lww().is_some_and(|lww| lww.highest() <= hidden_up_to);
             if !is_gone || key.is_partition_head() {
+                job.charge.add(bytes_of(&key, Some(&record)));
                 job.answer.records.push((key, record));
             }
         }
@@ -282,12 +294,7 @@ impl Replica {
         }
         let Asker { node, op, attempt, .. } = job.asker;
         if job.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
-            if node == site.id {
-                site.notify(op, Event::Refused(node, attempt, Refusal::CannotMint));
-            } else {
-                site.refuse(node, Some(op), attempt, Refusal::CannotMint);
-            }
-            return;
+            return job.asker.refuse_as(Refusal::CannotMint, site);
         }
         job.answer.records.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         let answer = job.answer.within(job.limit);

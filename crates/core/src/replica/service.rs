@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::bucket::{Durability, StorageClass};
 use crate::causality::{Record, Stamp};
 use crate::change::{self, Change, Changed};
@@ -18,6 +19,7 @@ use crate::map::{FastMap, tighten};
 use crate::message::{Attempt, Message, Space, WriteReply, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::replica::Asker;
+use crate::replica::backpressure::Patience;
 use crate::replica::clears::{Cleared, above_clear};
 use crate::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::replica::reads::ReadJob;
@@ -25,7 +27,7 @@ use crate::replica::writes::{Purpose, WriteJob, holds_up_move, is_cleared_out, i
 use crate::ring::Partitions;
 use crate::site::{Site, is_of_a_write};
 use crate::storage::{StoreError, StoreOp, StoreReply, Write};
-use crate::time::Hlc;
+use crate::time::{Hlc, Time};
 
 /// What a store effect was for.
 #[derive(Debug)]
@@ -33,7 +35,7 @@ pub(super) enum Awaited {
     Load(RecordKey),
     ReadRecord(JobId, RecordKey),
     ReadPage(JobId),
-    Commit(CommitId, Committer),
+    Commit(CommitId, Committer, Charge),
     Survey(Place),
 }
 
@@ -64,6 +66,10 @@ pub struct Replica {
     pub(super) unanswered: BTreeSet<CommitId>,
     /// Jobs that wait for a commit to become durable.
     pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
+    /// Writes that wait for room to be signed, in the order in which they came.
+    pub(super) unsigned: BTreeMap<JobId, WriteJob>,
+    /// None of them has waited too long before this.
+    pub(super) unsigned_due: Option<Time>,
     /// What clears each partition of each `lww` bucket.
     pub(super) cleared: Cleared,
     /// Pages of rebuilds that are not durable yet.
@@ -108,9 +114,19 @@ impl Replica {
     }
 
     /// Makes changes for a local operation: tells it what was signed as soon as that is known, and again when durable.
-    pub fn change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space, site: &mut Site) {
+    pub fn change(
+        &mut self,
+        attempt: Attempt,
+        changes: Vec<(RecordKey, Change)>,
+        space: Space,
+        deadline: Time,
+        site: &mut Site,
+    ) {
         let asker = Asker::new(site.id, attempt);
-        self.write(Some(asker), Purpose::Sign, changes, space, site);
+        let mut job = WriteJob::new(Some(asker), Purpose::Sign, changes, space);
+        job.patience = Patience::of(site.now.time, deadline);
+        let id = self.new_job_id();
+        self.begin(id, job, site);
     }
 
     /// A store effect is answered; false if it was not asked for here.
@@ -131,16 +147,20 @@ impl Replica {
                 };
                 self.on_page(id, page, site);
             }
-            Awaited::Commit(commit, committer) => self.on_committed(commit, committer, &reply, site),
+            Awaited::Commit(commit, committer, charge) => {
+                drop(charge);
+                self.on_committed(commit, committer, &reply, site);
+            }
             Awaited::Survey(place) => self.on_survey_page(place, reply, site),
         }
+        self.sign_waiting(site);
         None
     }
 
     /// Jobs and held records: zero on an idle node.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len()
+        self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unsigned.len()
     }
 
     /// See [`tighten`].
@@ -163,14 +183,21 @@ impl Replica {
         space: Space,
         site: &mut Site,
     ) {
-        if let Some(asker) = asker.filter(|asker| !is_in_time(*asker, &changes, site)) {
+        let id = self.new_job_id();
+        self.begin(id, WriteJob::new(asker, purpose, changes, space), site);
+    }
+
+    /// Checks a write, and loads its records.
+    pub(super) fn begin(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
+        let (asker, purpose, changes) = (job.asker, job.purpose, &job.changes);
+        if let Some(asker) = asker.filter(|asker| !is_in_time(*asker, changes, site)) {
             return asker.refuse(site);
         }
-        if is_stray(purpose, &changes, site) {
-            return self.drop_stray(purpose, &changes, site);
+        if is_stray(purpose, changes, site) {
+            return self.drop_stray(purpose, changes, site);
         }
-        let is_closed = site.out_of_service || is_cleared_out(purpose, &changes, site);
-        if is_closed || !site.health.room.takes(space) {
+        let is_closed = site.out_of_service || is_cleared_out(purpose, changes, site);
+        if is_closed || !site.health.room.takes(job.space) {
             let full = !is_closed;
             let result = if full {
                 WriteResult::DiskFull
@@ -186,11 +213,13 @@ impl Replica {
             answer_write(asker, result, site);
             return;
         }
-        let id = self.new_job_id();
-        let mut loading = 0;
-        let mut held = SmallVec::new();
-        for (key, _) in &changes {
-            held.push(key.clone());
+        if !self.may_begin(id, purpose, site) {
+            return self.push_back(id, job, site);
+        }
+        let mut bytes = JOB_BYTES;
+        for (key, change) in &job.changes {
+            bytes += bytes_of(key, None) + change.weight();
+            job.held.push(key.clone());
             if self.held.hold(key) {
                 let class = site.class_of(key.bucket());
                 let token = site.ask_store(StoreOp::Get {
@@ -203,19 +232,14 @@ impl Replica {
                 && matches!(entry.current, Current::Loading)
             {
                 entry.waiting.push(id);
-                loading += 1;
+                job.loading += 1;
             }
         }
-        let result = WriteResult::Done { winner: None };
-        let job = WriteJob {
-            asker,
-            purpose,
-            changes,
-            held,
-            loading,
-            winner: None,
-            result,
+        let account = match purpose.account() {
+            Account::Copied => Account::Copied,
+            _ => Account::Loading,
         };
+        job.charge = Some(site.backlog.charge(account, bytes));
         if job.loading == 0 {
             self.perform(id, job, site);
         } else {
@@ -243,7 +267,7 @@ impl Replica {
             };
             job.loading -= 1;
             if job.loading == 0
-                && let Some(Job::Write(job)) = self.jobs.remove(&id)
+                && let Some(Job::Write(mut job)) = self.jobs.remove(&id)
             {
                 // The ring may have changed since, and others rely on it that nothing of before comes behind that.
                 let is_late = |asker: &Asker| !is_in_time(*asker, &job.changes, site) && !active(Mutant::CheckedOnce);
@@ -253,7 +277,12 @@ impl Replica {
                         asker.refuse(site);
                     }
                     None if is_stray(job.purpose, &job.changes, site) => self.complete(job, true, site),
-                    None => self.perform(id, job, site),
+                    None if self.may_commit(id, job.purpose, site) => self.perform(id, job, site),
+                    None => {
+                        job.held.drain(..).for_each(|key| self.held.release(&key));
+                        job.charge = None;
+                        self.push_back(id, job, site);
+                    }
                 }
             }
         }
@@ -387,6 +416,8 @@ impl Replica {
         }
         if writes.is_empty() {
             if self.unanswered.contains(&wait_for) {
+                let names: usize = job.held.iter().map(|key| bytes_of(key, None)).sum();
+                job.charge = Some(site.backlog.charge(job.purpose.account(), JOB_BYTES + names));
                 self.waiting_for_commit.entry(wait_for).or_default().push(id);
                 self.jobs.insert(id, Job::Write(job));
             } else {
@@ -407,7 +438,8 @@ impl Replica {
         durability: Durability,
         site: &mut Site,
     ) {
-        self.ask_commit(Committer::Job(id), writes, durability, site);
+        job.charge = None;
+        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, site);
         if active(Mutant::AcknowledgeBeforeDurable) {
             answer_write(job.asker.take(), job.result.clone(), site);
         }
@@ -417,10 +449,14 @@ impl Replica {
     pub(super) fn ask_commit(
         &mut self,
         committer: Committer,
+        purpose: Purpose,
         writes: Vec<Write>,
         durability: Durability,
         site: &mut Site,
     ) {
+        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
+        let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
+        let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
         self.last_commit += 1;
         self.unanswered.insert(self.last_commit);
         let token = site.ask_store(StoreOp::Commit {
@@ -428,7 +464,8 @@ impl Replica {
             durability,
             is_cold: false,
         });
-        self.awaited.insert(token, Awaited::Commit(self.last_commit, committer));
+        self.awaited
+            .insert(token, Awaited::Commit(self.last_commit, committer, charge));
         site.stats.commits += 1;
     }
 

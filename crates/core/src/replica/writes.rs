@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::backlog::Charge;
 use crate::bucket::{Bucket, Conflict};
 use crate::causality::{Lives, Record, Stamp};
 use crate::change::{self, Change, Changed, PutKind, PutToSign, Signed};
@@ -15,7 +16,8 @@ use crate::key::RecordKey;
 use crate::life::Lineage;
 use crate::message::{Space, WriteResult};
 use crate::replica::Asker;
-use crate::replica::held::Current;
+use crate::replica::backpressure::Patience;
+use crate::replica::held::{Current, JobId};
 use crate::replica::service::{Committer, Replica};
 use crate::site::Site;
 use crate::storage::{AtHand, Write};
@@ -53,6 +55,31 @@ pub struct WriteJob {
     pub winner: Option<Stamp>,
     /// What to answer once everything is durable.
     pub result: WriteResult,
+    /// What it asks of a full disk.
+    pub space: Space,
+    /// How long it may wait to be signed.
+    pub patience: Patience,
+    /// What it holds while it has no commit of its own.
+    pub charge: Option<Charge>,
+}
+
+impl WriteJob {
+    /// A write of which nothing is done yet.
+    #[must_use]
+    pub fn new(asker: Option<Asker>, purpose: Purpose, changes: Vec<(RecordKey, Change)>, space: Space) -> Self {
+        Self {
+            asker,
+            purpose,
+            changes,
+            held: SmallVec::new(),
+            loading: 0,
+            winner: None,
+            result: WriteResult::Done { winner: None },
+            space,
+            patience: Patience::default(),
+            charge: None,
+        }
+    }
 }
 
 impl Replica {
@@ -143,6 +170,9 @@ impl Replica {
         site: &mut Site,
         storage: &mut impl AtHand,
     ) -> Option<Stamp> {
+        if !self.may_commit(JobId::MAX, Purpose::Sign, site) {
+            return None;
+        }
         let current = match self.held.find(key).map(|held| &held.current) {
             Some(Current::Known(record)) => record.clone(),
             Some(Current::Loading | Current::Damaged | Current::Unreadable) => return None,
@@ -174,7 +204,7 @@ impl Replica {
             class: bucket.storage,
         };
         let committer = Committer::Put(op, key.clone());
-        self.ask_commit(committer, vec![write], bucket.durability, site);
+        self.ask_commit(committer, Purpose::Sign, vec![write], bucket.durability, site);
         Some(stamp)
     }
 

@@ -4,7 +4,7 @@
 //! | length u32 | CRC32C u32 of the rest | version u8 | prost body |
 //! ```
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message as _;
 
 use crate::cursor::crc32c;
@@ -19,6 +19,9 @@ pub const VERSION: u8 = 2;
 pub const HEADER_BYTES: usize = 8;
 /// Longest frame that a peer may send before it has said who it is.
 pub const HELLO_BYTES_MAX: usize = 4 << 10;
+
+/// Shorter frames are copied out of the connection's buffer. A slice of one would keep the whole buffer for as long as its write waits.
+const COPIED_BYTES_MAX: usize = 16 << 10;
 
 /// What a frame holds.
 #[derive(Clone, PartialEq, Debug)]
@@ -128,8 +131,14 @@ impl FrameDecoder {
         if buffer.len() < HEADER_BYTES + length {
             return Ok(None);
         }
-        let mut frame = buffer.split_to(HEADER_BYTES + length).freeze();
-        frame.advance(HEADER_BYTES);
+        buffer.advance(HEADER_BYTES);
+        let mut frame = if length <= COPIED_BYTES_MAX {
+            let copy = Bytes::copy_from_slice(&buffer[..length]);
+            buffer.advance(length);
+            copy
+        } else {
+            buffer.split_to(length).freeze()
+        };
         if crc32c(&frame) != u32::from_le_bytes([c0, c1, c2, c3]) {
             return Err(WireError::BadChecksum);
         }

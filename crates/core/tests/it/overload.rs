@@ -266,10 +266,12 @@ fn the_refusal_of_a_read_is_not_taken_for_one_of_the_write_that_follows() {
         let (at, request, node, op, [read, write]) = update_that_writes(&mut cluster);
         assert!(read != 0 && write != 0 && read != write);
         let attempt = if is_of_the_read { read } else { write };
+        // The home does not get the write. It is sent again only if it is known to be refused.
+        cluster.wire.retain(|(_, to, _)| *to != node);
         cluster.step(at, Input::Unsent { node, op, attempt });
         cluster.run_for_ms(100);
-        let outcome = cluster.outcome(request).expect("answered");
-        let is_done = matches!(outcome, Outcome::Updated(UpdateReply::Integer(1), _));
-        assert_eq!(is_done, is_of_the_read, "{outcome:?}");
+        let outcome = cluster.outcome(request);
+        let is_done = matches!(outcome, Some(Outcome::Updated(UpdateReply::Integer(1), _)));
+        assert_eq!(is_done, !is_of_the_read, "{outcome:?}");
     }
 }
