@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::Method;
 use torc_core::background::Work;
 use torc_core::id::BucketId;
-use torc_core::limits::{CONTEXT_ENTRIES_MAX, HINTS_BYTES_MAX, OPERATIONS_MAX};
+use torc_core::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
 use torc_core::liveness::Liveness;
 use torc_core::node::Node;
 use torc_core::reaping::Block;
@@ -103,7 +103,7 @@ fn hints(shell: &Shell, engine: &Engine) -> HintsView {
         run_going: engine.node().is_run_going(Work::Hints),
         pending: hints.pending(),
         bytes: hints.bytes(),
-        bytes_max: HINTS_BYTES_MAX as u64,
+        bytes_max: hints.limits().bytes_max,
         delivered: hints.delivered(),
         homes: homes.collect(),
     }

@@ -22,8 +22,9 @@ use torc_core::time::{Now, Time};
 use torc_store::Store;
 
 use super::TURN_INPUTS_MAX;
+use super::budget::Budget;
 use super::bursts::Burst;
-use super::clients::Share;
+use super::clients::{OWN_BYTES, Share};
 use super::clock::Clock;
 use super::common::Common;
 use super::hot_keys::HotKeys;
@@ -33,6 +34,9 @@ use super::notices;
 use super::published::Published;
 use super::steering::Decisions;
 use super::waiters::{Slots, Subject, Waiter, Waiting, may_block};
+
+/// How often the clients' memory is reckoned anew, in milliseconds.
+const BUDGET_MS: u64 = 5;
 
 /// A node's core with its store, its peers and its clients.
 pub struct Engine {
@@ -59,6 +63,8 @@ pub struct Engine {
     slow_us: u64,
     /// What reads have taken of the memory that clients may hold together.
     share: Share,
+    budget: Budget,
+    budget_at: Time,
     /// The inputs whose messages and commits have not left yet.
     pub burst: Rc<Burst>,
     health: StoreHealth,
@@ -67,8 +73,12 @@ pub struct Engine {
 impl Engine {
     /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer than
     /// `slow_ms` are logged; 0 logs none.
-    pub fn new(node: Node, store: Store, links: Links, common: &Arc<Common>, out: Outbox) -> Self {
-        let clock = common.clock;
+    pub fn new(mut node: Node, store: Store, mut links: Links, common: &Arc<Common>, out: Outbox) -> Self {
+        let (clock, budget) = (common.clock, Budget::of(&common.config));
+        node.set_backlog_bytes_max(budget.backlog());
+        node.set_hint_limits(budget.hints());
+        links.share(budget.peer_queues());
+        common.clients.channels.limit_unread(budget.unread_messages());
         let mut engine = Self {
             common: Arc::clone(common),
             node,
@@ -86,6 +96,8 @@ impl Engine {
             now: clock.now(),
             slow_us: common.config.slow_ms.saturating_mul(1_000),
             share: Share::new(Arc::clone(&common.clients)),
+            budget,
+            budget_at: Time(0),
             burst: Rc::default(),
             health: StoreHealth::default(),
         };
@@ -102,8 +114,27 @@ impl Engine {
             self.store.write_out();
         }
         self.published.begin_turn();
+        if self.now.time >= self.budget_at {
+            self.budget_at = self.now.time.plus_ms(BUDGET_MS);
+            self.common
+                .clients
+                .room
+                .set_spare(self.budget.clients(self.held_bytes()));
+        }
         self.share.holds(self.node.room_taken());
-        self.node.set_room(self.share.may_hold());
+        self.tell_room();
+    }
+
+    fn tell_room(&mut self) {
+        let bytes = self.share.may_hold();
+        self.node.set_room(bytes);
+        self.node.set_room_spent(bytes <= OWN_BYTES);
+    }
+
+    /// What the node holds beside the store and the clients' shared memory.
+    fn held_bytes(&self) -> usize {
+        let connections = self.common.clients.open() * OWN_BYTES;
+        self.node.backlog_bytes() + self.links.queued_bytes() + self.published.bytes() + connections
     }
 
     /// The clocks of this turn.
@@ -393,6 +424,9 @@ impl Engine {
                     op: reply.op,
                     attempt: reply.attempt,
                 });
+            } else if let Message::PullReply(reply) = &envelope.message {
+                let (op, attempt) = (reply.op, 0);
+                self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {
                 // Short, and so taken whatever waits.
                 let unknown = Envelope {
@@ -430,6 +464,7 @@ impl Engine {
         // The client counts what it gets, and needs the room for it.
         self.share.holds(self.node.room_taken());
         waiting.waiter.answer(outcome);
+        self.tell_room();
     }
 
     fn notice(&mut self, notice: &Notice) {

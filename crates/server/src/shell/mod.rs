@@ -3,6 +3,7 @@
 //! writes all answers of a turn with one call; the core is stepped for each input.
 
 mod answers;
+mod budget;
 mod bursts;
 mod clients;
 mod clock;
@@ -131,6 +132,7 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
     let mut stop = stop::Stop::listen(ends_with_parent)?;
     clients::raise_files_limit();
+    huge_pages::avoid_if_small(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     // Addresses first: a port that is taken must not cost a life.
     let ports = Ports {

@@ -68,6 +68,11 @@ impl Published {
         }
     }
 
+    /// What waits here, and what subscribers have not read.
+    pub fn bytes(&self) -> usize {
+        self.waiting_bytes.get() + self.clients.channels.unread_bytes()
+    }
+
     /// The node's thread begins a turn.
     pub fn begin_turn(&self) {
         self.steps.set(0);

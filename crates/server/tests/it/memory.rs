@@ -1,12 +1,14 @@
-//! Five times more data than `memory_max`, on one node and small: everything is there, and the process stays in bounds.
+//! The process stays within `memory_max` and 150 MiB: with more data than that, and with a disk that is slower than its clients.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use torc_core::random::Random;
 
-use crate::harness::{Cluster, Http, Settings};
+use crate::harness::{Cluster, Http, Node, Settings, eventually};
 
 const MEMORY_MAX: usize = 32 << 20;
+const PROMISED_BYTES: usize = MEMORY_MAX + (150 << 20);
 const VALUE_BYTES: usize = 8_000;
 const VALUES: usize = 5 * MEMORY_MAX / VALUE_BYTES;
 const CLIENTS: usize = 8;
@@ -24,12 +26,10 @@ fn value(at: usize) -> &'static [u8] {
     &NOISE.as_flattened()[at * VALUE_BYTES % STARTS..][..VALUE_BYTES]
 }
 
-fn resident_bytes(pid: u32) -> usize {
+/// A figure of `/proc/PID/status`.
+fn status_bytes(pid: u32, field: &str) -> usize {
     let text = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a child of ours");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("RssAnon:"))
-        .expect("RssAnon");
+    let line = text.lines().find_map(|line| line.strip_prefix(field)).expect(field);
     line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number") * 1_024
 }
 
@@ -65,7 +65,7 @@ fn data_five_times_the_memory_budget_is_all_there_also_after_a_restart() {
         );
     };
     each(&check);
-    let resident = resident_bytes(cluster[0].pid());
+    let resident = status_bytes(cluster[0].pid(), "RssAnon:");
     println!(
         "{} MiB written, {} MiB resident",
         (VALUES * VALUE_BYTES) >> 20,
@@ -80,4 +80,73 @@ fn data_five_times_the_memory_budget_is_all_there_also_after_a_restart() {
     cluster.stop_all();
     cluster.start_all();
     each(&check);
+}
+
+const KEYS: usize = 20;
+const LONG_BYTES: usize = 500_000;
+/// Together they have more than the process may take.
+const LONG_VALUES: usize = 480;
+
+/// One node syncs in three seconds while few keys are overwritten through another. No client notices. Gives the last values.
+fn overwrite_beside_a_slow_disk(fast: &Node, slow: &Node, bucket: &str) -> Vec<Vec<u8>> {
+    let long = |at: usize| value(at).repeat(LONG_BYTES / VALUE_BYTES);
+    slow.faults(r#"{"fsync":"slow","fsync_ms":3000}"#);
+    let mut http = fast.http();
+    for at in 0..LONG_VALUES {
+        let target = format!("/v1/kv/{bucket}/k{}?timeout_ms=60000", at % KEYS);
+        let answer = http.send("PUT", &target, &[], &long(at));
+        answer.expect("an answer").expect(204);
+    }
+    let peak = status_bytes(slow.pid(), "VmHWM:");
+    assert!(peak <= PROMISED_BYTES, "the slow node took {} MiB", peak >> 20);
+    slow.faults("{}");
+    (LONG_VALUES - KEYS..LONG_VALUES).map(long).collect()
+}
+
+fn three_small_nodes() -> Cluster {
+    Cluster::start(&Settings {
+        top: "memory_max = \"32MiB\"",
+        ..Settings::default()
+    })
+}
+
+/// It took every write that it was sent, and kept them all in memory until its disk had them.
+#[test]
+fn a_slow_home_falls_behind_within_its_memory_and_catches_up() {
+    let cluster = three_small_nodes();
+    overwrite_beside_a_slow_disk(&cluster[0], &cluster[2], "redis");
+    eventually("all homes hold the same", Duration::from_secs(90), || {
+        (0..KEYS).all(|key| {
+            let shown = cluster[0].json(&format!("/v1/inspect/redis/k{key}"));
+            let checksum = |home: usize| shown["homes"][home]["record"]["checksum"].as_str();
+            checksum(0).is_some() && checksum(0) == checksum(1) && checksum(1) == checksum(2)
+        })
+    });
+}
+
+/// A read that found no other under way began without room, so each client got its long answers.
+#[test]
+fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        top: "memory_max = \"32MiB\"",
+        ..Settings::default()
+    });
+    let (node, long) = (&cluster[0], value(0).repeat(125));
+    let mut gets = Vec::new();
+    for key in 0..30 {
+        node.ask("PUT", &format!("/v1/kv/redis/k{key}"), &[], &long).expect(204);
+        gets.extend(format!("GET k{key}\r\n").bytes());
+    }
+    let mut clients: Vec<_> = (0..200).map(|_| node.resp()).collect();
+    for client in &mut clients {
+        client.send_raw(&gets).expect("a pipeline is taken");
+    }
+    eventually("reads find no room", Duration::from_secs(60), || {
+        let metrics = node.get("/metrics").text();
+        let mut shed = metrics.lines().filter(|line| line.starts_with("torc_shed_total"));
+        shed.any(|line| line.rsplit(' ').next().and_then(|count| count.parse().ok()) > Some(1_000.0))
+    });
+    let peak = status_bytes(node.pid(), "VmHWM:");
+    assert!(peak <= PROMISED_BYTES, "the node took {} MiB", peak >> 20);
 }

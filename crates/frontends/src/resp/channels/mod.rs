@@ -58,7 +58,7 @@ pub enum Kind {
 pub struct Channels {
     /// Of all subscriptions.
     bytes_max: usize,
-    unread_bytes_max: usize,
+    unread_bytes_max: AtomicUsize,
     table: Mutex<Table>,
     /// What the messages in all inboxes hold. Each counts once.
     unread: Arc<AtomicUsize>,
@@ -81,10 +81,21 @@ impl Channels {
     pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
             bytes_max: in_flight_bytes_max / 4,
-            unread_bytes_max: in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX),
+            unread_bytes_max: AtomicUsize::new(in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX)),
             table: Mutex::default(),
             unread: Arc::default(),
         }
+    }
+
+    /// Unread messages may hold no more than this either.
+    pub fn limit_unread(&self, bytes_max: usize) {
+        self.unread_bytes_max.fetch_min(bytes_max, Ordering::Relaxed);
+    }
+
+    /// What they hold.
+    #[must_use]
+    pub fn unread_bytes(&self) -> usize {
+        self.unread.load(Ordering::Relaxed)
     }
 
     /// Gives a message to this node's subscribers.
@@ -143,8 +154,9 @@ impl Channels {
 
     /// If all messages hold too much, the subscribers of the oldest lose theirs. Who reads promptly has only new ones, however long.
     fn make_room(&self, table: &Table) {
-        if self.unread.load(Ordering::Relaxed) > self.unread_bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
-            let oldest = table.position.saturating_sub(self.unread_bytes_max as u64);
+        let bytes_max = self.unread_bytes_max.load(Ordering::Relaxed);
+        if self.unread_bytes() > bytes_max.saturating_add(UNREAD_BYTES_SLACK) {
+            let oldest = table.position.saturating_sub(bytes_max as u64);
             let inboxes = table
                 .listeners
                 .iter()

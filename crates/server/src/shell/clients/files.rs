@@ -4,6 +4,7 @@
 use anyhow::ensure;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use super::super::budget::Budget;
 use super::super::membership::STRANGERS_MAX;
 use crate::config::Config;
 
@@ -26,7 +27,7 @@ pub fn raise_files_limit() {
     let _ = setrlimit(Resource::Nofile, raised);
 }
 
-/// How many clients may connect to a node of so many members: as many as configured, if there are files for them. A number
+/// How many clients may connect to a node of so many members: as many as configured, if there are files and memory for them. A number
 /// that differs from `before` is logged.
 ///
 /// # Errors
@@ -46,13 +47,13 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
         "the node may open {files} files and needs {kept} for the store and its peers, and more for clients; raise the limit \
          (ulimit -Hn, LimitNOFILE=)"
     );
-    let connections_max = left.min(config.limits.connections_max);
+    let connections_max = left.min(Budget::of(config).connections());
     if before != Some(connections_max) {
         tracing::info!(
             files,
             kept,
             connections_max,
-            "open files: some are kept for the store and the peers, clients may have the rest"
+            "open files: some are kept for the store and the peers, clients may have the rest as far as memory_max allows"
         );
     }
     Ok(connections_max)

@@ -13,6 +13,8 @@ use super::Clients;
 pub const OWN_BYTES: usize = 16 << 10;
 /// Room is taken in steps, so that a busy connection seldom touches what all threads share.
 const STEP_BYTES: usize = 64 << 10;
+/// Buffers grow by doubling, and requests are copied out of them: a byte that a connection holds takes about so many.
+const MEMORY_PER_BYTE: usize = 2;
 
 /// Others may make room in a moment: a request that finds none looks again after this time, and is refused after so many looks.
 pub const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
@@ -23,6 +25,8 @@ pub const LOOKS_MAX: u32 = 10;
 #[derive(Debug)]
 pub struct Room {
     max: usize,
+    /// The memory that the rest of the node leaves.
+    spare: AtomicUsize,
     taken: AtomicUsize,
     refused: AtomicU64,
 }
@@ -32,9 +36,20 @@ impl Room {
     pub fn new(max: usize) -> Self {
         Self {
             max,
+            spare: AtomicUsize::new(usize::MAX),
             taken: AtomicUsize::new(0),
             refused: AtomicU64::new(0),
         }
+    }
+
+    /// The rest of the node leaves so much from now on. What was taken stays taken.
+    pub fn set_spare(&self, bytes: usize) {
+        self.spare.store(bytes, Ordering::Relaxed);
+    }
+
+    /// What they may hold together.
+    fn max(&self) -> usize {
+        self.max.min(self.spare.load(Ordering::Relaxed) / MEMORY_PER_BYTE)
     }
 
     /// Bytes taken. Threads that take some at the same moment don't see one another, so it can be a little more than there are.
@@ -44,7 +59,7 @@ impl Room {
 
     /// True if less than a quarter is left.
     pub fn is_short(&self) -> bool {
-        self.left() < self.max / 4
+        self.left() < self.max() / 4
     }
 
     /// A request is refused because there is no room for it or for its answer.
@@ -59,7 +74,7 @@ impl Room {
 
     /// Bytes that may still be taken.
     pub fn left(&self) -> usize {
-        self.max.saturating_sub(self.taken())
+        self.max().saturating_sub(self.taken())
     }
 }
 
@@ -88,7 +103,7 @@ impl Share {
     pub fn may_hold(&self) -> usize {
         let room = &self.clients.room;
         let of_others = room.taken().saturating_sub(self.taken.get());
-        OWN_BYTES + room.max.saturating_sub(of_others).max(self.granted.get())
+        OWN_BYTES + room.max().saturating_sub(of_others).max(self.granted.get())
     }
 
     /// The connection holds so much in all.
@@ -183,6 +198,16 @@ mod tests {
         assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had room for it");
         share.holds(9 * MIB);
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
+    }
+
+    #[test]
+    fn connections_share_what_the_rest_of_the_node_leaves() {
+        let clients = clients();
+        let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        clients.room.set_spare(6 * MIB);
+        assert_eq!(share.may_hold(), 3 * MIB + OWN_BYTES);
+        share.holds(2 * MIB + OWN_BYTES);
+        assert_eq!(other.may_hold(), MIB + OWN_BYTES);
     }
 
     #[test]

@@ -24,6 +24,9 @@ const POSTPONED_MS_MAX: u64 = 1_000;
 /// Outcomes of forwarded commands up to here are queued whatever waits, like acknowledgements.
 const SHORT_OUTCOME_BYTES: usize = 1 << 10;
 
+/// The longest buffer that is kept for encoding the next message.
+const SCRATCH_BYTES_MAX: usize = 4 << 20;
+
 /// Faults between nodes, for tests.
 #[derive(Clone, Debug, Default)]
 pub struct LinkFaults {
@@ -67,6 +70,8 @@ struct Link {
 pub struct Links {
     links: BTreeMap<NodeId, Link>,
     queue_bytes_max: usize,
+    /// What all queues may hold together.
+    shared_bytes_max: usize,
     /// Connections whose writers may sleep while messages wait.
     gathered: Vec<Rc<Outgoing>>,
     scratch: BytesMut,
@@ -83,11 +88,36 @@ impl Links {
         Self {
             links: BTreeMap::new(),
             queue_bytes_max,
+            shared_bytes_max: usize::MAX,
             gathered: Vec::new(),
             scratch: BytesMut::new(),
             faults: LinkFaults::default(),
             random: Random::new(seed),
             is_ending: false,
+        }
+    }
+
+    /// All queues together may hold so much from now on.
+    pub fn share(&mut self, bytes_max: usize) {
+        self.shared_bytes_max = bytes_max;
+    }
+
+    /// What they hold.
+    pub fn queued_bytes(&self) -> usize {
+        self.stats().map(|(.., queued)| queued).sum()
+    }
+
+    /// How long a queue may get by what clients cause. While all queues together hold too much, each has only its equal part: so
+    /// peers that take nothing leave room for the others.
+    fn usable_bytes(&self, node: NodeId) -> usize {
+        let usable = self.queue_bytes_max.min(self.shared_bytes_max);
+        let part = self.shared_bytes_max / self.links.len().max(1);
+        let outgoing = self.links.get(&node).and_then(|link| link.outgoing.as_ref());
+        let is_long = outgoing.is_some_and(|outgoing| outgoing.len() > part / 8);
+        if is_long && self.queued_bytes() > self.shared_bytes_max / 4 * 3 {
+            usable.min(part)
+        } else {
+            usable
         }
     }
 
@@ -173,11 +203,11 @@ impl Links {
             return SmallVec::from_slice(to);
         }
         let urgency = envelope.message.urgency();
-        let bytes_max = bytes_max(&envelope.message, self.scratch.len(), self.queue_bytes_max);
         for node in to {
             if self.is_lost(*node) {
                 continue;
             }
+            let bytes_max = bytes_max(&envelope.message, self.scratch.len(), self.usable_bytes(*node));
             let Some(link) = self.links.get_mut(node) else { continue };
             // One that was given up is still there until its task has noticed.
             let Some(outgoing) = link.outgoing.as_ref().filter(|outgoing| !outgoing.is_given_up()) else {
@@ -209,6 +239,9 @@ impl Links {
                 outgoing.give_up();
             }
         }
+        if self.scratch.len() > SCRATCH_BYTES_MAX {
+            self.scratch = BytesMut::new();
+        }
         refused
     }
 
@@ -220,7 +253,7 @@ impl Links {
     /// Keeps a peer's message for later if it is a read and earlier answers have not left, so that a client that asks for more than the
     /// connection takes waits, and nobody else; gives back what is to be handed on now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
-        let queue_bytes_max = self.queue_bytes_max;
+        let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from);
         let (
             Message::Read(read),
@@ -247,6 +280,7 @@ impl Links {
 
     /// The next read of a peer that was postponed, once there is room for its answer or it has waited too long.
     pub fn next_postponed(&mut self, from: NodeId, now: Time) -> Option<Resumed> {
+        let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from)?;
         let outgoing = link.outgoing.as_ref()?;
         let mut postponed = outgoing.postponed();
@@ -259,7 +293,7 @@ impl Links {
             link.stats.refused += 1;
             return Some(late);
         }
-        if is_crowded(outgoing, self.queue_bytes_max) {
+        if is_crowded(outgoing, queue_bytes_max) {
             return None;
         }
         postponed.pop_front().map(|(_, envelope)| Resumed::Read(envelope))
@@ -321,6 +355,8 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
             Some(queue_bytes_max / 4 * 3)
         }
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
+        // A page is asked for again.
+        Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
         // A call is sent again, and a published message comes at most once.
         Message::Consistent(talk) => (talk.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         Message::WriteReply(_)

@@ -1,0 +1,119 @@
+//! How the memory that the store leaves is shared. The process may take `memory_max` and 150 MiB, and the store keeps at most seven
+//! eighths of `memory_max`. Backlog, hints and the queues to peers each have a bound. Clients get what all others leave at the moment,
+//! so that an idle node takes large commands, and a node in trouble still keeps its promise.
+
+use torc_core::hints::HintLimits;
+use torc_core::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
+
+use crate::config::{Config, LimitsConfig};
+
+/// Of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the allocator keeps.
+const POOL_BYTES_MIN: usize = 96 << 20;
+/// Clients have so much memory whatever the others do: enough for the largest value or batch.
+const CLIENTS_BYTES_MIN: usize = 20 << 20;
+/// What a connection takes with its own bytes and the buffers of HTTP full.
+const CONNECTION_BYTES_MAX: usize = 48 << 10;
+/// Connections may take so much, and `memory_max`.
+const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
+
+/// See the module.
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    memory_max: usize,
+    pool: usize,
+    limits: LimitsConfig,
+}
+
+impl Budget {
+    /// That of a node.
+    pub fn of(config: &Config) -> Self {
+        Self {
+            memory_max: config.memory_max.0 as usize,
+            pool: POOL_BYTES_MIN + (config.memory_max.0 / 8) as usize,
+            limits: config.limits,
+        }
+    }
+
+    /// Other nodes' writes that wait for the store.
+    pub fn backlog(&self) -> usize {
+        BACKLOG_BYTES_MAX.min(self.pool / 8)
+    }
+
+    /// What is kept for homes that are away.
+    pub fn hints(&self) -> HintLimits {
+        HintLimits {
+            bytes_max: HINTS_BYTES_MAX.min(self.pool / 6) as u64,
+            ..HintLimits::default()
+        }
+    }
+
+    /// Messages that subscribers have not read.
+    pub fn unread_messages(&self) -> usize {
+        self.pool / 2
+    }
+
+    /// What waits to be sent to all peers together.
+    pub fn peer_queues(&self) -> usize {
+        if self.is_raised(|limits| limits.peer_queue_bytes_max.0) {
+            return usize::MAX;
+        }
+        self.pool / 3
+    }
+
+    /// The memory that is left for clients while all others hold so much.
+    pub fn clients(&self, of_others: usize) -> usize {
+        if self.is_raised(|limits| limits.in_flight_bytes_max.0) {
+            return usize::MAX;
+        }
+        self.pool.saturating_sub(of_others).max(CLIENTS_BYTES_MIN)
+    }
+
+    /// How many clients may connect.
+    pub fn connections(&self) -> usize {
+        if self.is_raised(|limits| limits.connections_max as u64) {
+            return self.limits.connections_max;
+        }
+        let fitting = (self.memory_max + CONNECTIONS_BYTES_MIN) / CONNECTION_BYTES_MAX;
+        fitting.min(self.limits.connections_max)
+    }
+
+    /// A limit that the operator has raised above its default holds as it is, and comes on top of the promise.
+    fn is_raised(&self, limit: fn(LimitsConfig) -> u64) -> bool {
+        limit(self.limits) > limit(LimitsConfig::default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::ByteSize;
+
+    const MIB: usize = 1 << 20;
+
+    fn budget(memory_max: usize, in_flight: usize) -> Budget {
+        let mut config = Config {
+            memory_max: ByteSize(memory_max as u64),
+            ..Config::default()
+        };
+        config.limits.in_flight_bytes_max = ByteSize(in_flight as u64);
+        Budget::of(&config)
+    }
+
+    #[test]
+    fn clients_get_what_the_others_leave_and_always_a_little() {
+        let small = budget(32 * MIB, 256 * MIB);
+        let shares = [0, 60 * MIB, 500 * MIB].map(|of_others| small.clients(of_others) / MIB);
+        assert_eq!(shares, [100, 40, 20]);
+    }
+
+    #[test]
+    fn a_limit_that_was_raised_is_not_cut() {
+        assert_eq!(budget(32 * MIB, 512 * MIB).clients(500 * MIB), usize::MAX);
+    }
+
+    #[test]
+    fn only_a_small_node_takes_fewer_connections_than_the_default() {
+        let connections = [32, 1_024].map(|mib| budget(mib * MIB, 256 * MIB).connections());
+        assert_eq!(connections, [2_048, 10_000]);
+    }
+}
