@@ -1,4 +1,4 @@
-//! Two kinds of runs in which a write takes effect long after it was sent or taken. Other runs hardly ever get there.
+//! Three kinds of runs in which a write takes effect long after it was sent or taken. Other runs hardly ever get there.
 
 use std::ops::Range;
 
@@ -7,13 +7,20 @@ use torc_core::causality::ContextLimits;
 use torc_core::limits::RUNNING_MAX_DEFAULT;
 use torc_core::quorum::QuorumSize;
 
-use crate::changes::{CALM_SEEDS_FROM, Deed, REAPING_SEEDS, RingPlan};
-use crate::scenario::{ReapingPlan, Scenario};
+use crate::chance::Chance;
+use crate::changes::{CALM_SEEDS_FROM, Deed, MOVING_SEEDS_FROM, REAPING_SEEDS, RingPlan};
+use crate::scenario::{FaultKind, ReapingPlan, Scenario};
 
 /// Partitions move while writes wait in the queues of the stores.
 pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..REAPING_SEEDS.start;
 /// Keys are deleted and forgotten while older writes are still in the network.
 pub const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
+/// Disks are slow, and nodes have room for very few writes: they refuse those of others, and make their own wait.
+/// In the second range the ring changes, too.
+pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_300_000_000..QUEUED_SEEDS.start];
+
+/// Of its own, so that it moves nothing else.
+const BACKLOG_STREAM: u64 = 61;
 
 impl Scenario {
     /// Makes the run one of these, if its seed says so.
@@ -22,6 +29,18 @@ impl Scenario {
             self.queue_writes();
         } else if OVERTAKEN_SEEDS.contains(&self.seed) {
             self.overtake_writes();
+        } else if BACKLOG_SEEDS.iter().any(|seeds| seeds.contains(&self.seed)) {
+            self.fill_backlogs();
+        }
+    }
+
+    /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
+    fn fill_backlogs(&mut self) {
+        self.backlog_bytes_max = Chance::new(self.seed, BACKLOG_STREAM).pick(&[1, 2_000, 8_000]);
+        self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
+        // There every acknowledged write is looked for at the homes, so no stand-in may count for a busy one.
+        if self.is_about_the_ring() {
+            self.load.strict = 100;
         }
     }
 

@@ -4,7 +4,7 @@
 use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::causality::ContextLimits;
 use torc_core::id::BucketId;
-use torc_core::limits::{RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
+use torc_core::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
 use torc_core::quorum::QuorumSize;
 
 use crate::chance::Chance;
@@ -166,6 +166,8 @@ pub struct Scenario {
     pub has_leavers: bool,
     /// Requests that a node runs at a time; fewer than there are clients in some runs.
     pub running_max: usize,
+    /// Bytes of other nodes' writes that may wait for a disk.
+    pub backlog_bytes_max: usize,
     /// What a home may answer to a read for which no room was taken.
     pub short_answer_bytes: usize,
     /// What may happen.
@@ -264,6 +266,7 @@ impl Scenario {
                 reads_first: Chance::new(seed, READS_FIRST_STREAM).pick(&[0, 0, 0, 20, 60]),
             },
             has_leavers,
+            backlog_bytes_max: BACKLOG_BYTES_MAX,
             running_max: overload.pick(&[RUNNING_MAX_DEFAULT, RUNNING_MAX_DEFAULT, 4, 2, 1]),
             short_answer_bytes: Chance::new(seed, ROOM_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
             fault_gap_us: if victim.is_some() {

@@ -15,6 +15,7 @@ pub mod forgetting;
 pub mod hints;
 pub mod listing;
 pub mod liveness;
+pub mod memory;
 pub mod moving;
 pub mod outcomes;
 pub mod quorums;

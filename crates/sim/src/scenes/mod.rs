@@ -5,6 +5,7 @@ mod copies;
 mod fences;
 mod members;
 mod set;
+mod slow_disks;
 
 use std::panic::catch_unwind;
 
@@ -52,6 +53,11 @@ const SCENES: &[(Mutant, Scene)] = &[
     (Mutant::OldReadyCounts, copies::the_taker_is_ready_and_loses_its_disk),
     (Mutant::NameTaken, members::two_nodes_join_under_one_name),
     (Mutant::NoRest, members::the_load_swings_across_the_thresholds),
+    (Mutant::MergesUnbounded, slow_disks::one_home_of_three_is_slow),
+    (Mutant::SignsUnbounded, slow_disks::the_only_home_is_slow),
+    (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
+    (Mutant::HintsUnbounded, slow_disks::the_stand_in_is_slow),
+    (Mutant::BusyHomeLost, slow_disks::a_burst_meets_sound_disks),
 ];
 
 /// The scene that fails with this bug, if there is one.

@@ -34,7 +34,7 @@ pub const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
 };
-const BUCKET: &str = "default";
+pub const BUCKET: &str = "default";
 const KEY: &[u8] = b"k";
 /// Longer than any scene, in microseconds.
 const EVER_US: u64 = 3_600_000_000;
@@ -69,14 +69,20 @@ impl Set {
 
     /// So many nodes, and two spare hosts.
     pub fn founded(seed: u64, nodes: usize, n: u8) -> Self {
-        let bucket = BucketId(1);
+        let bucket = Bucket {
+            n,
+            ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
+        };
+        Self::with_bucket(seed, nodes, bucket)
+    }
+
+    /// The same with any bucket.
+    pub fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
+        let bucket = only.id;
         let mut scenario = Scenario {
             nodes,
             partitions: 1,
-            buckets: vec![Bucket {
-                n,
-                ..Bucket::available(bucket, BUCKET, Conflict::Siblings)
-            }],
+            buckets: vec![only],
             compares_late: true,
             hostile_us: EVER_US,
             ..Scenario::draw(CALM_SEEDS_FROM + seed)

@@ -92,6 +92,10 @@ pub struct Disk {
     syncing: usize,
     asked: VecDeque<Asked>,
     waiting: Vec<Token>,
+    /// The bytes of what was asked for and is not applied.
+    asked_bytes: usize,
+    /// The bytes of what waits for the sync in flight.
+    waiting_bytes: usize,
     is_busy: bool,
     /// How syncs go.
     pub mode: SyncMode,
@@ -127,6 +131,8 @@ impl Default for Disk {
             syncing: 0,
             asked: VecDeque::new(),
             waiting: Vec::new(),
+            asked_bytes: 0,
+            waiting_bytes: 0,
             is_busy: false,
             mode: SyncMode::Honest,
             room: DiskRoom::Enough,
@@ -162,6 +168,7 @@ impl Disk {
                 unreachable!("a commit")
             }
         };
+        self.asked_bytes += entry.bytes();
         self.asked.push_back(Asked {
             token,
             entry,
@@ -173,6 +180,7 @@ impl Disk {
     /// Applies everything that was asked for.
     pub fn apply_batch(&mut self) -> Batch {
         let mut batch = Batch::default();
+        self.asked_bytes = 0;
         for asked in std::mem::take(&mut self.asked) {
             if self.is_out_of_service {
                 batch
@@ -181,13 +189,14 @@ impl Disk {
                 continue;
             }
             self.apply(&asked.entry, &mut batch);
-            self.log.push_back(asked.entry);
             if asked.must_sync {
+                self.waiting_bytes += asked.entry.bytes();
                 batch.must_sync = true;
                 self.waiting.push(asked.token);
             } else {
                 batch.answers.push((asked.token, StoreReply::Done));
             }
+            self.log.push_back(asked.entry);
         }
         self.syncing = self.log.len();
         self.is_busy = batch.must_sync;
@@ -197,6 +206,7 @@ impl Disk {
     /// The sync in flight is over. True if more was asked for meanwhile.
     pub fn finish_sync(&mut self) -> (Vec<(Token, StoreReply)>, bool) {
         let waiting = std::mem::take(&mut self.waiting);
+        self.waiting_bytes = 0;
         let reply = match self.mode {
             SyncMode::Honest | SyncMode::Slow(_) => {
                 self.make_durable(self.syncing);
@@ -227,6 +237,12 @@ impl Disk {
         if is_honest && !self.is_busy && !self.is_out_of_service {
             self.make_durable(self.log.len());
         }
+    }
+
+    /// The bytes that it was handed and has not answered for: a store keeps them in memory.
+    #[must_use]
+    pub fn unanswered_bytes(&self) -> usize {
+        self.asked_bytes + self.waiting_bytes
     }
 
     /// True if nothing is asked for or in flight.
@@ -520,6 +536,7 @@ impl Disk {
         self.syncing = 0;
         self.asked.clear();
         self.waiting.clear();
+        (self.asked_bytes, self.waiting_bytes) = (0, 0);
         self.is_busy = false;
         self.memory.clear();
         self.applied = self.durable.records.clone();

@@ -105,3 +105,19 @@ pub(super) fn put(records: &mut Records, write: &Write) -> Option<Arc<Record>> {
         None => records.remove(&write.key),
     }
 }
+
+impl Entry {
+    /// The bytes of its records, or of the entries that it adds to a group's log.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Writes(writes) => {
+                let records = writes.iter().filter_map(|write| write.record.as_ref());
+                records.map(|record| record.weight()).sum()
+            }
+            Self::Meta(Meta::Hint(hint)) => hint.record.weight(),
+            Self::Log(change) => change.entries.iter().map(|entry| entry.len()).sum(),
+            Self::Meta(_) | Self::Boot(_) | Self::Trees(_) | Self::Marker(_) => 0,
+        }
+    }
+}

@@ -68,6 +68,7 @@ impl World {
         if self.scenario.seed % 7 != 5 {
             node.skip_beat();
         }
+        node.set_backlog_bytes_max(self.scenario.backlog_bytes_max);
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
         if let Some(plan) = &self.scenario.group {

@@ -1,0 +1,32 @@
+//! What a node holds stays within its bounds, however slow its disk is. The disk counts for itself what it was handed and has not
+//! answered for, so a node can't pass by leaving something out of its own count.
+
+use crate::checkers::Violation;
+use crate::world::World;
+
+/// What a node may hold, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// Handed to its disk.
+    pub of_disk: usize,
+    /// In the core, for both modes of bucket.
+    pub of_core: usize,
+}
+
+/// Judges all running hosts.
+pub fn check(bounds: Bounds, world: &World) -> Result<(), Violation> {
+    for (index, host) in world.hosts.iter().enumerate() {
+        let Some(node) = &host.node else { continue };
+        let of_disk = (host.disk.unanswered_bytes(), bounds.of_disk, "that wait for its disk");
+        let of_core = (node.backlog_bytes(), bounds.of_core, "in its core");
+        for (bytes, bound, place) in [of_disk, of_core] {
+            if bytes > bound {
+                return Violation::new(
+                    "memory",
+                    format!("host {index} holds {bytes} bytes {place}, and may hold {bound}"),
+                );
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,167 @@
+//! Scenes in which clients write more than a disk takes, with values that grow. The checker of memory looks after every event.
+//! Bounds and values are a hundredth of real ones.
+
+use bytes::Bytes;
+use torc_core::background::Work;
+use torc_core::bucket::{Bucket, Conflict};
+use torc_core::causality::Value;
+use torc_core::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::id::{BucketId, RequestId};
+use torc_core::key::RecordKey;
+use torc_core::outcome::{Cause, Certainty, Outcome};
+use torc_core::quorum::QuorumSize::{self, All, One, Quorum};
+use torc_core::ring::placement_hash;
+
+use crate::checkers::memory::{self, Bounds};
+use crate::scenes::set::{BUCKET, Set};
+use crate::world::disk::SyncMode;
+
+const BACKLOG_BYTES: usize = 128 << 10;
+/// The last value of a flood has so many bytes.
+const VALUE_BYTES_MAX: usize = 10_000;
+/// No record of these scenes has more.
+const RECORD_BYTES_MAX: usize = 64 << 10;
+/// Writes of other homes, half as much of its own, and one record more of each. The core counts them twice, beside what is being
+/// loaded or forwarded, and beside its hints.
+const BOUNDS: Bounds = Bounds {
+    of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
+    of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
+};
+const PUTS: usize = 400;
+const SLOW_SYNC_US: u64 = 3_000_000;
+
+/// It falls behind, no client notices, and anti-entropy makes it complete.
+pub fn one_home_of_three_is_slow(seed: u64) {
+    let mut set = small_set(seed, 3, 3, Conflict::Lww);
+    // As with syncs just under the limit, the store does not say that it is slow. The node has to find that out.
+    set.world.hosts[2].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    let outcomes = set.flood(5, |set, at| (at % 3, set.to_put(at, growing(at), Quorum)));
+    assert_all_written(&outcomes);
+    assert!(
+        (0..PUTS).any(|key| !set.has(2, key)),
+        "the slow home has missed nothing"
+    );
+    set.world.heal(2);
+    (0..3).for_each(|host| set.world.pause_work(host, Work::AntiEntropy, false));
+    set.until(|set| (0..PUTS).all(|key| set.has(2, key)));
+}
+
+/// Clients wait or are told `busy`, and then nothing was written.
+pub fn the_only_home_is_slow(seed: u64) {
+    let mut set = small_set(seed, 1, 1, Conflict::Lww);
+    set.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
+    let outcomes = set.flood(5, |set, at| (0, set.to_put(at, growing(at), One)));
+    let mut refused = 0;
+    for (key, outcome) in outcomes.iter().enumerate() {
+        if let Outcome::Failed(failure) = outcome {
+            let is_busy = matches!(failure.cause, Cause::Busy { .. }) && failure.certainty == Certainty::NotApplied;
+            assert!(is_busy, "{failure:?}");
+            refused += 1;
+        }
+        assert_eq!(set.has(0, key), matches!(outcome, Outcome::Written(_)), "{outcome:?}");
+    }
+    assert!(refused > 0 && refused < PUTS, "{refused} were refused");
+}
+
+/// Each put adds a short sibling to a long record, which is written whole. All are let in before the first record is loaded.
+pub fn short_puts_make_long_records(seed: u64) {
+    const KEYS: usize = 50;
+    let mut set = small_set(seed, 1, 1, Conflict::Siblings);
+    for key in 0..KEYS {
+        let outcome = set.ask(0, set.to_put(key, 50_000, One), &[]);
+        assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
+    }
+    set.world.hosts[0].disk.mode = SyncMode::Slow(5_000);
+    assert_all_written(&set.flood(0, |set, at| (0, set.to_put(at % KEYS, 1, One))));
+}
+
+/// A home is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
+pub fn the_stand_in_is_slow(seed: u64) {
+    let mut set = small_set(seed, 4, 3, Conflict::Lww);
+    set.is_strict = false;
+    let homes: Vec<usize> = set.part().homes.iter().map(|home| set.world.index_of(*home)).collect();
+    let stand_in = (0..4).find(|host| !homes.contains(host)).expect("one is no home");
+    set.kill(homes[2]);
+    set.world.hosts[stand_in].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    assert_all_written(&set.flood(5, |set, at| (homes[0], set.to_put(at % 4, growing(at), Quorum))));
+    assert!(set.world.hosts[stand_in].disk.hints() > 0);
+}
+
+/// All nodes sign at once, and each of them is full for a moment. Every write needs them all.
+pub fn a_burst_meets_sound_disks(seed: u64) {
+    let mut set = small_set(seed, 5, 5, Conflict::Lww);
+    set.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
+    assert_all_written(&set.flood(0, |set, at| (at % 5, set.to_put(at, growing(at), All))));
+    let node = set.world.hosts[0].node.as_ref().expect("it runs");
+    assert!(node.stats().merges_refused > 0, "no home was ever full");
+}
+
+fn small_set(seed: u64, nodes: usize, n: u8, conflict: Conflict) -> Set {
+    let bucket = Bucket {
+        n,
+        ..Bucket::available(BucketId(1), BUCKET, conflict)
+    };
+    let mut set = Set::with_bucket(seed, nodes, bucket);
+    for node in set.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
+        node.set_backlog_bytes_max(BACKLOG_BYTES);
+    }
+    set
+}
+
+fn growing(at: usize) -> usize {
+    (at + 1) * VALUE_BYTES_MAX / PUTS
+}
+
+#[track_caller]
+fn assert_all_written(outcomes: &[Outcome]) {
+    let failed = outcomes.iter().find(|outcome| !matches!(outcome, Outcome::Written(_)));
+    assert_eq!(failed, None, "a write failed although its quorum was sound");
+}
+
+impl Set {
+    fn to_put(&self, key: usize, bytes: usize, w: QuorumSize) -> Command {
+        let (bucket, key, sort) = (self.bucket, key.to_string().into(), Bytes::new());
+        Command::Put(Put {
+            target: Target { bucket, key, sort },
+            action: PutAction::Value(Value::plain(vec![7; bytes].into()), Ttl::Never),
+            context: PutContext::Blind,
+            request: None,
+            options: Options {
+                write: Some(w),
+                strict: self.is_strict,
+                ..Options::default()
+            },
+        })
+    }
+
+    fn has(&self, host: usize, key: usize) -> bool {
+        let key = key.to_string();
+        let name = RecordKey::new(self.bucket, placement_hash(BUCKET, key.as_bytes()), key.as_bytes(), b"");
+        self.world.current(host, &name).is_some()
+    }
+
+    /// Sends commands to hosts so many milliseconds apart, whether the earlier ones are answered or not. Gives their outcomes.
+    fn flood(&mut self, gap_ms: u64, next: impl Fn(&Self, usize) -> (usize, Command)) -> Vec<Outcome> {
+        let mut requests: Vec<RequestId> = Vec::new();
+        for at in 0..PUTS {
+            let (host, command) = next(self, at);
+            requests.push(self.world.request(host, command).expect("the host runs"));
+            if gap_ms > 0 {
+                self.watch_ms(gap_ms);
+            }
+        }
+        self.watch_ms(6_000);
+        let outcome = |request| self.outcomes.remove(request).expect("it is answered by its deadline");
+        requests.iter().map(outcome).collect()
+    }
+
+    fn watch_ms(&mut self, ms: u64) {
+        let until_us = self.world.now_us + ms * 1_000;
+        while self.world.advance(until_us).is_some() {
+            if let Err(violation) = memory::check(BOUNDS, &self.world) {
+                panic!("{violation}");
+            }
+        }
+        self.pass_ms(0);
+    }
+}
