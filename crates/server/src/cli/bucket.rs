@@ -11,6 +11,7 @@ use torc_core::limits::REPLICAS_MAX;
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};
+use super::terminal::{note, one_line};
 use super::{Session, cluster, percent, print_line, values};
 
 /// `torc bucket`.
@@ -116,7 +117,7 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
             table.load_style(TableStyle::new()).set_header(columns);
             for bucket in answer["buckets"].as_array().into_iter().flatten() {
-                table.add_row(columns.map(|column| shown(&bucket[column])));
+                table.add_row(columns.map(|column| setting(bucket, column)));
             }
             print_line(&table.trim_fmt());
             Ok(())
@@ -142,7 +143,9 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
                 && let Err(why) = cluster::plan(&json!({}), session)
             {
                 let why = shown(&why.error["message"]);
-                eprintln!("The bucket is changed, but its partitions can't move yet: {why}");
+                note(&format!(
+                    "The bucket is changed, but its partitions can't move yet: {why}"
+                ));
             }
             Ok(())
         }
@@ -191,15 +194,21 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
 
 fn show(bucket: &Value, session: &Session) {
     let fields = bucket.as_object().into_iter().flatten();
-    let lines = Vec::from_iter(fields.map(|(field, value)| format!("{field:16} {}", shown(value))));
+    let lines = Vec::from_iter(fields.map(|(field, _)| format!("{field:16} {}", setting(bucket, field))));
     session.tell(bucket, &lines.join("\n"));
 }
 
-/// A JSON value for a table: texts without quotes, nothing as `-`.
+/// A consistent bucket has no conflicts, whatever its field says.
+fn setting(bucket: &Value, field: &str) -> String {
+    let applies = field != "conflict" || bucket["mode"] != "consistent";
+    shown(if applies { &bucket[field] } else { &Value::Null })
+}
+
+/// A JSON value for a table: texts on one line and without quotes, nothing as `-`.
 pub fn shown(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
+        Value::String(text) => one_line(text),
+        other => one_line(other.to_string()),
     }
 }

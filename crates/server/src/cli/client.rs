@@ -10,7 +10,9 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+
+use super::wrong_port;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Longer than any deadline a request may ask for.
@@ -43,6 +45,8 @@ pub struct Client {
     address: String,
     runtime: Runtime,
     sender: Option<SendRequest<Full<Bytes>>>,
+    /// Other nodes could be asked, so one that hangs is not waited for.
+    has_others: bool,
 }
 
 impl Client {
@@ -56,15 +60,21 @@ impl Client {
             address: address.to_owned(),
             runtime,
             sender: None,
+            has_others: false,
         })
     }
 
-    /// One more connection to the same node.
-    ///
-    /// # Errors
-    /// The system has no resources for it.
-    pub fn another(&self) -> std::io::Result<Self> {
-        Self::new(&self.address)
+    /// The node's HTTP address.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// The next requests go to this node.
+    pub fn turn_to(&mut self, address: &str, has_others: bool) {
+        if self.address != address {
+            (self.address, self.sender) = (address.to_owned(), None);
+        }
+        self.has_others = has_others;
     }
 
     /// Sends a request and waits for its answer.
@@ -83,15 +93,33 @@ impl Client {
             address,
             runtime,
             sender,
+            has_others,
         } = self;
         runtime.block_on(async {
-            let mut open = match sender.take() {
-                Some(open) if !open.is_closed() => open,
-                _ => connect(address).await?,
+            let kept = sender.take().filter(|open| !open.is_closed());
+            let is_new = kept.is_none();
+            let mut open = match kept {
+                Some(open) => open,
+                None => {
+                    // A frozen node accepts connections. A write that it was sent could go to no other node.
+                    if *has_others {
+                        look_at(address).await.map_err(CallError::NotSent)?;
+                    }
+                    connect(address).await?
+                }
             };
-            let answer = exchange(&mut open, request).await?;
-            *sender = Some(open);
-            Ok(answer)
+            let answer = tokio::select! {
+                answer = exchange(&mut open, request) => answer,
+                why = until_silent(address), if *has_others => return Err(CallError::Lost(why)),
+            };
+            match answer {
+                Err(CallError::Lost(why)) if is_new => Err(CallError::Lost(wrong_port::of_loss(address, why).await)),
+                Err(error) => Err(error),
+                Ok(answer) => {
+                    *sender = Some(open);
+                    Ok(answer)
+                }
+            }
         })
     }
 
@@ -125,6 +153,26 @@ impl Client {
             let seconds = LOOK_TIME_MAX.as_secs();
             Err(CallError::Lost(format!("{address} gave no answer in {seconds} s")))
         })
+    }
+}
+
+/// Fails unless the node answers at all.
+async fn look_at(address: &str) -> Result<(), String> {
+    match timeout(LOOK_TIME_MAX, Client::ask(address, "/healthz")).await {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(CallError::NotSent(why))) => Err(why),
+        Ok(Err(CallError::Lost(why))) => Err(wrong_port::of_loss(address, why).await),
+        Err(_) => Err(format!("{address} gave no answer in {} s", LOOK_TIME_MAX.as_secs())),
+    }
+}
+
+/// Tells a node that hangs from one that works on a long request.
+async fn until_silent(address: &str) -> String {
+    loop {
+        sleep(LOOK_TIME_MAX).await;
+        if let Err(why) = look_at(address).await {
+            return why;
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::failure::Failure;
+use super::terminal::one_line;
 
 /// See the module.
 #[derive(Debug, Args)]
@@ -17,7 +18,7 @@ impl Consent {
     pub fn ask(&self, question: &str, json: bool) -> Result<(), Failure> {
         let mut answer = String::new();
         if !self.yes && !json {
-            eprint!("{question} [y/N] ");
+            eprint!("{} [y/N] ", one_line(question));
             if std::io::stdin().read_line(&mut answer).unwrap_or(0) == 0 {
                 eprintln!();
             }

@@ -1,27 +1,31 @@
 //! `torc export`: the records of buckets as JSON lines, each whole, so that dots, contexts and expiry survive an import.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use http::Method;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
-use torc_core::causality::{Payload, Record, codec};
 use torc_redis::Piece;
 
 use super::bucket::shown;
 use super::crew::Crew;
 use super::failure::{Failure, Intent};
+use super::lines::{Content, Line};
 use super::output::Output;
 use super::pieces::Pieces;
 use super::progress::Progress;
+use super::proof::{self, NO_RECORDS, Prover};
 use super::settings::Settings;
+use super::sources::buckets_in;
+use super::terminal::note;
 use super::{Session, percent, print_line, values};
+use crate::config::home;
 
 /// The file that marks a directory whose export has not ended well.
 pub const INCOMPLETE: &str = "INCOMPLETE";
@@ -35,10 +39,10 @@ pub struct ExportArgs {
     /// The bucket
     pub bucket: Option<String>,
     /// The file to write; an older one stays until the new one is whole [default: standard output]
-    #[arg(long, short, value_name = "FILE", conflicts_with = "all")]
+    #[arg(long, short, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub output: Option<PathBuf>,
     /// Export every bucket, each into a file of its name in this directory, and their settings
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
     /// Homes to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a consistent bucket always needs its majority
     #[arg(long, default_value = "quorum", value_parser = values::quorum)]
@@ -60,32 +64,14 @@ struct Item {
     record: String,
 }
 
-/// A line of an export. `values` are for people and other programs; an import reads `record` alone.
-#[derive(Default, Serialize)]
-struct Line<'a> {
-    key: &'a str,
-    sort: &'a str,
-    /// The Redis type, in a consistent bucket.
-    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
-    kind: Option<&'static str>,
-    /// Counts the lines of a key that has several. An import sends these in order.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    piece: Option<u64>,
-    values: Vec<String>,
-    record: &'a str,
-}
-
 /// Records of a bucket, to be written as lines.
 struct Part {
     items: Vec<Item>,
     is_consistent: bool,
 }
 
-/// Lines for a bucket's file.
-struct Lines {
-    text: Vec<u8>,
-    records: u64,
-}
+/// Lines that still lack their proof, each with its digest.
+type Lines = Vec<(Vec<u8>, u64)>;
 
 /// The threads that make lines. Their only failure of their own is a signal.
 type Scribes = Crew<Part, Result<Lines, Failure>>;
@@ -95,25 +81,36 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
     let mut scribes = Crew::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
-    let targets = targets(args, session)?;
-    let mut lacking: Vec<String> = targets.iter().map(|target| target.0.clone()).collect();
-    for (at, (bucket, path)) in targets.into_iter().enumerate() {
+    let mut directory = args
+        .all
+        .as_ref()
+        .map(|dir| Directory::begin(dir, session))
+        .transpose()?;
+    let buckets = match &directory {
+        Some(directory) => Vec::from_iter(directory.settings.names()),
+        None => Vec::from_iter(args.bucket.clone()),
+    };
+    for (at, bucket) in buckets.into_iter().enumerate() {
+        let path = args
+            .all
+            .as_ref()
+            .map(|dir| file_of(dir, &bucket))
+            .or(args.output.clone());
         let output = path.map_or_else(|| Ok(Output::stdout()), |path| Output::create(&path));
-        let mut output = output.map_err(unwritable)?;
+        let (mut output, mut prover) = (output.map_err(unwritable)?, Prover::default());
         if has_files && at == 0 {
             scribes.fail_on_signals().map_err(unwritable)?;
         }
         let write = |lines: Result<Lines, Failure>| {
-            let lines = lines?;
-            progress.add(lines.records, 0);
-            output.write(&lines.text).map_err(unwritable)
+            let (lines, mut text) = (lines?, Vec::new());
+            for (line, digest) in &lines {
+                prover.push(line, *digest, &mut text);
+            }
+            progress.add(lines.len() as u64, 0);
+            output.write(&text).map_err(unwritable)
         };
         match copy(&bucket, &args.r, session, &mut scribes, write) {
-            Ok(()) => {
-                output.finish().map_err(unwritable)?;
-                lacking.retain(|other| *other != bucket);
-                note_lacking(args, &lacking).map_err(unwritable)?;
-            }
+            Ok(()) => end(bucket, output, prover, directory.as_mut()).map_err(unwritable)?,
             Err(why) if why.error["error"] == "interrupted" || why.error["error"] == "unwritable" => return Err(why),
             Err(why) => {
                 scribes.discard()?;
@@ -131,29 +128,64 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         if has_files {
             print_line(&summary);
         } else {
-            eprintln!("{summary}");
+            note(&summary);
         }
     }
     Ok(())
 }
 
-/// Keeps the directory's list of buckets that have no new file yet. So an export that fails or is killed never looks whole.
-fn note_lacking(args: &ExportArgs, buckets: &[String]) -> io::Result<()> {
-    let Some(path) = args.all.as_ref().map(|dir| dir.join(INCOMPLETE)) else {
-        return Ok(());
-    };
-    if buckets.is_empty() {
-        return std::fs::remove_file(path).or_else(|error| {
-            if error.kind() == io::ErrorKind::NotFound {
-                Ok(())
-            } else {
-                Err(error)
-            }
-        });
+/// All records of a bucket are written.
+fn end(bucket: String, mut output: Output, prover: Prover, directory: Option<&mut Directory<'_>>) -> io::Result<()> {
+    let (last_line, sum) = prover.finish();
+    let needs_mark = sum.records == 0 && directory.is_none();
+    output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line })?;
+    output.finish()?;
+    let Some(directory) = directory else { return Ok(()) };
+    directory.settings.files.get_or_insert_default().insert(bucket, sum);
+    directory.write_lists()
+}
+
+/// A backup of all buckets. Its lists say at each moment which files are new, so one that fails or is killed never looks whole.
+struct Directory<'a> {
+    path: &'a Path,
+    settings: Settings,
+}
+
+impl<'a> Directory<'a> {
+    fn begin(path: &'a Path, session: &mut Session) -> Result<Self, Failure> {
+        let mut settings = Settings::of_cluster(session)?;
+        std::fs::create_dir_all(path).map_err(unwritable)?;
+        // Such a file may be the only copy of a dropped bucket, so it stays.
+        let mut left_over = buckets_in(path).map_err(unwritable)?;
+        left_over.retain(|bucket| settings.kind_of(bucket).is_none());
+        for bucket in left_over.iter().filter(|_| !session.json) {
+            let file = file_of(path, bucket);
+            note(&format!(
+                "note: {} is of no bucket of this cluster: it stays, and is no part of this backup",
+                file.display()
+            ));
+        }
+        (settings.files, settings.left_over) = (Some(BTreeMap::new()), left_over);
+        let directory = Self { path, settings };
+        directory.write_lists().map_err(unwritable)?;
+        Ok(directory)
     }
-    let mut list = Output::create(&path)?;
-    list.write(format!("{}\n", buckets.join(", ")).as_bytes())?;
-    list.finish()
+
+    fn write_lists(&self) -> io::Result<()> {
+        let is_written = |bucket: &String| self.settings.files.iter().any(|files| files.contains_key(bucket));
+        let lacking = Vec::from_iter(self.settings.names().filter(|bucket| !is_written(bucket)));
+        let mark = self.path.join(INCOMPLETE);
+        if !lacking.is_empty() {
+            let mut list = Output::create(&mark)?;
+            list.write(format!("{}\n", lacking.join(", ")).as_bytes())?;
+            list.finish()?;
+        }
+        self.settings.write(self.path)?;
+        if lacking.is_empty() && mark.exists() {
+            std::fs::remove_file(mark)?;
+        }
+        Ok(())
+    }
 }
 
 /// Reads a bucket page by page, while several threads make lines of what has come. Keys written meanwhile may or may not be in it.
@@ -179,7 +211,7 @@ fn copy(
                         .ok()
                         .and_then(|stored| Piece::decode(&stored.into()))
                     {
-                        pieces.note(&item.key, &piece);
+                        pieces.note(&item.key, piece.is_last);
                     }
                 }
             } else {
@@ -198,7 +230,9 @@ fn copy(
     )
     .map_err(|why| in_own_words(why, is_consistent))?;
     for key in pieces.unfinished() {
-        eprintln!("torc: {bucket}/{key} went away while its pieces were read: an import will leave it out");
+        note(&format!(
+            "torc: {bucket}/{key} went away while its pieces were read: an import will leave it out"
+        ));
     }
     scribes.take_all(write)
 }
@@ -262,76 +296,33 @@ fn page(session: &mut Session, target: &str) -> Result<Page, Failure> {
     serde_json::from_slice(&answer.body).map_err(|error| bad_answer(&format!("{target}: {error}")))
 }
 
-/// The buckets to read, each with its file, or with none for standard output. A directory is marked as incomplete, and gets the settings.
-fn targets(args: &ExportArgs, session: &mut Session) -> Result<Vec<(String, Option<PathBuf>)>, Failure> {
-    let Some(dir) = &args.all else {
-        return Ok(vec![(args.bucket.clone().unwrap_or_default(), args.output.clone())]);
-    };
-    let settings = Settings::of_cluster(session)?;
-    std::fs::create_dir_all(dir).map_err(unwritable)?;
-    let buckets = Vec::from_iter(settings.names());
-    note_lacking(args, &buckets).map_err(unwritable)?;
-    settings.write(dir).map_err(unwritable)?;
-    let with_file = |bucket: String| (bucket.clone(), Some(file_of(dir, &bucket)));
-    Ok(buckets.into_iter().map(with_file).collect())
-}
-
 /// The file of a bucket in a directory that holds all.
-pub fn file_of(dir: &std::path::Path, bucket: &str) -> PathBuf {
+pub fn file_of(dir: &Path, bucket: &str) -> PathBuf {
     dir.join(format!("{bucket}.jsonl"))
 }
 
 fn lines(part: &Part) -> Result<Lines, Failure> {
-    let mut text = Vec::new();
-    for item in &part.items {
-        let line = line(item, part.is_consistent)
-            .map_err(|error| bad_answer(&format!("the record of {}: {error}", item.key)))?;
-        serde_json::to_writer(&mut text, &line).expect("texts are legal JSON");
-        text.push(b'\n');
-    }
-    Ok(Lines {
-        text,
-        records: part.items.len() as u64,
-    })
-}
-
-fn line(Item { key, sort, record }: &Item, is_consistent: bool) -> anyhow::Result<Line<'_>> {
-    let stored = Bytes::from(STANDARD.decode(record)?);
-    let mut line = Line {
-        key,
-        sort,
-        record,
-        ..Line::default()
-    };
-    line.values = if is_consistent {
-        let piece = Piece::decode(&stored).context("it is damaged, or of a later version")?;
-        line.kind = Some(piece.type_name());
-        line.piece = (piece.number > 0 || !piece.is_last).then_some(piece.number);
-        if piece.is_last && piece.has_changed {
-            eprintln!(
+    let mut lines = Vec::with_capacity(part.items.len());
+    for Item { key, sort, record } in &part.items {
+        let content = STANDARD
+            .decode(record)
+            .ok()
+            .and_then(|stored| Content::decode(&stored.into(), part.is_consistent));
+        let content =
+            content.ok_or_else(|| bad_answer(&format!("the record of {key} is damaged, or of a later version")))?;
+        if let Content::Piece(piece) = &content
+            && piece.is_last
+            && piece.has_changed
+        {
+            note(&format!(
                 "torc: the {} {key} was written while its pieces were read: the export may hold a state that it never had",
                 piece.type_name()
-            );
+            ));
         }
-        Vec::from_iter(piece.value().map(|value| STANDARD.encode(value)))
-    } else {
-        match codec::decode(&stored)? {
-            Record::Siblings(record) => record
-                .siblings
-                .iter()
-                .filter_map(|sibling| value(&sibling.1.payload))
-                .collect(),
-            Record::Lww(record) => Vec::from_iter(value(&record.payload)),
-        }
-    };
-    Ok(line)
-}
-
-fn value(payload: &Payload) -> Option<String> {
-    match payload {
-        Payload::Value(value) => Some(STANDARD.encode(&value.data)),
-        Payload::Tombstone | Payload::HashHead => None,
+        let line = serde_json::to_vec(&Line::new(key, sort, record, &content)).expect("texts are legal JSON");
+        lines.push((line, proof::digest(key, sort, record)));
     }
+    Ok(lines)
 }
 
 fn bad_answer(why: &str) -> Failure {

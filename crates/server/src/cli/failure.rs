@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::client::{Answer, CallError};
+use super::terminal::note;
 
 /// Refused or failed: nothing was done.
 pub const FAILED: u8 = 1;
@@ -73,6 +74,11 @@ impl Failure {
             .is_some_and(|error| TEMPORARY.contains(&error))
     }
 
+    /// A request was sent, and no answer came.
+    pub fn is_lost(&self) -> bool {
+        self.error["error"] == "connection_lost"
+    }
+
     /// No answer at all.
     pub fn unanswered(error: CallError, intent: Intent) -> Self {
         match error {
@@ -93,20 +99,29 @@ impl Failure {
         }
     }
 
+    /// What happened, in words.
+    pub fn message(&self) -> &str {
+        self.error["message"].as_str().unwrap_or_default()
+    }
+
     /// The same, and what helps.
-    pub fn with_advice(mut self, advice: &str) -> Self {
-        let message = self.error["message"].as_str().unwrap_or_default();
-        self.error["message"] = format!("{message}; {advice}").into();
+    pub fn with_advice(self, advice: &str) -> Self {
+        self.reworded(|message| format!("{message}; {advice}"))
+    }
+
+    /// The same, with a message that is made of its present one.
+    pub fn reworded(mut self, words: impl FnOnce(&str) -> String) -> Self {
+        self.error["message"] = words(self.message()).into();
         self
     }
 
     /// Prints it on stderr.
     pub fn report(&self, as_json: bool) -> ExitCode {
         if as_json {
-            eprintln!("{}", self.error);
+            note(&self.error.to_string());
         } else {
-            let part = |name: &str| self.error[name].as_str().unwrap_or_default();
-            eprintln!("torc: {}: {}", part("error"), part("message"));
+            let error = self.error["error"].as_str().unwrap_or_default();
+            note(&format!("torc: {error}: {}", self.message()));
         }
         ExitCode::from(self.code)
     }
@@ -124,7 +139,7 @@ pub fn retry<T>(
             Err(failure) => failure,
         };
         let is_last = !goes_on(&latest);
-        let says_nothing = latest.is_temporary() || latest.error["error"] == "unreachable";
+        let says_nothing = latest.is_temporary() || latest.error["error"] == "unreachable" || latest.is_lost();
         let failure = unknown.filter(|_| says_nothing).unwrap_or(latest);
         if is_last {
             return Err(failure);

@@ -1,13 +1,12 @@
 //! `torc get`: the raw value of a key.
 
-use std::io::{IsTerminal, Write};
-
 use bytes::Bytes;
 use clap::Args;
 use http::Method;
 use serde_json::Value;
 
 use super::failure::{Failure, Intent};
+use super::terminal::{note, one_line, print_value, shell_word};
 use super::{Session, Sureness, percent, print_line, record_path, values};
 
 /// `torc get`.
@@ -52,16 +51,7 @@ pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
     if answer.status == 300 {
         return Err(several(&answer.body, args));
     }
-    let mut out = std::io::stdout().lock();
-    let newline: &[u8] = if out.is_terminal() { b"\n" } else { b"" };
-    if out
-        .write_all(&answer.body)
-        .and_then(|()| out.write_all(newline))
-        .and_then(|()| out.flush())
-        .is_err()
-    {
-        std::process::exit(0);
-    }
+    print_value(&answer.body);
     Ok(())
 }
 
@@ -71,13 +61,20 @@ fn several(body: &[u8], args: &GetArgs) -> Failure {
     let siblings = parsed["siblings"].as_array().cloned().unwrap_or_default();
     for sibling in &siblings {
         let part = |name: &str| sibling[name].as_str().unwrap_or("-").to_owned();
-        eprintln!("{}  {}  {}", part("dot"), part("written_at"), shown(&part("value")));
+        note(&[part("dot"), part("written_at"), shown(&part("value"))].join("  "));
     }
+    let mut words = vec!["torc".to_owned(), "put".to_owned()];
+    words.extend(
+        args.sort_key
+            .iter()
+            .map(|sort| format!("--sort-key={}", shell_word(sort))),
+    );
+    words.extend((args.bucket.starts_with('-') || args.key.starts_with('-')).then(|| "--".to_owned()));
+    words.extend([shell_word(&args.bucket), shell_word(&args.key)]);
     let message = format!(
-        "{} siblings; `torc get --json` shows them with their context, and `torc put {} {} VALUE` replaces them all",
+        "{} siblings; `torc get --json` shows them with their context, and `{} VALUE` replaces them all",
         siblings.len(),
-        args.bucket,
-        args.key
+        words.join(" ")
     );
     Failure::local("siblings", message)
 }
@@ -95,8 +92,5 @@ fn shown(base64: &str) -> String {
     } else {
         String::new()
     };
-    match std::str::from_utf8(cut) {
-        Ok(text) => format!("{}{more}", text.escape_debug()),
-        Err(_) => format!("{}{more}", cut.escape_ascii()),
-    }
+    one_line(cut) + &more
 }

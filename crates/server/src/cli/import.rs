@@ -1,24 +1,20 @@
 //! `torc import`: merges what an export wrote into a bucket. Run again, it changes nothing.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use http::Method;
-use serde_json::{Value, json};
-use torc_redis::Piece;
+use serde_json::json;
 
 use super::crew::Crew;
-use super::export::{INCOMPLETE, file_of};
 use super::failure::{Failure, Intent};
+use super::lines::Entry;
 use super::pieces::Pieces;
 use super::progress::Progress;
-use super::settings::Settings;
+use super::sources::{self, Doubts, Source};
+use super::terminal::note;
 use super::{Session, percent, print_line, values};
+use crate::config::home;
 
 /// One connection takes so many records at a time, or so many bytes.
 const LINES_MAX: usize = 250;
@@ -31,89 +27,187 @@ pub struct ImportArgs {
     /// The bucket; of the same kind as the one that was exported
     pub bucket: Option<String>,
     /// The file to read [default: standard input]
+    #[arg(value_parser = home::parser())]
     pub file: Option<PathBuf>,
     /// Import every file that `torc export --all` wrote into this directory, and create the buckets that are missing
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
+    /// Import what is there although it is not a whole export: lines that you chose or gave other keys, or what is left of a backup
+    #[arg(long)]
+    pub partial: bool,
     /// Answers to wait for: a number or a name such as quorum
     #[arg(long, value_parser = values::quorum)]
     pub w: Option<String>,
 }
 
-/// Lines that go over one connection.
-struct Lines {
+/// Where the lines of a file go.
+#[derive(Clone)]
+struct Target {
     bucket: String,
-    /// Their file and bucket, for errors.
+    /// The file and its bucket, for errors.
     origin: String,
     /// `&w=…`, or nothing.
     w: String,
-    text: Vec<u8>,
-    /// Where in its file each of them stands, from 1.
-    numbers: Vec<u64>,
-    /// With what stood between them.
-    bytes: u64,
 }
 
 /// What was merged.
+#[derive(Default)]
 struct Merged {
     records: u64,
     /// Records that a consistent bucket did not use.
     skipped: u64,
-    bytes: u64,
 }
 
-/// What an import remembers between the pieces of large keys.
-#[derive(Default)]
-struct Large {
-    pieces: Pieces,
-    /// This key existed at its first piece, so its other pieces are not sent.
-    skipped: Option<String>,
+/// An import under way.
+struct Import {
+    crew: Crew<(Target, Vec<Entry>), Merged>,
+    progress: Progress,
+    doubts: Doubts,
+    skipped: u64,
+    /// Large keys that lack their last piece.
+    unfinished: Vec<String>,
 }
 
 /// Sends lines over several connections; the first that is not merged ends it and is named.
 pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
-    let sources = sources(args, session)?;
-    let bytes = sources.iter().map(|source| source.bytes).sum();
-    let mut progress = Progress::new("merged", bytes);
-    let mut crew = Crew::start(session, |session, lines| merge(session, lines, None))?;
-    let (mut skipped, mut unfinished) = (0, Vec::new());
-    let mut count = |merged: Merged| {
-        progress.add(merged.records, merged.bytes);
-        skipped += merged.skipped;
+    let (mut doubts, bucket) = (Doubts::new(args.partial), args.bucket.as_deref().unwrap_or_default());
+    let sources = match &args.all {
+        Some(dir) => sources::of_directory(dir, &mut doubts, session)?,
+        None => vec![sources::of_file(bucket, args.file.as_deref(), &mut doubts, session)?],
     };
-    for mut source in sources {
-        let w = percent::query(&[("w", args.w.clone())]).replace('?', "&");
-        let (mut number, mut large) = (0, Large::default());
-        while let Some(lines) = next_lines(&mut source, &w, &mut number)? {
+    doubts.tell();
+    let mut import = Import {
+        crew: Crew::start(session, merge_all)?,
+        progress: Progress::new("merged", sources.iter().map(|source| source.records).sum()),
+        doubts,
+        skipped: 0,
+        unfinished: Vec::new(),
+    };
+    for source in &sources {
+        let target = Target {
+            bucket: percent::encode(source.bucket.as_bytes()),
+            origin: source.origin.clone(),
+            w: percent::query(&[("w", args.w.clone())]).replace('?', "&"),
+        };
+        import.send(source, &target, session)?;
+    }
+    import.wait()?;
+    import.doubts.tell();
+    let records = import.progress.finish(session.json);
+    report(records, import.skipped, &import.unfinished, session.json)
+}
+
+impl Import {
+    fn send(&mut self, source: &Source, target: &Target, session: &mut Session) -> Result<(), Failure> {
+        let mut reader = source.reader(&self.doubts);
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        // A large key that existed at its first piece gets no others.
+        let (mut pieces, mut existing) = (Pieces::default(), None);
+        while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
+            pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
             // The pieces of a large key must arrive in order, so this thread sends them all.
-            let has_pieces = String::from_utf8_lossy(&lines.text).contains("\"piece\":");
-            let merged = if has_pieces || large.pieces.is_open() {
-                Some(merge(session, lines, Some(&mut large))?)
-            } else {
-                crew.ask(lines)?
-            };
-            if let Some(merged) = merged {
-                count(merged);
+            if let Some(piece) = &entry.piece {
+                let is_wanted = piece.number == 0 || existing.as_ref() != Some(&entry.key);
+                let merged = if is_wanted {
+                    merge(session, target, &entry)?
+                } else {
+                    Merged::of_one(false)
+                };
+                if piece.number == 0 {
+                    existing = (merged.skipped > 0).then_some(entry.key);
+                }
+                self.count(Some(merged));
+                continue;
+            }
+            bytes += entry.record.len();
+            entries.push(entry);
+            if entries.len() == LINES_MAX || bytes >= BYTES_MAX {
+                let merged = self.crew.ask((target.clone(), std::mem::take(&mut entries)))?;
+                self.count(merged);
+                bytes = 0;
             }
         }
-        unfinished.extend(large.pieces.unfinished().map(|key| format!("{}/{key}", source.bucket)));
+        if source.records.is_none() {
+            source
+                .judge(reader, &mut self.doubts)
+                .map_err(|flaw| self.broken_off(flaw))?;
+        }
+        let merged = self.crew.ask((target.clone(), entries))?;
+        self.count(merged);
+        let unfinished = pieces.unfinished().map(|key| format!("{}/{key}", source.bucket));
+        self.unfinished.extend(unfinished);
+        Ok(())
     }
-    while let Some(merged) = crew.take()? {
-        count(merged);
+
+    fn count(&mut self, merged: Option<Merged>) {
+        let Merged { records, skipped } = merged.unwrap_or_default();
+        self.progress.add(records, records + skipped);
+        self.skipped += skipped;
     }
-    report(progress.finish(session.json), skipped, &unfinished, session.json)
+
+    fn wait(&mut self) -> Result<(), Failure> {
+        while let merged @ Some(_) = self.crew.take()? {
+            self.count(merged);
+        }
+        Ok(())
+    }
+
+    /// A pipe shows its flaw when earlier lines are merged already.
+    fn broken_off(&mut self, flaw: Failure) -> Failure {
+        if let Err(failure) = self.wait() {
+            return failure;
+        }
+        match self.progress.records() {
+            0 => flaw.reworded(|why| format!("nothing was imported: {why}")),
+            records => flaw.reworded(|why| format!("{records} records were merged, and then: {why}")),
+        }
+    }
+}
+
+impl Merged {
+    fn of_one(is_used: bool) -> Self {
+        Self {
+            records: is_used.into(),
+            skipped: (!is_used).into(),
+        }
+    }
+}
+
+fn merge_all(session: &mut Session, (target, entries): (Target, Vec<Entry>)) -> Result<Merged, Failure> {
+    let mut records = 0;
+    for entry in &entries {
+        records += merge(session, &target, entry)?.records;
+    }
+    let skipped = entries.len() as u64 - records;
+    Ok(Merged { records, skipped })
+}
+
+/// A failure names the line. Some after it may be merged, and some before it not.
+fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &Entry) -> Result<Merged, Failure> {
+    let Entry {
+        number,
+        key,
+        sort,
+        record,
+        ..
+    } = entry;
+    let path = format!("/v1/records/{bucket}/{key}?sort={sort}{w}");
+    match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
+        Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
+        Err(failure) => Err(failure.reworded(|why| {
+            format!("line {number} of {origin}: {why}; when that is mended import all again: what is merged already stays as it is")
+        })),
+    }
 }
 
 fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> Result<(), Failure> {
     match (as_json, skipped) {
         (true, 0) => print_line(&json!({ "records": records }).to_string()),
         (true, _) => print_line(&json!({ "records": records, "skipped": skipped }).to_string()),
-        (false, 0) => {
-            eprintln!("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately")
-        }
-        (false, _) => {
-            eprintln!("records skipped: {skipped}; they have expired, or their keys exist and stay, even if older")
-        }
+        (false, 0) => note("what is newer there has stayed; in a bucket with siblings, so has what was deleted lately"),
+        (false, _) => note(&format!(
+            "records skipped: {skipped}; they have expired, or their keys exist and stay, even if older"
+        )),
     }
     if unfinished.is_empty() {
         return Ok(());
@@ -123,213 +217,4 @@ fn report(records: u64, skipped: u64, unfinished: &[String], as_json: bool) -> R
         unfinished.join(", ")
     );
     Err(Failure::local("bad_line", text))
-}
-
-/// What to read into a bucket.
-struct Source {
-    bucket: String,
-    /// What errors call it.
-    name: String,
-    reader: Box<dyn BufRead>,
-    /// How long it is, if that is known.
-    bytes: Option<u64>,
-}
-
-fn sources(args: &ImportArgs, session: &mut Session) -> Result<Vec<Source>, Failure> {
-    let open = |bucket: &str, path: &Path| -> Result<Source, Failure> {
-        let name = path.display().to_string();
-        let file = File::open(path).map_err(|error| unreadable(&name, &error))?;
-        Ok(Source {
-            bucket: bucket.to_owned(),
-            name,
-            bytes: file.metadata().ok().map(|about| about.len()),
-            reader: Box::new(BufReader::new(file)),
-        })
-    };
-    if let Some(dir) = &args.all {
-        let buckets = buckets_in(dir)?;
-        let sources = buckets.iter().map(|bucket| open(bucket, &file_of(dir, bucket)));
-        let sources = sources.collect::<Result<_, _>>()?;
-        provide(&buckets, dir, session)?;
-        return Ok(sources);
-    }
-    let bucket = args.bucket.as_deref().unwrap_or_default();
-    if Settings::of_cluster(session)?.kind_of(bucket).is_none() {
-        let advice = if Path::new(bucket).is_dir() {
-            format!("for the directory of that name run `torc import --all {bucket}`")
-        } else {
-            "`torc bucket create` makes it".into()
-        };
-        return Err(Failure::local(
-            "no_such_bucket",
-            format!("there is no bucket '{bucket}'; {advice}"),
-        ));
-    }
-    Ok(vec![match &args.file {
-        Some(path) => open(bucket, path)?,
-        None => Source {
-            bucket: bucket.to_owned(),
-            name: "standard input".into(),
-            reader: Box::new(BufReader::new(std::io::stdin())),
-            bytes: None,
-        },
-    }])
-}
-
-/// The buckets that have a file in a backup, if that is whole.
-fn buckets_in(dir: &Path) -> Result<Vec<String>, Failure> {
-    let mark = dir.join(INCOMPLETE);
-    if let Ok(lacking) = std::fs::read_to_string(&mark) {
-        let text = format!(
-            "the export did not end well, so nothing was imported: the files of {} are missing or older; to import what is there, delete {}",
-            lacking.trim(),
-            mark.display()
-        );
-        return Err(Failure::local("incomplete", text));
-    }
-    let entries = std::fs::read_dir(dir).map_err(|error| unreadable(&dir.display().to_string(), &error))?;
-    let bucket_of = |path: PathBuf| {
-        let bucket = path.file_stem()?.to_string_lossy().into_owned();
-        (path == file_of(dir, &bucket)).then_some(bucket)
-    };
-    let mut buckets = Vec::from_iter(entries.flatten().filter_map(|entry| bucket_of(entry.path())));
-    if buckets.is_empty() {
-        let text = format!(
-            "{} holds no file of a bucket; `torc export --all` writes them",
-            dir.display()
-        );
-        return Err(Failure::local("unreadable", text));
-    }
-    buckets.sort();
-    Ok(buckets)
-}
-
-/// Creates the buckets that are missing. First it checks that every file has a bucket of its kind, or the settings for one.
-fn provide(buckets: &[String], dir: &Path, session: &mut Session) -> Result<(), Failure> {
-    let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
-    let (mut to_create, mut unknown, mut unlike) = (Vec::new(), Vec::new(), Vec::new());
-    for bucket in buckets {
-        match (then.kind_of(bucket), now.kind_of(bucket)) {
-            (Some(_), None) => to_create.push(bucket),
-            (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
-            (Some(was), Some(is)) if was != is => {
-                unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
-            }
-            (_, Some(_)) => {}
-        }
-    }
-    if !unknown.is_empty() {
-        let unknown = unknown.join(", and ");
-        let text = format!("there is {unknown}, so nothing was imported; create each bucket, or move its file away");
-        return Err(Failure::local("no_such_bucket", text));
-    }
-    if !unlike.is_empty() {
-        let unlike = unlike.join(", and ");
-        let text = format!("{unlike}, so nothing was imported; drop each such bucket, or move its file away");
-        return Err(Failure::local("bad_request", text));
-    }
-    for bucket in to_create {
-        then.create(bucket, session)?;
-        eprintln!("bucket '{bucket}' is created");
-    }
-    // Open connections would follow at once. So that is the operator's to decide.
-    for (number, bucket) in then.databases_unlike(&now) {
-        eprintln!(
-            "Redis database {number} was bucket '{bucket}'; to have that again: torc cluster set-database {number} {bucket}"
-        );
-    }
-    Ok(())
-}
-
-/// The next lines for one connection; `None` at the end.
-fn next_lines(source: &mut Source, w: &str, number: &mut u64) -> Result<Option<Lines>, Failure> {
-    let mut lines = Lines {
-        bucket: percent::encode(source.bucket.as_bytes()),
-        origin: format!("{}, for bucket '{}'", source.name, source.bucket),
-        w: w.to_owned(),
-        text: Vec::new(),
-        numbers: Vec::new(),
-        bytes: 0,
-    };
-    while lines.numbers.len() < LINES_MAX && lines.text.len() < BYTES_MAX {
-        let from = lines.text.len();
-        let length = source.reader.read_until(b'\n', &mut lines.text);
-        let length = length.map_err(|error| unreadable(&source.name, &error))?;
-        if length == 0 {
-            break;
-        }
-        *number += 1;
-        lines.bytes += length as u64;
-        if lines.text[from..].trim_ascii().is_empty() {
-            lines.text.truncate(from);
-        } else {
-            lines.numbers.push(*number);
-        }
-    }
-    Ok((lines.bytes > 0).then_some(lines))
-}
-
-fn merge(session: &mut Session, lines: Lines, mut large: Option<&mut Large>) -> Result<Merged, Failure> {
-    let mut records = 0;
-    let texts = lines.text.split(|&byte| byte == b'\n');
-    let texts = texts.filter(|text| !text.trim_ascii().is_empty());
-    for (text, number) in texts.zip(&lines.numbers) {
-        let is_used = merge_line(session, &lines, text, large.as_deref_mut());
-        records += u64::from(is_used.map_err(|failure| at_line(failure, *number, &lines.origin))?);
-    }
-    Ok(Merged {
-        records,
-        skipped: lines.numbers.len() as u64 - records,
-        bytes: lines.bytes,
-    })
-}
-
-/// Returns whether the bucket used the record.
-fn merge_line(session: &mut Session, lines: &Lines, text: &[u8], large: Option<&mut Large>) -> Result<bool, Failure> {
-    let bad = |what: &str| {
-        let text = format!("{what}; `torc export` writes lines that can be imported");
-        Failure::local("bad_line", text)
-    };
-    let item: Value = serde_json::from_slice(text).map_err(|error| bad(&format!("no JSON: {error}")))?;
-    // Keys stand percent-encoded in an export, as a path wants them; anything else is not let into one.
-    let part = |name: &str| {
-        let text = item[name].as_str()?;
-        let is_encoded = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%".contains(&byte);
-        text.bytes().all(is_encoded).then_some(text)
-    };
-    let (Some(key), Some(sort)) = (part("key"), part("sort")) else {
-        return Err(bad("no percent-encoded `key` and `sort`"));
-    };
-    let record = item["record"].as_str().and_then(|text| STANDARD.decode(text).ok());
-    let record = Bytes::from(record.ok_or_else(|| bad("no `record` in base64"))?);
-    let target = format!("/v1/records/{}/{key}?sort={sort}{}", lines.bucket, lines.w);
-    let mut send = || {
-        let answer =
-            session.patiently(|session| session.call(Intent::Write, Method::PUT, &target, &[], record.clone(), &[204]));
-        answer.map(|answer| !answer.headers.contains_key("torc-skipped"))
-    };
-    let Some((large, piece)) = large.and_then(|large| Some((large, Piece::decode(&record)?))) else {
-        return send();
-    };
-    large.pieces.note(key, &piece);
-    if piece.number > 0 {
-        return Ok(large.skipped.as_deref() != Some(key) && send()?);
-    }
-    let is_used = send()?;
-    large.skipped = (!is_used).then(|| key.to_owned());
-    Ok(is_used)
-}
-
-/// Which line it was. Some after it may be merged, and some before it not.
-fn at_line(mut failure: Failure, number: u64, origin: &str) -> Failure {
-    let message = failure.error["message"].as_str().unwrap_or_default();
-    let text = format!(
-        "line {number} of {origin}: {message}; when that is mended import all again: what is merged already stays as it is"
-    );
-    failure.error["message"] = text.into();
-    failure
-}
-
-fn unreadable(what: &str, error: &std::io::Error) -> Failure {
-    Failure::local("unreadable", format!("cannot read {what}: {error}"))
 }

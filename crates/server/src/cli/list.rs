@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use torc_frontends::http::percent_decode;
 
 use super::failure::Failure;
-use super::{Session, Sureness, percent, print_bytes, print_line, values};
+use super::terminal::{one_line, print_bytes};
+use super::{Session, Sureness, percent, print_line, values};
 
 const PAGE_ITEMS: u64 = 1_000;
 
@@ -63,9 +64,12 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
         if session.json {
             gathered.extend(items);
         } else {
-            items
-                .iter()
-                .for_each(|item| print_bytes(&line(item, args.key.is_some())));
+            let mut lines = Vec::new();
+            for item in &items {
+                lines.extend(line(item, args.key.is_some()));
+                lines.push(b'\n');
+            }
+            print_bytes(&lines);
         }
         start = page["next"].as_str().map(str::to_owned);
         if start.is_none() {
@@ -83,19 +87,15 @@ fn line(item: &Value, one_key: bool) -> Vec<u8> {
     let part = |name: &str| {
         let encoded = item[name].as_str().unwrap_or_default();
         let whole = percent_decode(encoded).map_or_else(|_| encoded.as_bytes().to_vec(), |whole| whole.to_vec());
-        shown(whole, std::io::stdout().is_terminal())
+        if std::io::stdout().is_terminal() {
+            one_line(whole).into()
+        } else {
+            whole
+        }
     };
     match (one_key, part("sort")) {
         (true, sort) => sort,
         (false, sort) if sort.is_empty() => part("key"),
         (false, sort) => [&part("key")[..], b"\t", &sort].concat(),
     }
-}
-
-/// What a name may do to a terminal is not done.
-fn shown(name: Vec<u8>, is_on_terminal: bool) -> Vec<u8> {
-    if is_on_terminal && name.iter().any(u8::is_ascii_control) {
-        return name.escape_ascii().to_string().into();
-    }
-    name
 }

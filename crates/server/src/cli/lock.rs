@@ -8,6 +8,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::failure::{Failure, Intent, UNKNOWN, retry};
+use super::terminal::shell_word;
 use super::{Session, percent, print_line};
 
 /// `torc lock`.
@@ -117,7 +118,10 @@ fn acquire(lock: &Lock, lease: &Lease, owner: &str, patience: Duration, session:
         |failure| may_pass(failure) && began.elapsed() < patience,
     );
     let granted = granted.map_err(|failure| match failure.code {
-        UNKNOWN => failure.with_advice(&format!("you may hold the lock: ask again with --owner {owner}")),
+        UNKNOWN => failure.with_advice(&format!(
+            "you may hold the lock: ask again with --owner {}",
+            shell_word(owner)
+        )),
         _ => failure,
     })?;
     session.tell(&granted, &granted["token"].to_string());

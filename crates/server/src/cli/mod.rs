@@ -13,16 +13,24 @@ mod failure;
 mod get;
 mod import;
 mod inspect;
+mod lines;
 mod list;
+mod load;
 mod lock;
+mod nodes;
 mod output;
 mod percent;
 mod pieces;
 mod progress;
+mod proof;
 mod put;
 mod settings;
+mod sources;
 mod status;
+mod terminal;
+mod text;
 mod values;
+mod wrong_port;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -36,6 +44,8 @@ use torc_core::limits::TIMEOUT_MS_MAX;
 pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};
 use failure::{Failure, Intent};
+use nodes::Nodes;
+use terminal::print_line;
 
 /// How long work of many requests goes on trying one that may succeed a moment later.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -43,9 +53,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Which node, and how to answer.
 #[derive(Clone, Debug, Args)]
 pub struct Common {
-    /// The node to talk to: its HTTP address [default: a node of this machine, 127.0.0.1:7002 or, of `torc dev`, :7012]
-    #[arg(long, global = true, value_name = "HOST:PORT", env = "TORC_ADDR", value_parser = address::parse)]
-    addr: Option<String>,
+    /// The node to talk to: its HTTP address. Of several, the next is asked when one is down [default: the node of TORC_CONFIG,
+    /// else 127.0.0.1:7002 or, of `torc dev`, :7012]
+    #[arg(long, global = true, value_name = "HOST:PORT,...", env = "TORC_ADDR", value_delimiter = ',', value_parser = address::parse)]
+    addr: Vec<String>,
 
     /// Answer in JSON; errors too
     #[arg(long, global = true)]
@@ -53,9 +64,21 @@ pub struct Common {
 }
 
 impl Common {
-    /// The node to talk to.
+    /// The first node that takes connections, for work that stays with one. Ends the program if TORC_CONFIG can't be read.
     pub fn address(&self) -> String {
-        self.addr.clone().unwrap_or_else(|| address::find(self.json))
+        let addresses = self.addresses().unwrap_or_else(|failure| {
+            failure.report(self.json);
+            std::process::exit(failure.code.into())
+        });
+        address::first_served(&addresses).clone()
+    }
+
+    fn addresses(&self) -> Result<Vec<String>, Failure> {
+        if self.addr.is_empty() {
+            Ok(vec![address::find(self.json)?])
+        } else {
+            Ok(self.addr.clone())
+        }
     }
 }
 
@@ -86,6 +109,8 @@ pub enum Command {
     Export(export::ExportArgs),
     /// Merge exported records into a bucket
     Import(import::ImportArgs),
+    /// Load your own CSV, TSV or JSON lines into a bucket
+    Load(load::LoadArgs),
     /// Take, renew and release locks
     #[command(subcommand)]
     Lock(lock::LockCommand),
@@ -93,7 +118,7 @@ pub enum Command {
 
 /// A command's view of the node.
 pub struct Session {
-    client: Client,
+    nodes: Nodes,
     /// Answer in JSON.
     pub json: bool,
 }
@@ -109,23 +134,14 @@ impl Session {
         body: Bytes,
         expected: &[u16],
     ) -> Result<Answer, Failure> {
-        let answer = self.client.call(method, target, headers, body);
-        let answer = answer.map_err(|error| Failure::unanswered(error, intent))?;
-        if expected.contains(&answer.status) {
-            Ok(answer)
-        } else {
-            Err(Failure::answered(&answer))
-        }
+        self.nodes.call(intent, &method, target, headers, &body, expected)
     }
 
-    /// One more connection to the same node.
+    /// One more connection to the same nodes.
     pub fn another(&self) -> Result<Self, Failure> {
-        let client = self.client.another();
-        let client = client.map_err(|error| Failure::local("no_connection", error.to_string()))?;
-        Ok(Self {
-            client,
-            json: self.json,
-        })
+        let nodes = self.nodes.another();
+        let nodes = nodes.map_err(|error| Failure::local("no_connection", error.to_string()))?;
+        Ok(Self { nodes, json: self.json })
     }
 
     /// Does something that does no harm when it is done twice, again while it fails for a moment's reason.
@@ -133,7 +149,7 @@ impl Session {
         let began = Instant::now();
         failure::retry(
             || work(self),
-            |failure| failure.is_temporary() && began.elapsed() < PATIENCE,
+            |failure| (failure.is_temporary() || failure.is_lost()) && began.elapsed() < PATIENCE,
         )
     }
 
@@ -190,8 +206,12 @@ fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
 
 /// Runs a command.
 pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
+    let addresses = match common.addresses() {
+        Ok(addresses) => addresses,
+        Err(failure) => return Ok(failure.report(common.json)),
+    };
     let mut session = Session {
-        client: Client::new(&common.address())?,
+        nodes: Nodes::new(addresses, common.json)?,
         json: common.json,
     };
     let result = match command {
@@ -206,6 +226,7 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
         Command::Inspect(args) => inspect::run(&args, &mut session),
         Command::Export(args) => export::run(&args, &mut session),
         Command::Import(args) => import::run(&args, &mut session),
+        Command::Load(args) => load::run(&args, &mut session),
         Command::Lock(command) => lock::run(&command, &mut session),
     };
     Ok(match result {
@@ -242,17 +263,4 @@ fn record_path(bucket: &str, key: &str) -> String {
         percent::encode(bucket.as_bytes()),
         percent::encode(key.as_bytes())
     )
-}
-
-/// Prints a line; a closed pipe (`torc list | head`) ends the program quietly.
-fn print_line(line: &str) {
-    print_bytes(line.as_bytes());
-}
-
-/// The same of a line that may be no text.
-fn print_bytes(line: &[u8]) {
-    use std::io::Write;
-    if std::io::stdout().lock().write_all(&[line, b"\n"].concat()).is_err() {
-        std::process::exit(0);
-    }
 }

@@ -1,7 +1,5 @@
 //! Follows the pieces of large keys through an export, and finds the keys that lack their last piece.
 
-use torc_redis::Piece;
-
 /// The pieces of one bucket, as far as they have come.
 #[derive(Default)]
 pub struct Pieces {
@@ -12,15 +10,10 @@ pub struct Pieces {
 
 impl Pieces {
     /// Takes note of the next piece.
-    pub fn note(&mut self, key: &str, piece: &Piece) {
-        let before = std::mem::replace(&mut self.open, (!piece.is_last).then(|| key.to_owned()));
+    pub fn note(&mut self, key: &str, is_last: bool) {
+        let before = std::mem::replace(&mut self.open, (!is_last).then(|| key.to_owned()));
         // A key that has changed its type begins again, and may still become whole.
         self.unfinished.extend(before.filter(|before| before != key));
-    }
-
-    /// Whether a key waits for its next piece.
-    pub fn is_open(&self) -> bool {
-        self.open.is_some()
     }
 
     /// The keys whose last piece has not come.
@@ -35,10 +28,9 @@ mod tests {
 
     #[test]
     fn a_key_is_unfinished_if_another_key_or_the_end_comes_first() {
-        let (mut pieces, mut piece) = (Pieces::default(), Piece::default());
+        let mut pieces = Pieces::default();
         for (key, is_last) in [("a", false), ("a", true), ("b", false), ("c", true), ("d", false)] {
-            piece.is_last = is_last;
-            pieces.note(key, &piece);
+            pieces.note(key, is_last);
         }
         assert_eq!(Vec::from_iter(pieces.unfinished()), ["b", "d"]);
     }

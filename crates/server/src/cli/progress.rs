@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::terminal::note;
+
 /// How often a plain line is written.
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
@@ -57,10 +59,15 @@ impl Progress {
             }
             None if self.last_line.elapsed() >= LINE_EVERY => {
                 self.last_line = Instant::now();
-                eprintln!("{}", self.text());
+                note(&self.text());
             }
             None => {}
         }
+    }
+
+    /// How many records are done.
+    pub fn records(&self) -> u64 {
+        self.records
     }
 
     /// All is done: a last line, unless the command says it in JSON. Gives back how many records it was.
@@ -69,7 +76,7 @@ impl Progress {
             bar.finish_and_clear();
         }
         if !json {
-            eprintln!("{}", self.text());
+            note(&self.text());
         }
         self.records
     }

@@ -1,7 +1,9 @@
-//! What a backup of all buckets holds beside their records: each bucket's settings, and the buckets of the Redis databases.
+//! What a backup of all buckets holds beside their records: each bucket's settings, the buckets of the Redis databases,
+//! and the list of its files.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
 
 use http::Method;
@@ -13,16 +15,26 @@ use super::Session;
 use super::bucket::{path, shown};
 use super::failure::{Failure, Intent};
 use super::output::Output;
+use super::proof::Sum;
+use super::text::Text;
 
-const FILE: &str = "settings.json";
+/// Its name in a backup.
+pub const FILE: &str = "settings.json";
+/// Far more than the settings of as many buckets as a cluster may have.
+const BYTES_MAX: u64 = 16 << 20;
 
 /// See the module.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Settings {
     /// As `/v1/buckets` shows them.
     buckets: Vec<Value>,
     /// Names of buckets, by number.
     databases: BTreeMap<u8, String>,
+    /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
+    pub files: Option<BTreeMap<String, Sum>>,
+    /// Buckets that the cluster did not have, whose files were in the directory before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_over: Vec<String>,
 }
 
 impl Settings {
@@ -35,16 +47,17 @@ impl Settings {
     }
 
     /// Those of a backup. A directory that somebody has put together by hand may have none.
-    pub fn read(dir: &Path) -> Result<Self, Failure> {
+    pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let file = dir.join(FILE);
-        let parsed = std::fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        let parsed =
+            File::open(&file).and_then(|file| Ok(serde_json::from_reader(Text::new(file, None).take(BYTES_MAX))?));
         match parsed {
-            Ok(settings) => Ok(settings),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            Ok(settings) => Ok(Some(settings)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => {
                 let file = file.display();
                 let text = format!(
-                    "cannot read {file}: {error}; to import without it, move it away and create the buckets yourself"
+                    "cannot read {file}: {error}; to import without it, move it away, create the buckets yourself, and give --partial"
                 );
                 Err(Failure::local("unreadable", text))
             }

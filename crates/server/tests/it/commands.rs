@@ -227,6 +227,12 @@ fn bucket_cluster_and_status_say_what_is_there() {
     for name in ["default", "redis", "strong"] {
         assert!(buckets.contains(name), "{buckets}");
     }
+    assert_eq!(
+        buckets.matches("lww").count(),
+        1,
+        "`strong` has no last writer: {buckets}"
+    );
+    assert!(!done(&torc(&cluster, &["bucket", "show", "strong"])).contains("lww"));
     let shown: Value =
         serde_json::from_str(&done(&torc(&cluster, &["bucket", "show", "default", "--json"]))).expect("JSON");
     assert_eq!(
@@ -292,4 +298,46 @@ fn a_command_without_an_address_names_a_mistyped_variable() {
     command.arg("status").env_clear().env("TORC_ADR", "localhost:1");
     let told = err(&command.output().expect("torc starts"));
     assert!(told.contains("TORC_ADR (did you mean TORC_ADDR?)"), "{told}");
+}
+
+/// A key coloured the terminal, and began a line of its own in the error.
+#[test]
+fn a_key_is_escaped_in_errors_quoted_in_commands_and_exact_in_pipes() {
+    let cluster = Cluster::with_quick_syncs();
+    let key = "-a\x1b[31m\n\u{9b}\u{202e}b";
+    let is_plain = |text: &str| {
+        text.trim_end()
+            .chars()
+            .all(|character| (' '..='~').contains(&character))
+    };
+    for value in [key, "other"] {
+        done(&torc(
+            &cluster,
+            &["put", "--blind", "--sort-key=s 1", "--", "default", key, value],
+        ));
+    }
+    let told = err(&torc(&cluster, &["get", "--sort-key=s 1", "--", "default", key]));
+    assert!(told.lines().count() == 3 && told.lines().all(is_plain), "{told:?}");
+    let suggested = told
+        .split('`')
+        .find(|part| part.starts_with("torc put"))
+        .expect("a command");
+    let script = format!(
+        "torc() {{ \"$0\" --addr {} \"$@\"; }}; {suggested}",
+        cluster[0].http_address()
+    );
+    done(&Command::new("bash").args(["-c", &script, TORC]).output().expect("bash"));
+    assert_eq!(
+        done(&torc(&cluster, &["get", "--sort-key=s 1", "--", "default", key])),
+        "VALUE"
+    );
+    assert_eq!(done(&torc(&cluster, &["list", "default"])), format!("{key}\ts 1\n"));
+    for words in [
+        &["get", "--", key, "k"][..],
+        &["--json", "import", "--", key],
+        &["cluster", "may-stop", "--", key],
+    ] {
+        let told = err(&torc(&cluster, words));
+        assert!(told.contains("31m") && is_plain(&told), "{told:?}");
+    }
 }

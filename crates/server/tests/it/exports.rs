@@ -421,3 +421,92 @@ fn an_import_into_a_bucket_that_is_not_there_fails_before_it_reads() {
         assert!(told.status.code() == Some(1) && err(&told).contains(words), "{told:?}");
     }
 }
+
+fn refusal(output: &std::process::Output) -> String {
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    err(output)
+}
+
+/// A backup that had lost half of its lines was restored with exit code 0.
+#[test]
+fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
+    let (cluster, folder) = (one_node(), folder());
+    cluster.make_bucket("gone", "{}");
+    let (dir, file) = (folder.path().to_str().expect("text"), |name: &str| {
+        folder.path().join(name)
+    });
+    let mut resp = cluster[0].resp();
+    resp.call("MSET a 1 b 2 c 3 d 4");
+    done(&torc(&cluster, &["export", "--all", dir]));
+    let older = fs::read_to_string(file("redis.jsonl")).expect("a file");
+    resp.call("SET d 5");
+    done(&torc(&cluster, &["bucket", "drop", "gone", "--yes"]));
+    done(&torc(&cluster, &["export", "--all", dir]));
+    let whole = fs::read_to_string(file("redis.jsonl")).expect("a file");
+    let lines = Vec::from_iter(whole.split_inclusive('\n'));
+    resp.call("FLUSHDB");
+
+    let import = |more: &[&str]| torc(&cluster, &[&["import", "--all", dir], more].concat());
+    for (text, cause) in [
+        (lines[..2].concat(), "cut short"),
+        (whole[..whole.len() - 9].to_owned(), "cut short"),
+        (String::new(), "0 records, and the export wrote 4"),
+        (whole.replace(lines[1], ""), "record 2 is due"),
+        (older, "another export"),
+    ] {
+        fs::write(file("redis.jsonl"), text).expect("writable");
+        assert!(refusal(&import(&[])).contains(cause), "{cause}");
+    }
+    fs::write(file("redis.jsonl"), &whole).expect("writable");
+    for name in ["redis.jsonl", "strong.jsonl", "settings.json"] {
+        fs::rename(file("gone.jsonl"), file("gone")).expect("a file");
+        fs::rename(file(name), file("away")).expect("a file");
+        assert!(refusal(&import(&[])).contains(&format!("{name} is missing")), "{name}");
+        fs::rename(file("away"), file(name)).expect("a file");
+        fs::rename(file("gone"), file("gone.jsonl")).expect("a file");
+    }
+    assert_eq!(resp.call("DBSIZE"), Reply::Integer(0));
+
+    fs::write(file("redis.jsonl"), lines[..2].concat()).expect("writable");
+    assert_eq!(done(&import(&["--partial", "--json"])), "{\"records\":2}\n");
+
+    // As an editor of Windows saves them.
+    fs::write(file("redis.jsonl"), &whole).expect("writable");
+    for name in ["redis.jsonl", "settings.json"] {
+        let text = format!("\u{feff}{}", fs::read_to_string(file(name)).expect("a file")).replace('\n', "\r\n");
+        fs::write(
+            file(name),
+            Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)),
+        )
+        .expect("writable");
+    }
+    assert_eq!(done(&import(&["--json"])), "{\"records\":4}\n");
+    assert_eq!(resp.call("GET d"), Reply::bulk("5"));
+    cluster[0].get("/v1/buckets/gone").expect(404);
+    done(&torc(&cluster, &["import", "strong", &format!("{dir}/strong.jsonl")]));
+}
+
+#[test]
+fn an_export_through_a_pipe_proves_itself_in_every_kind_of_bucket() {
+    let cluster = one_node();
+    for bucket in ["default", "redis", "strong"] {
+        let import = |text: &str| torc_with(&cluster, 0, &["import", bucket], text.as_bytes());
+        done(&import(&done(&torc(&cluster, &["export", bucket]))));
+        assert!(refusal(&import("")).contains("it is empty"));
+        for key in ["a", "b"] {
+            done(&torc(&cluster, &["put", bucket, key, "12.5"]));
+        }
+        let whole = done(&torc(&cluster, &["export", bucket]));
+        assert!(!err(&import(&whole)).contains("note:"));
+        let first = whole.lines().next().expect("a line");
+        assert!(refusal(&import(first)).contains("cut short after record 1"));
+        let edited = whole.replace("[\"MTIuNQ==\"]", "[\"OTkuOQ==\"]");
+        assert!(refusal(&import(&edited)).contains("`values`"));
+
+        let older = import(&format!("{}}}\n", first.split(",\"line\"").next().expect("a record")));
+        assert!(
+            older.status.success() && err(&older).contains("older release"),
+            "{older:?}"
+        );
+    }
+}

@@ -2,6 +2,7 @@
 
 mod harness;
 
+mod addresses;
 mod anti_entropy;
 mod changes;
 mod commands;
@@ -23,6 +24,7 @@ mod joining;
 mod large_values;
 mod limits;
 mod liveness;
+mod loads;
 mod log_files;
 mod memory;
 mod monitoring;

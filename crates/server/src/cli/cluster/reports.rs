@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::status::{ask, not_ready};
 use super::{items, number};
 use crate::cli::bucket::shown;
+use crate::cli::failure::Failure;
 
 /// What the members said that are alive.
 pub(super) struct Reports<'a> {
@@ -19,6 +20,7 @@ struct Report<'a> {
     /// Null if it gave none.
     status: Value,
     not_ready: Option<String>,
+    is_unreachable: bool,
     /// It has partitions to take, and its transfers are paused.
     is_paused: bool,
 }
@@ -37,6 +39,11 @@ impl<'a> Reports<'a> {
 
     pub(super) fn is_paused(&self, node: &Value) -> bool {
         self.of(&node["name"]).is_some_and(|report| report.is_paused)
+    }
+
+    /// It gave this program no answer, though gossip has it alive.
+    pub(super) fn is_unreachable(&self, node: &Value) -> bool {
+        self.of(&node["name"]).is_some_and(|report| report.is_unreachable)
     }
 
     /// A line for each thing that holds a change up.
@@ -119,9 +126,10 @@ impl<'a> Reports<'a> {
 impl<'a> Report<'a> {
     fn of(node: &'a Value) -> Self {
         let why = ask(node, "/readyz").err();
-        let is_silent = why.as_ref().is_some_and(|why| why.error["error"] == "connection_lost");
+        let is_silent = why.as_ref().is_some_and(Failure::is_lost);
+        let is_unreachable = is_silent || why.as_ref().is_some_and(|why| why.error["error"] == "unreachable");
         let told = |target| {
-            if is_silent {
+            if is_unreachable {
                 Value::Null
             } else {
                 ask(node, target).unwrap_or_default()
@@ -130,6 +138,7 @@ impl<'a> Report<'a> {
         Self {
             node,
             status: told("/v1/status"),
+            is_unreachable,
             not_ready: why.map(|why| not_ready(node, &why)),
             is_paused: node["to_take"] != 0 && told("/v1/admin/transfers")["paused"] == true,
         }

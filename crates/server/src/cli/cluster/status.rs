@@ -27,11 +27,11 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     print_line(&format!(
         "cluster {name}, ring epoch {epoch}, {partitions} partitions: {state}"
     ));
-    print_line(&table(&cluster));
+    let reports = Reports::gather(&cluster);
+    print_line(&table(&cluster, &reports));
     for group in items(&cluster["groups"]).filter(|group| group["state"] != "unused") {
         print_line(&group_line(group));
     }
-    let reports = Reports::gather(&cluster);
     for line in work(&cluster, &reports) {
         print_line(&line);
     }
@@ -65,7 +65,7 @@ fn leader_by_voter(cluster: &Value) -> Option<Value> {
     Some(ask(voter, "/v1/cluster").ok()?["leader"].clone())
 }
 
-fn table(cluster: &Value) -> String {
+fn table(cluster: &Value, reports: &Reports<'_>) -> String {
     let plain = [
         "name",
         "host",
@@ -90,7 +90,12 @@ fn table(cluster: &Value) -> String {
             Some(true) => "voter",
             Some(false) | None => "-",
         };
-        table.add_row(plain.iter().map(|field| shown(&node[field])).chain([size, role.into()]));
+        // Gossip takes seconds to notice a death. What this program has just seen is newer.
+        let cell = |field| match field {
+            "liveness" if reports.is_unreachable(node) => "unreachable".to_owned(),
+            _ => shown(&node[field]),
+        };
+        table.add_row(plain.into_iter().map(cell).chain([size, role.into()]));
     }
     table.trim_fmt()
 }

@@ -12,6 +12,7 @@ use super::status::{ask, group_line, not_ready, work};
 use super::{items, number};
 use crate::cli::bucket::shown;
 use crate::cli::failure::Failure;
+use crate::cli::terminal::{note, one_line};
 use crate::cli::{Session, print_line};
 
 /// How often the nodes are asked.
@@ -276,11 +277,11 @@ impl Progress {
         }
         match (what, &self.bar) {
             (Some(what), Some(bar)) => {
-                bar.set_message(what);
+                bar.set_message(one_line(what));
                 self.due = Instant::now() + MESSAGE_EVERY;
             }
             (Some(what), None) => {
-                eprintln!("waiting: {what}");
+                note(&format!("waiting: {what}"));
                 self.due = Instant::now() + LINE_EVERY;
             }
             (None, _) => {}

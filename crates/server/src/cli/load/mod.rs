@@ -1,0 +1,385 @@
+//! `torc load`: a user's own CSV, TSV or JSON into a bucket. The file is read twice: first all of it is checked, then it is written.
+
+mod duplicates;
+mod hashes;
+mod rows;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use std::fs::File;
+use std::io::{self, Seek, SeekFrom};
+use std::path::PathBuf;
+
+use clap::Args;
+use encoding_rs::Encoding;
+use serde_json::json;
+use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
+
+use super::crew::Crew;
+use super::failure::Failure;
+use super::progress::Progress;
+use super::sources::{self, unreadable};
+use super::terminal::note;
+use super::text::Text;
+use super::{Session, bucket, print_line};
+use crate::config::home;
+use duplicates::{Choice, Duplicates, Found};
+use rows::{Flaw, Layout, Notes, Row, Rows, Shape, Value, quoted};
+
+/// One connection takes so many rows at a time, or so many bytes. All connections together then stay below the operations that
+/// a node runs at once, and a batch below its limit even if each byte of its keys is percent-encoded.
+const BATCH_ROWS: usize = 500;
+const BATCH_BYTES: usize = 1 << 20;
+/// What a node counts for a word of a transaction beside its bytes, rounded up.
+const WORD_BYTES: usize = 32;
+
+/// `torc load`.
+#[derive(Debug, Args)]
+pub struct LoadArgs {
+    /// The bucket
+    bucket: String,
+    /// CSV or TSV with a header, JSON lines, or a JSON array of objects; `-` is standard input
+    #[arg(value_parser = home::parser())]
+    file: PathBuf,
+    /// The column of the keys; the rest of the row becomes a JSON object [default: the columns `key`, `value` and, if there is one, `ttl`]
+    #[arg(long, value_name = "COLUMN")]
+    key: Option<String>,
+    /// Load only this column as the value
+    #[arg(long, value_name = "COLUMN")]
+    value: Option<String>,
+    /// The rest of the row becomes a Redis hash
+    #[arg(long, conflicts_with = "value")]
+    hash: bool,
+    /// Put this before each key
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Seconds until a key expires, unless its row says otherwise
+    #[arg(long, value_name = "SECONDS", value_parser = super::values::ttl)]
+    ttl: Option<u64>,
+    /// The column that holds each key's seconds to live
+    #[arg(long, value_name = "COLUMN")]
+    ttl_column: Option<String>,
+    /// Which row to load if rows with one key differ [default: refuse the file]
+    #[arg(long, value_enum)]
+    duplicates: Option<Choice>,
+    /// The names of the columns, for a table without a header
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    columns: Vec<String>,
+    /// What stands between cells: one character, or `tab` [default: comma, semicolon, tab or |, as in the header]
+    #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
+    delimiter: Option<u8>,
+    /// Quotes in the table are plain text
+    #[arg(long)]
+    no_quotes: bool,
+    /// What to do with spaces around cells that have no quotes [default: keep, but refuse if the header has them too]
+    #[arg(long, value_parser = ["keep", "trim"])]
+    spaces: Option<String>,
+    /// The file's encoding, such as windows-1252 [default: UTF-8 or UTF-16]
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    encoding: Option<&'static Encoding>,
+    /// Check the file, and load nothing
+    #[arg(long)]
+    check: bool,
+    /// Answers to wait for: a number or a name such as quorum
+    #[arg(long, value_parser = super::values::quorum)]
+    w: Option<String>,
+}
+
+fn delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("write one ASCII character, or `tab`"),
+    }
+}
+
+fn encoding(text: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(text.as_bytes())
+        .ok_or("write a name such as windows-1252, windows-1251, iso-8859-2, macintosh, shift_jis or gbk")
+}
+
+impl LoadArgs {
+    fn layout(&self) -> Layout {
+        let is_json = |ending: &std::ffi::OsStr| {
+            ["json", "jsonl", "ndjson"]
+                .iter()
+                .any(|json| ending.eq_ignore_ascii_case(json))
+        };
+        Layout {
+            key: self.key.clone().unwrap_or_else(|| "key".into()),
+            shape: match (&self.value, &self.key) {
+                (Some(column), _) => Shape::Column(column.clone()),
+                _ if self.hash => Shape::Hash,
+                (None, Some(_)) => Shape::Json,
+                (None, None) => Shape::Column("value".into()),
+            },
+            ttl: self.ttl_column.clone(),
+            finds_ttl: self.key.is_none() && self.value.is_none() && !self.hash,
+            is_json: self.file.extension().is_some_and(is_json),
+            delimiter: self.delimiter,
+            columns: self.columns.clone(),
+            has_no_quotes: self.no_quotes,
+            trims: self.spaces.as_ref().map(|spaces| spaces == "trim"),
+        }
+    }
+}
+
+/// Where the rows go.
+#[derive(Clone)]
+struct Bucket {
+    name: String,
+    has_siblings: bool,
+    is_consistent: bool,
+    value_bytes_max: usize,
+    w: Option<String>,
+}
+
+/// The file, which can be read any number of times.
+struct Input<'a> {
+    args: &'a LoadArgs,
+    name: String,
+    file: File,
+    start: u64,
+}
+
+/// Checks the file, and then writes its rows over several connections.
+pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
+    let bucket = Bucket::find(args, session)?;
+    let checked = Input::open(args).and_then(|input| Ok((input.check(&bucket)?, input)));
+    let ((count, found, notes), input) =
+        checked.map_err(|failure| failure.reworded(|why| format!("nothing was loaded: {why}")))?;
+    let repeats =
+        (found.count > 0).then(|| format!("rows left out, because another row has their key: {}", found.count));
+    let notes = Vec::from_iter(
+        [notes.title, notes.unused, notes.padded, notes.lasting, repeats]
+            .into_iter()
+            .flatten(),
+    );
+    for text in notes.iter().filter(|_| !session.json) {
+        note(&format!("note: {text}"));
+    }
+    let mut summary = json!({ "records": count });
+    if !notes.is_empty() {
+        summary["notes"] = notes.into();
+    }
+    if args.check {
+        session.tell(&summary, &format!("{count} records can be loaded; nothing was written"));
+        return Ok(());
+    }
+    let mut progress = Progress::new("loaded", Some(count));
+    input
+        .write(&bucket, &found, &mut progress, session)
+        .map_err(|failure| {
+            let done = progress.records();
+            failure.with_advice(&format!(
+                "at least {done} of {count} records are loaded, and it does no harm to load the file again"
+            ))
+        })?;
+    summary["records"] = progress.finish(session.json).into();
+    if session.json {
+        print_line(&summary.to_string());
+    }
+    Ok(())
+}
+
+impl Bucket {
+    fn find(args: &LoadArgs, session: &mut Session) -> Result<Self, Failure> {
+        let settings = session.json_of(&bucket::path(&args.bucket)).map_err(|failure| {
+            if failure.error["error"] != "no_such_bucket" {
+                return failure;
+            }
+            failure.reworded(|_| {
+                format!(
+                    "there is no bucket {}; `torc bucket create` makes it",
+                    quoted(&args.bucket)
+                )
+            })
+        })?;
+        let is_consistent = settings["mode"] == "consistent";
+        let has_siblings = !is_consistent && settings["conflict"] == "siblings";
+        if has_siblings && args.hash {
+            let text = format!(
+                "bucket '{}' keeps siblings, and has no hashes; leave out --hash, or take an lww or consistent bucket such as `redis`",
+                args.bucket
+            );
+            return Err(Failure::local("wrong_mode", text));
+        }
+        Ok(Self {
+            name: args.bucket.clone(),
+            has_siblings,
+            is_consistent,
+            value_bytes_max: settings["value_bytes_max"].as_u64().unwrap_or_default() as usize,
+            w: args.w.clone(),
+        })
+    }
+
+    /// What the node would refuse.
+    fn check(&self, row: &Row) -> Result<(), Flaw> {
+        let within = |what: &str, bytes: usize, limit: usize, advice: &str| {
+            if bytes <= limit {
+                return Ok(());
+            }
+            let why = format!("{what} has {bytes} bytes, and may have {limit}{advice}");
+            Err(Flaw { line: row.line, why })
+        };
+        let advice = "; `torc bucket set --value-bytes-max` raises that";
+        let value = |text: &str| within("a value", text.len(), self.value_bytes_max, advice);
+        within("the key", row.key.len(), PARTITION_KEY_BYTES_MAX, "")?;
+        match &row.value {
+            Value::Text(text) | Value::Json(text) => value(text),
+            Value::Hash(fields) => {
+                for (field, text) in fields {
+                    within("the name of a field", field.len(), SORT_KEY_BYTES_MAX, "")?;
+                    value(text)?;
+                }
+                within("the hash", weight(row), VALUE_BYTES_MAX_MAX as usize, "")
+            }
+        }
+    }
+}
+
+impl<'a> Input<'a> {
+    /// A pipe is copied into a temporary file.
+    fn open(args: &'a LoadArgs) -> Result<Self, Failure> {
+        let (name, mut file) = sources::open(Some(&args.file))?;
+        let failed = |error| unreadable(&name, &error);
+        let about = file.metadata().map_err(failed)?;
+        let mut start = 0;
+        if about.is_dir() {
+            return Err(failed(io::ErrorKind::IsADirectory.into()));
+        } else if about.is_file() {
+            start = file.stream_position().map_err(failed)?;
+        } else {
+            let mut copy = tempfile::tempfile().map_err(no_room)?;
+            io::copy(&mut file, &mut copy).map_err(no_room)?;
+            file = copy;
+        }
+        Ok(Self {
+            args,
+            name,
+            file,
+            start,
+        })
+    }
+
+    /// Gives each row to `take`, with its number from 0.
+    fn read(&self, mut take: impl FnMut(u64, Row) -> Result<(), Failure>) -> Result<(u64, Notes), Failure> {
+        let rewound = (&self.file).seek(SeekFrom::Start(self.start));
+        rewound.map_err(|error| unreadable(&self.name, &error))?;
+        let text = Text::new(&self.file, self.args.encoding);
+        let mut rows = Rows::new(text, &self.args.layout()).map_err(|flaw| self.refuse(flaw))?;
+        let mut count = 0;
+        while let Some(mut row) = rows.next().map_err(|flaw| self.refuse(flaw))? {
+            row.key.insert_str(0, &self.args.prefix);
+            row.ttl = row.ttl.or(self.args.ttl);
+            take(count, row)?;
+            count += 1;
+        }
+        Ok((count, rows.notes))
+    }
+
+    /// Returns how many rows are to be written, and which are not.
+    fn check(&self, bucket: &Bucket) -> Result<(u64, Found, Notes), Failure> {
+        let (mut duplicates, mut progress) = (Duplicates::new(), Progress::new("checked", None));
+        let read = self.read(|number, row| {
+            if number % BATCH_ROWS as u64 == 0 && number > 0 {
+                progress.add(BATCH_ROWS as u64, 0);
+            }
+            bucket.check(&row).map_err(|flaw| self.refuse(flaw))?;
+            duplicates.add(&row).map_err(no_room)
+        });
+        progress.finish(true);
+        let (count, notes) = read?;
+        let found = duplicates
+            .find(self.args.duplicates.unwrap_or(Choice::First))
+            .map_err(no_room)?;
+        if let Some((later, earlier)) = found.conflict.filter(|_| self.args.duplicates.is_none()) {
+            self.name_conflict(earlier, later)?;
+        }
+        Ok((count - found.count, found, notes))
+    }
+
+    fn name_conflict(&self, earlier: u64, later: u64) -> Result<(), Failure> {
+        let mut earlier_line = 0;
+        let read = self.read(|number, Row { line, key, .. }| {
+            if number == earlier {
+                earlier_line = line;
+            }
+            if number < later {
+                return Ok(());
+            }
+            let why = format!(
+                "the key {} stands in line {earlier_line} too, with something else; --duplicates first or --duplicates last chooses",
+                quoted(&key)
+            );
+            Err(self.refuse(Flaw { line, why }))
+        });
+        read.map(drop)
+    }
+
+    fn write(&self, bucket: &Bucket, found: &Found, progress: &mut Progress, session: &Session) -> Result<(), Failure> {
+        let (bucket, write) = (
+            bucket.clone(),
+            if self.args.hash { hashes::write } else { values::write },
+        );
+        let mut crew = Crew::start(session, move |session, mut rows: Vec<Row>| {
+            let count = rows.len() as u64;
+            session.patiently(|session| write(&mut rows, &bucket, session))?;
+            Ok(count)
+        })?;
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        self.read(|number, row| {
+            if found.is_left_out(number) {
+                return Ok(());
+            }
+            bytes += weight(&row);
+            batch.push(row);
+            if batch.len() == BATCH_ROWS || bytes >= BATCH_BYTES {
+                let done = crew.ask(std::mem::take(&mut batch))?.unwrap_or(0);
+                progress.add(done, done);
+                bytes = 0;
+            }
+            Ok(())
+        })?;
+        let done = if batch.is_empty() {
+            0
+        } else {
+            crew.ask(batch)?.unwrap_or(0)
+        };
+        progress.add(done, done);
+        crew.take_all(|done| {
+            progress.add(done, done);
+            Ok(())
+        })
+    }
+
+    fn refuse(&self, Flaw { line, why }: Flaw) -> Failure {
+        Failure::local("bad_line", format!("line {line} of {}: {why}", self.name))
+    }
+}
+
+/// About the bytes that a row takes in a request.
+fn weight(row: &Row) -> usize {
+    row.key.len()
+        + match &row.value {
+            Value::Text(text) | Value::Json(text) => text.len(),
+            Value::Hash(fields) => fields
+                .iter()
+                .map(|(field, text)| field.len() + text.len() + 2 * WORD_BYTES)
+                .sum(),
+        }
+}
+
+fn at_row(failure: Failure, row: &Row) -> Failure {
+    failure.reworded(|why| format!("line {}, key {}: {why}", row.line, quoted(&row.key)))
+}
+
+fn no_room(error: io::Error) -> Failure {
+    let folder = std::env::temp_dir();
+    let text = format!(
+        "cannot write a temporary file in {}: {error}; TMPDIR names another directory",
+        folder.display()
+    );
+    Failure::local("unwritable", text)
+}

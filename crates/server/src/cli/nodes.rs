@@ -1,0 +1,115 @@
+//! The nodes that a command may talk to. It stays with one until that fails, and then goes on to the next. A request is sent
+//! again only if it reads, or if it is known that nothing was done.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use http::Method;
+
+use super::client::{Answer, CallError, Client};
+use super::failure::{FAILED, Failure, Intent};
+use super::terminal::note;
+use super::wrong_port;
+
+/// One connection to one of several nodes.
+pub struct Nodes {
+    list: Arc<List>,
+    client: Client,
+}
+
+/// What all connections of a command share, so that they find a dead node only once.
+struct List {
+    addresses: Vec<String>,
+    current: AtomicUsize,
+    /// Standard error is for JSON alone.
+    is_quiet: bool,
+}
+
+impl Nodes {
+    /// Begins with the first of the addresses, of which there must be one.
+    pub fn new(addresses: Vec<String>, is_quiet: bool) -> io::Result<Self> {
+        let client = Client::new(&addresses[0])?;
+        let list = Arc::new(List {
+            addresses,
+            current: AtomicUsize::new(0),
+            is_quiet,
+        });
+        Ok(Self { list, client })
+    }
+
+    /// One more connection.
+    pub fn another(&self) -> io::Result<Self> {
+        Ok(Self {
+            list: Arc::clone(&self.list),
+            client: Client::new(self.address())?,
+        })
+    }
+
+    /// The node that was asked last.
+    pub fn address(&self) -> &str {
+        self.client.address()
+    }
+
+    /// Asks each node at most once, until an answer has one of the expected statuses or another node would not help.
+    pub fn call(
+        &mut self,
+        intent: Intent,
+        method: &Method,
+        target: &str,
+        headers: &[(&str, &str)],
+        body: &Bytes,
+        expected: &[u16],
+    ) -> Result<Answer, Failure> {
+        let (count, first) = (self.list.addresses.len(), self.list.current.load(Ordering::Relaxed));
+        let (mut refusal, mut silences) = (None, Vec::new());
+        for at in (first..count).chain(0..first) {
+            self.client.turn_to(&self.list.addresses[at], count > 1);
+            let (failure, may_repeat) = match self.client.call(method.clone(), target, headers, body.clone()) {
+                Ok(answer) if expected.contains(&answer.status) => return Ok(answer),
+                // The node is starting, stopping, or cut off from the others.
+                Ok(answer) if answer.status == 503 => {
+                    let failure = Failure::answered(&answer);
+                    if intent != Intent::Read && failure.code != FAILED {
+                        return Err(failure);
+                    }
+                    self.pass_over(at, failure.message());
+                    refusal.get_or_insert(failure);
+                    continue;
+                }
+                Ok(answer) => return Err(Failure::answered(&answer)),
+                Err(CallError::NotSent(why)) => (Failure::local("unreachable", why), true),
+                Err(lost) => (Failure::unanswered(lost, intent), intent == Intent::Read),
+            };
+            self.pass_over(at, failure.message());
+            if !may_repeat {
+                return Err(failure);
+            }
+            silences.push(failure);
+        }
+        Err(refusal.unwrap_or_else(|| none_answered(&silences, self.address())))
+    }
+
+    fn pass_over(&self, at: usize, why: &str) {
+        let List { addresses, current, .. } = &*self.list;
+        let next = (at + 1) % addresses.len();
+        let is_news = current.compare_exchange(at, next, Ordering::Relaxed, Ordering::Relaxed) == Ok(at);
+        // The way back to the first is either the end, which has a message of its own, or a retry.
+        if is_news && next > 0 && !self.list.is_quiet {
+            note(&format!("torc: going on with {}: {why}", addresses[next]));
+        }
+    }
+}
+
+fn none_answered(silences: &[Failure], last: &str) -> Failure {
+    let reasons = Vec::from_iter(silences.iter().map(Failure::message)).join("; ");
+    if silences.iter().any(|failure| failure.error["error"] != "unreachable") {
+        return Failure::local("connection_lost", reasons);
+    }
+    let failure = Failure::unanswered(CallError::NotSent(reasons), Intent::Read);
+    match wrong_port::of_refusal(last) {
+        Some(advice) => failure.with_advice(&advice),
+        None => failure,
+    }
+}

@@ -1,0 +1,145 @@
+//! How an export proves that it is whole, while each of its lines stays a record.
+//!
+//! Each line has its number as `line`, and as `check` a hash of its record, its names and the `check` before it. The last
+//! line has `"end":true`. So a line that is lost, moved or changed shows at once, and so does a lost end, in a pipe too.
+//! The hash finds accidents; it does not stop a forger. Lines of releases before 0.3.0 have none of these fields.
+
+use std::io::Write;
+
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
+
+/// The whole export of an empty bucket, where nothing else can tell it from an export that was lost.
+pub const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
+
+/// What a file holds, for the list of a directory's files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Written", into = "Written")]
+pub struct Sum {
+    /// How many lines.
+    pub records: u64,
+    check: u64,
+}
+
+/// Programs that read JSON numbers as doubles would round the check.
+#[derive(Serialize, Deserialize)]
+struct Written {
+    records: u64,
+    check: String,
+}
+
+impl From<Sum> for Written {
+    fn from(Sum { records, check }: Sum) -> Self {
+        let check = format!("{check:016x}");
+        Self { records, check }
+    }
+}
+
+impl TryFrom<Written> for Sum {
+    type Error = std::num::ParseIntError;
+
+    fn try_from(Written { records, check }: Written) -> Result<Self, Self::Error> {
+        u64::from_str_radix(&check, 16).map(|check| Self { records, check })
+    }
+}
+
+impl Sum {
+    fn add(&mut self, digest: u64) {
+        self.records += 1;
+        self.check = XxHash3_64::oneshot_with_seed(self.check, &digest.to_be_bytes());
+    }
+}
+
+/// The hash of a line's fields as JSON strings hold them, so a program may format the line anew.
+pub fn digest(key: &str, sort: &str, record: &str) -> u64 {
+    let hash = |seed, field: &str| XxHash3_64::oneshot_with_seed(seed, field.as_bytes());
+    [key, sort, record].into_iter().fold(0, hash)
+}
+
+/// Adds the proof to lines. It holds each back until it is known whether it is the last.
+#[derive(Default)]
+pub struct Prover {
+    sum: Sum,
+    held: Vec<u8>,
+}
+
+impl Prover {
+    /// Takes a JSON object, and gives the line before it to `out`.
+    pub fn push(&mut self, object: &[u8], digest: u64, out: &mut Vec<u8>) {
+        if !self.held.is_empty() {
+            out.append(&mut self.held);
+            out.extend(b"}\n");
+        }
+        self.sum.add(digest);
+        self.held.extend(object.strip_suffix(b"}").expect("a JSON object"));
+        let Sum { records, check } = self.sum;
+        write!(self.held, ",\"line\":{records},\"check\":\"{check:016x}\"").expect("a vector grows");
+    }
+
+    /// The last line, if there is any, and the sum of all.
+    pub fn finish(mut self) -> (Vec<u8>, Sum) {
+        if !self.held.is_empty() {
+            self.held.extend(b",\"end\":true}\n");
+        }
+        (self.held, self.sum)
+    }
+}
+
+/// Follows the proof through a file, which may hold several exports one after another.
+#[derive(Default)]
+pub struct Verifier {
+    /// The lines of an export whose end has yet to come.
+    open: Option<Sum>,
+    /// Of all lines.
+    pub sum: Sum,
+    /// Some line had a proof.
+    pub has_proof: bool,
+    /// Some line had none.
+    pub has_older_lines: bool,
+}
+
+impl Verifier {
+    /// Takes the next line; it has no digest if it is [`NO_RECORDS`].
+    ///
+    /// # Errors
+    /// Why the export is not whole.
+    pub fn see(
+        &mut self,
+        line: Option<u64>,
+        check: Option<&str>,
+        is_end: bool,
+        digest: Option<u64>,
+    ) -> Result<(), String> {
+        let open = self.open.take();
+        let mut sum = open.unwrap_or_default();
+        if let Some(digest) = digest {
+            sum.add(digest);
+            self.sum.add(digest);
+        }
+        let Some(line) = line else {
+            self.has_older_lines = true;
+            return open.map_or(Ok(()), |_| Err("it has no `line`, unlike those before it".into()));
+        };
+        self.has_proof = true;
+        self.open = (!is_end).then_some(sum);
+        if line != sum.records {
+            let due = open.map_or(1, |open| open.records + 1);
+            return Err(format!(
+                "it is record {line} of an export, where record {due} is due: lines are missing, repeated or out of order"
+            ));
+        }
+        if digest.is_some() && check.and_then(|check| u64::from_str_radix(check, 16).ok()) != Some(sum.check) {
+            return Err("its `check` does not fit: the line was changed, or is of another export".into());
+        }
+        Ok(())
+    }
+
+    /// The file ends here.
+    ///
+    /// # Errors
+    /// Why the export is not whole.
+    pub fn finish(&self) -> Result<(), String> {
+        let cut = |open: Sum| Err(format!("it is cut short after record {}", open.records));
+        self.open.map_or(Ok(()), cut)
+    }
+}

@@ -1,0 +1,150 @@
+//! Reads a text file as UTF-8, however it was saved: with a byte order mark or without, in UTF-16, or in an encoding that
+//! the user names. Nothing is replaced: a byte that does not fit is an error, after all the text before it.
+
+use std::io::{self, BufRead, Read};
+
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+
+/// Bytes that are decoded at a time.
+const CHUNK_BYTES: u64 = 64 << 10;
+
+/// How files begin that are no text, or none that can be read here.
+const OTHER_FORMS: [(&[u8], &str); 8] = [
+    (
+        b"PK\x03\x04",
+        "this is a zip archive or a workbook (.xlsx, .ods); unpack it, or save the sheet as CSV",
+    ),
+    (b"\xd0\xcf\x11\xe0", "this is a workbook (.xls); save the sheet as CSV"),
+    (b"\x1f\x8b", "this is compressed with gzip; pipe it through `gzip -dc`"),
+    (
+        b"\x28\xb5\x2f\xfd",
+        "this is compressed with zstd; pipe it through `zstd -dc`",
+    ),
+    (b"\xfd7zXZ\0", "this is compressed with xz; pipe it through `xz -dc`"),
+    (b"BZh91AY", "this is compressed with bzip2; pipe it through `bzip2 -dc`"),
+    (b"\xff\xfe\0\0", "this is UTF-32; save it as UTF-8"),
+    (b"\0\0\xfe\xff", "this is UTF-32; save it as UTF-8"),
+];
+
+/// The text of `R`. What is no text fails with [`io::ErrorKind::InvalidData`], and goes on failing.
+pub struct Text<R> {
+    source: R,
+    named: Option<&'static Encoding>,
+    /// Chosen by the first chunk.
+    decoder: Option<Decoder>,
+    decoded: Vec<u8>,
+    consumed: usize,
+    has_ended: bool,
+    flaw: Option<String>,
+}
+
+impl<R: Read> Text<R> {
+    /// A byte order mark beats `named`.
+    pub fn new(source: R, named: Option<&'static Encoding>) -> Self {
+        Self {
+            source,
+            named,
+            decoder: None,
+            decoded: Vec::new(),
+            consumed: 0,
+            has_ended: false,
+            flaw: None,
+        }
+    }
+
+    fn decode_chunk(&mut self) -> io::Result<()> {
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES as usize);
+        self.source.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk)?;
+        self.has_ended = (chunk.len() as u64) < CHUNK_BYTES;
+        if self.decoder.is_none()
+            && let Some((_, form)) = OTHER_FORMS.iter().find(|(start, _)| chunk.starts_with(start))
+        {
+            self.flaw = Some((*form).to_owned());
+            return Ok(());
+        }
+        let encoding = || self.named.unwrap_or_else(|| unmarked(&chunk)).new_decoder();
+        let decoder = self.decoder.get_or_insert_with(encoding);
+        let room = decoder.max_utf8_buffer_length_without_replacement(chunk.len());
+        self.decoded.resize(room.expect("a chunk is short"), 0);
+        let (result, _, length) = decoder.decode_to_utf8_without_replacement(&chunk, &mut self.decoded, self.has_ended);
+        self.decoded.truncate(length);
+        self.consumed = 0;
+        if result != DecoderResult::InputEmpty {
+            self.flaw = Some(format!("the text is not in the encoding {}", decoder.encoding().name()));
+        }
+        Ok(())
+    }
+}
+
+impl<R: Read> BufRead for Text<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        while self.consumed == self.decoded.len() {
+            if let Some(flaw) = &self.flaw {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, flaw.clone()));
+            }
+            if self.has_ended {
+                break;
+            }
+            self.decode_chunk()?;
+        }
+        Ok(&self.decoded[self.consumed..])
+    }
+
+    fn consume(&mut self, amount: usize) {
+        self.consumed += amount;
+    }
+}
+
+impl<R: Read> Read for Text<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.fill_buf()?.read(buffer)?;
+        self.consume(length);
+        Ok(length)
+    }
+}
+
+/// UTF-8 text has no zero bytes. In UTF-16 every delimiter, digit and line break has one, always on the same side.
+fn unmarked(start: &[u8]) -> &'static Encoding {
+    let zeros = |side| start.iter().skip(side).step_by(2).filter(|byte| **byte == 0).count();
+    let is_high = |side: usize| zeros(side) > 4 * zeros(1 - side) && zeros(side) * 64 >= start.len();
+    match (is_high(0), is_high(1)) {
+        (true, _) => UTF_16BE,
+        (_, true) => UTF_16LE,
+        _ => UTF_8,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(bytes: &[u8], named: Option<&'static Encoding>) -> (String, Option<String>) {
+        let mut text = Vec::new();
+        let flaw = Text::new(bytes, named).read_to_end(&mut text).err();
+        (
+            String::from_utf8(text).expect("UTF-8"),
+            flaw.map(|flaw| flaw.to_string()),
+        )
+    }
+
+    #[test]
+    fn marks_and_utf_16_give_the_same_text_across_chunks() {
+        for text in ["k,é\n".to_owned(), "key,Zoë 😀\n".repeat(20_000)] {
+            for saved in [text.clone(), format!("\u{feff}{text}")] {
+                let little = Vec::from_iter(saved.encode_utf16().flat_map(u16::to_le_bytes));
+                let big = Vec::from_iter(saved.encode_utf16().flat_map(u16::to_be_bytes));
+                for bytes in [saved.as_bytes(), &little, &big] {
+                    assert!(read(bytes, None) == (text.clone(), None), "{:?}", &bytes[..4]);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_legacy_encoding_is_read_only_if_it_is_named() {
+        let (before, flaw) = read(b"a\nZo\xeb\n", None);
+        assert!(before == "a\nZo" && flaw.is_some_and(|flaw| flaw.contains("UTF-8")));
+        assert_eq!(read(b"Zo\xeb", Some(encoding_rs::WINDOWS_1252)), ("Zoë".into(), None));
+        assert!(read(b"PK\x03\x04", None).1.is_some_and(|flaw| flaw.contains("xlsx")));
+    }
+}

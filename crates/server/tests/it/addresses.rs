@@ -1,0 +1,124 @@
+//! How the command line finds a node, and what it does when that one is down or the port is another.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::process::{Command, Output, Stdio};
+
+use rustix::process::Signal;
+
+use crate::harness::{Cluster, Settings, TORC, done, err, torc, torc_with};
+
+fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
+    let mut command = Command::new(TORC);
+    command.env_clear().envs(variables.iter().copied()).args(words);
+    command.output().expect("torc starts")
+}
+
+#[test]
+fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export() {
+    let mut cluster = Cluster::with_quick_syncs();
+    let rows = String::from_iter((0..20_000).map(|at| format!("k{at},v\n")));
+    done(&torc_with(
+        &cluster,
+        0,
+        &["load", "redis", "-", "--columns", "key,value", "--w", "all"],
+        rows.as_bytes(),
+    ));
+    let both = format!("{}, {}", cluster[0].http_address(), cluster[1].http_address());
+    let variables = [("TORC_ADDR", both.as_str())];
+
+    cluster[0].signal(Signal::STOP);
+    let put = torc_at(
+        &variables,
+        &["put", "default", "k", "v", "--blind", "--timeout-ms", "30000"],
+    );
+    cluster[0].signal(Signal::CONT);
+    done(&put);
+    done(&torc(&cluster, &["cluster", "wait"]));
+    assert_eq!(
+        done(&torc(&cluster, &["get", "default", "k"])),
+        "v",
+        "it was written once"
+    );
+
+    // The export stands still while its pipe is full, with pages yet to be read.
+    let mut export = Command::new(TORC);
+    export.args(["export", "redis", "--addr", &both]);
+    let mut export = export
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("torc starts");
+    let (mut pipe, mut lines) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
+    pipe.read_line(&mut lines).expect("a line");
+    cluster[0].kill();
+    pipe.read_to_string(&mut lines).expect("text");
+    let export = export.wait_with_output().expect("a child of ours");
+    assert!(
+        export.status.success() && err(&export).contains("going on with"),
+        "{export:?}"
+    );
+    assert_eq!(lines.lines().count(), 20_000);
+
+    let status = done(&torc_at(&variables, &["cluster", "status"]));
+    let row = status.lines().find(|line| line.starts_with(" n1 ")).expect("its row");
+    assert!(!row.contains("alive"), "{status}");
+}
+
+#[test]
+fn a_write_whose_outcome_is_unknown_goes_to_no_other_node() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let dying = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let both = format!(
+        "{},{}",
+        dying.local_addr().expect("an address"),
+        cluster[0].http_address()
+    );
+    std::thread::spawn(move || {
+        for mut stream in dying.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = String::from_iter(lines.take_while(|line| !line.is_empty()));
+            if head.starts_with("GET /healthz") {
+                let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+            }
+        }
+    });
+    let put = torc_at(&[], &["--addr", &both, "put", "default", "k", "v", "--blind"]);
+    assert_eq!(put.status.code(), Some(3), "{put:?}");
+    let get = torc_at(&[], &["--addr", &both, "get", "default", "k"]);
+    assert!(err(&get).contains("not_found"), "a read goes on: {get:?}");
+}
+
+#[test]
+fn another_port_of_the_node_is_named_and_torc_config_finds_the_right_one() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let (node, http) = (&cluster[0], cluster[0].http_address());
+    let base_port = http
+        .rsplit_once(':')
+        .and_then(|parts| parts.1.parse::<u16>().ok())
+        .expect("a port")
+        - 2;
+    for (address, name) in [
+        (node.resp_address(), "Redis port"),
+        (node.peer_address(), "peer port"),
+        (format!("127.0.0.1:{base_port}"), "base port"),
+    ] {
+        let told = err(&torc_at(&[("TORC_ADDR", &address)], &["status"]));
+        assert!(
+            told.contains(name) && told.contains(&format!("--addr {http}")),
+            "{told}"
+        );
+    }
+    let home = cluster.dir.path().to_str().expect("text");
+    std::fs::write(cluster.dir.path().join("own.toml"), format!("base_port = {base_port}")).expect("writable");
+    let variables = [("HOME", home), ("TORC_CONFIG", "~/own.toml")];
+    done(&torc_at(&variables, &["export", "--all=~/backup"]));
+    assert!(cluster.dir.path().join("backup/settings.json").exists());
+    done(&torc_at(&variables, &["import", "--all=~/backup"]));
+}

@@ -1,0 +1,111 @@
+//! A user's own files go into every kind of bucket, whole or not at all.
+
+use serde_json::{Value, json};
+
+use crate::harness::{Cluster, Reply, done, err, torc, torc_with};
+
+fn load(cluster: &Cluster, words: &str, file: &str) -> std::process::Output {
+    let words = Vec::from_iter(["load"].into_iter().chain(words.split(' ')));
+    torc_with(cluster, 0, &words, file.as_bytes())
+}
+
+#[test]
+fn a_second_load_replaces_the_first_in_every_kind_of_bucket() {
+    let cluster = Cluster::with_quick_syncs();
+    let table = |word: &str| {
+        format!(
+            "key,value\n{}",
+            String::from_iter((0..1_200).map(|at| format!("k/{at},{word}{at}\n")))
+        )
+    };
+    for bucket in ["default", "redis", "strong"] {
+        for word in ["old", "new"] {
+            let told = done(&load(&cluster, &format!("{bucket} - --json --ttl 1000"), &table(word)));
+            assert_eq!(told, "{\"records\":1200}\n");
+        }
+        for at in [0, 499, 500, 1_199] {
+            let found = cluster[1].get(&format!("/v1/kv/{bucket}/k%2F{at}")).expect(200);
+            assert_eq!(found.text(), format!("new{at}"));
+        }
+        let expires = cluster[1].get(&format!("/v1/kv/{bucket}/k%2F0"));
+        assert!(expires.header("torc-expires").is_some(), "{bucket}");
+    }
+
+    // In base64 such a value is larger than a batch may be.
+    cluster.make_bucket("large", r#"{"n":1,"value_bytes_max":8000000}"#);
+    let large = format!("key,value\nsmall,1\nlarge,{}\n", "x".repeat(6_500_000));
+    done(&load(&cluster, "large -", "key,value\nlarge,old\n"));
+    done(&load(&cluster, "large -", &large));
+    assert_eq!(cluster[0].get("/v1/kv/large/large").expect(200).text().len(), 6_500_000);
+}
+
+#[test]
+fn the_rest_of_a_row_becomes_json_or_a_hash_that_replaces_its_key() {
+    let cluster = Cluster::with_quick_syncs();
+    let table = "id;zip;left\n7;007;1000\n8;;\n";
+    done(&load(&cluster, "default - --key id", table));
+    let found = cluster[0].get("/v1/kv/default/7").expect(200);
+    assert_eq!(found.header("content-type"), Some("application/json"));
+    assert_eq!(found.text(), r#"{"zip":"007","left":"1000"}"#);
+    assert!(err(&load(&cluster, "default - --key id --hash", table)).contains("no hashes"));
+
+    let mut resp = cluster[0].resp();
+    for bucket in ["redis", "strong"] {
+        for line in [
+            &format!("TORC.USE {bucket}"),
+            "HSET user:7 stale 1",
+            "SET user:8 text EX 100",
+        ] {
+            resp.call(line);
+        }
+        done(&load(
+            &cluster,
+            &format!("{bucket} - --key id --hash --prefix user: --ttl-column left"),
+            table,
+        ));
+        for (key, zip) in [("user:7", "007"), ("user:8", "")] {
+            assert_eq!(resp.call(&format!("HLEN {key}")), Reply::Integer(1));
+            assert_eq!(resp.call(&format!("HGET {key} zip")), Reply::bulk(zip));
+        }
+        assert!(matches!(resp.call("TTL user:7"), Reply::Integer(900..=1_000)));
+        assert_eq!(resp.call("TTL user:8"), Reply::Integer(-1));
+    }
+}
+
+#[test]
+fn a_bad_line_or_a_key_with_two_values_loads_nothing() {
+    let cluster = Cluster::with_quick_syncs();
+    let good = format!(
+        "key,value\n{}",
+        String::from_iter((0..10_000).map(|at| format!("k{at},v\n")))
+    );
+    for (last, cause) in [
+        ("k,\"open".to_owned(), "not closed"),
+        ("k7,other".to_owned(), "in line 9 too"),
+        (format!("{},v", "k".repeat(2_049)), "may have 2048"),
+        (format!("k,{}", "v".repeat((1 << 20) + 1)), "--value-bytes-max"),
+    ] {
+        let refused = load(&cluster, "redis -", &(good.clone() + &last));
+        let told = err(&refused);
+        assert!(
+            refused.status.code() == Some(1) && told.contains("line 10002 ") && told.contains(cause),
+            "{told}"
+        );
+    }
+    done(&load(&cluster, "redis - --check", &good));
+    assert_eq!(cluster[0].resp().call("DBSIZE"), Reply::Integer(0));
+
+    for (options, second, value) in [
+        ("", "1", "1"),
+        (" --duplicates last", "2", "2"),
+        (" --duplicates first", "3", "1"),
+    ] {
+        let told = done(&load(
+            &cluster,
+            &format!("default - --json{options}"),
+            &format!("key,value\nk,1\nk,{second}\n"),
+        ));
+        assert_eq!(serde_json::from_str::<Value>(&told).expect("JSON")["records"], json!(1));
+        assert_eq!(done(&torc(&cluster, &["get", "default", "k"])), value);
+    }
+}
