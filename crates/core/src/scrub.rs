@@ -143,7 +143,8 @@ impl Scrub {
     pub fn on_damage(&mut self, site: &Site) {
         let last = self.progress.begun.unwrap_or(Wall(0)).0;
         let is_recent = site.now.wall.0.saturating_sub(last) < CALLED_PERIOD_MS;
-        if self.memory.position.is_none() && !is_recent {
+        // The store tells of a damaged file once, and only a part of a pass fetches it.
+        if self.memory.position.is_none() && (!is_recent || site.health.is_damaged) {
             self.due = self.due.min(site.now.time.plus_ms(PART_MS));
         }
     }
@@ -227,7 +228,7 @@ impl Scrub {
         site.stats.scrubbed_records += part.records;
         self.progress.bytes += part.bytes;
         self.progress.records += part.records;
-        self.progress.damaged += (part.damaged.len() + part.spoiled.len()) as u64;
+        self.progress.damaged += (part.damaged.len() + part.spoiled.len()) as u64 + part.damaged_segments;
         self.progress.done_per_mille = part.done_per_mille;
         for key in &part.damaged {
             site.note_damage(key);

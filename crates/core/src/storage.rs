@@ -154,6 +154,8 @@ pub struct Scrubbed {
     pub damaged: Vec<RecordKey>,
     /// What is damaged beyond a record.
     pub spoiled: Vec<Spoiled>,
+    /// Damaged segments of the log. The store replaces them by itself.
+    pub damaged_segments: u64,
     /// Where to go on; `None` at the end of the pass.
     pub next: Option<Bytes>,
     /// How far the pass has come, in thousandths.
@@ -263,7 +265,7 @@ pub enum StoreReply {
     Failed(StoreError),
 }
 
-/// A part of a scan.
+/// A part of a scan. It may be short, or empty, before the range ends: a store passes only so many tombstones for one page.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct ScanPage {
     /// In key order.

@@ -38,8 +38,9 @@ pub(crate) fn boot(
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
     let mut facts = Facts::default();
     for item in Scan::new(meta::range(), usize::MAX, shared).items {
-        let (name, value) = item?;
-        facts.read(&name, &value).ok_or(StoreError::Damaged)?;
+        if let (name, Some(value)) = item? {
+            facts.read(&name, &value).ok_or(StoreError::Damaged)?;
+        }
     }
     Ok(facts)
 }

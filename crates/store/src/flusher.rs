@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use torc_core::storage::StoreReply;
 
+use crate::garbage::Collector;
 use crate::groups::FLUSHED;
+use crate::log::Spot;
 use crate::meta;
+use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
@@ -32,6 +35,8 @@ const RECLAIM_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RECLAIM_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Whoever looks for a damaged file waits so long before each read of 64 KiB.
 const SEARCH_PAUSE: Duration = Duration::from_micros(300);
+/// Shorter than any stored record, so it reads as damaged.
+const NO_RECORD: Bytes = Bytes::from_static(&[0]);
 
 /// Writes tables of what is handed to it, until nothing more can come; what is left then is found in the log. Tells the merger of
 /// each.
@@ -70,7 +75,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
         }
         let names = part.names.from(from);
         let of_kind = names.take_while(|(name, _)| meta::is_fact(name) == meta::is_fact(from));
-        let items = of_kind.map(|(name, place)| Ok((Bytes::copy_from_slice(name), part.segment.read(place)?)));
+        let items = of_kind.map(|(name, place)| Ok((Bytes::copy_from_slice(name), read(shared, part, name, place)?)));
         let Err(error) = shared.tables.flush(items) else {
             left.pop();
             continue;
@@ -83,12 +88,24 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
     true
 }
 
+/// What is stored in the log. A record that is lost there goes into the table as a damaged one, which the other replicas mend.
+fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
+    part.segment.read(place).or_else(|error| {
+        let path = shared.log.path(part.segment.number);
+        match shared.tables.read_errors.note(&path, error) {
+            error if error.kind() == ErrorKind::InvalidData && !meta::is_fact(name) => Ok(Some(NO_RECORD)),
+            error => Err(error),
+        }
+    })
+}
+
 /// Merges tables that are due, until there will be no more flushes.
 pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     give_way();
     // What kind of failure the last merge has ended with.
     let mut told = None;
     let mut reclaim_at = Instant::now();
+    let mut collector = Collector::new();
     while flushed.recv_timeout(told.map_or(MERGE_PERIOD, |_| FAILED_MERGE_PERIOD))
         != Err(RecvTimeoutError::Disconnected)
     {
@@ -98,13 +115,18 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
             failure = failure.or(reclaim(shared).err());
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
+        if failure.is_none() && !shared.is_room_short.load(Relaxed) {
+            failure = collector.go_on(shared).err();
+        }
         let kind = failure.as_ref().map(io::Error::kind);
         let before = std::mem::replace(&mut told, kind);
         if let Some(error) = failure
             && kind != before
         {
             tracing::error!(%error, "tables can't be merged for now");
-            if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) && find_damage(shared) {
+            let may_be_damage =
+                matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other) || is_of_medium(&error);
+            if may_be_damage && find_damage(shared) {
                 // When that file is gone, the next failure has another cause.
                 told = None;
             }
@@ -114,6 +136,7 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
 
 fn merge_due(shared: &Shared) -> io::Result<()> {
     while !shared.queue.is_closed() {
+        shared.tables.fit_indexes();
         shared.tables.fit_into(room_for_merges(shared));
         if !shared.tables.merge()? {
             break;
@@ -138,7 +161,8 @@ fn reclaim(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one.
+/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one. Files with I/O errors are left
+/// to the prober.
 fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);

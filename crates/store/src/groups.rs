@@ -149,10 +149,12 @@ impl Groups {
     }
 
     /// Lists what is needed of flushed segments, if to copy it frees more than it writes. Else long logs would be copied for ever.
+    /// A damaged segment must go whatever that costs.
     fn look_for_left(&mut self, shared: &Shared) {
         let left = self.needed.iter().filter(|(_, found)| found.segment.is_flushed());
         let bytes: u64 = left.clone().map(|(_, found)| u64::from(found.place.bytes)).sum();
-        if 2 * bytes < shared.log.bytes_of(Segment::is_flushed).max(SEGMENT_BYTES) {
+        let is_damaged = shared.log.bytes_of(Segment::is_damaged) > 0;
+        if is_damaged || 2 * bytes < shared.log.bytes_of(Segment::is_flushed).max(SEGMENT_BYTES) {
             let left = left.sorted_by_key(|(_, found)| found.segment.number);
             self.left = left.map(|(name, _)| name.clone()).collect();
         }

@@ -4,14 +4,17 @@
 //! 2. **Names** say where in the log a record is: `names`, `unflushed`.
 //! 3. **Tables** hold the records in order: `tables/`. Reads look at names first, then at tables: `loads`, `scan`, `readers`.
 //! 4. **Flush.** A full segment of the log becomes a table, and tables are merged: `flusher`. `watch` keeps room for both.
-//! 5. **Recovery.** A start: `directory`, `log/recovery`, `boot`. Damage: `scrub`, `tables/damage`, `salvage`.
+//!    `garbage` asks for both sooner when much was deleted.
+//! 5. **Recovery.** A start: `directory`, `log/recovery`, `boot`. Damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 
 mod boot;
 mod cache;
 mod directory;
+mod disk;
 mod error;
 mod flusher;
+mod garbage;
 mod groups;
 mod loads;
 mod log;
@@ -20,6 +23,8 @@ mod meta;
 mod names;
 mod options;
 mod pace;
+mod prober;
+mod read_errors;
 mod readers;
 mod salvage;
 mod scan;

@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
 
+use crate::cache::allocated_bytes;
 use crate::log::Spot;
 
 /// Names up to this length are kept in place, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
-/// What an entry costs beside a longer name.
-const ENTRY_BYTES: usize = 96;
+/// What an entry costs beside a longer name: 80 bytes, in nodes of which a third is empty.
+const ENTRY_BYTES: usize = 128;
+/// A sample has at most so many names. Then it is halved.
+const SAMPLE_MAX: usize = 256;
 
 /// A name of a record or a fact.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
@@ -29,14 +33,44 @@ pub(crate) struct Names {
     places: BTreeMap<(u128, Name), Spot>,
     /// What they take in memory, about.
     pub bytes: usize,
+    /// How many of them are removed.
+    pub removals: usize,
+    /// About one of every `1 << halvings` names.
+    sample: Vec<Name>,
+    halvings: u32,
 }
 
 impl Names {
     /// Notes what was written last.
     pub fn insert(&mut self, name: &[u8], place: Spot) {
-        if self.places.insert(ranked(name), place).is_none() {
-            self.bytes += ENTRY_BYTES + if name.len() > IN_PLACE_BYTES { name.len() } else { 0 };
+        self.removals += usize::from(place.is_removal());
+        if let Some(before) = self.places.insert(ranked(name), place) {
+            self.removals -= usize::from(before.is_removal());
+            return;
         }
+        self.bytes += ENTRY_BYTES;
+        if name.len() > IN_PLACE_BYTES {
+            self.bytes += allocated_bytes(name.len());
+        }
+        if self.is_sampled(name) {
+            self.sample.push(Name::from_slice(name));
+        }
+        if self.sample.len() > SAMPLE_MAX {
+            self.halvings += 1;
+            let mut sample = std::mem::take(&mut self.sample);
+            sample.retain(|name| self.is_sampled(name));
+            self.sample = sample;
+        }
+    }
+
+    /// By a hash, since commits write their kinds of records in a fixed order.
+    fn is_sampled(&self, name: &[u8]) -> bool {
+        XxHash3_64::oneshot(name).trailing_zeros() >= self.halvings
+    }
+
+    /// Some of the names, and for how many each stands.
+    pub fn sample(&self) -> (Vec<Name>, u64) {
+        (self.sample.clone(), 1 << self.halvings)
     }
 
     pub fn get(&self, name: &[u8]) -> Option<Spot> {
@@ -74,6 +108,7 @@ mod tests {
                 model.insert(name.clone(), place);
             }
             prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
+            prop_assert_eq!(names.removals, model.values().filter(|place| place.is_removal()).count());
             prop_assert_eq!(names.get(&from), model.get(&from).copied());
             let found: Vec<_> = names.from(&from).map(|(name, place)| (name.to_vec(), place)).collect();
             let expected: Vec<_> = model.range(from..).map(|(name, place)| (name.clone(), *place)).collect();

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use torc_core::causality::{Record, codec};
@@ -10,6 +11,7 @@ use torc_core::storage::BootState;
 
 use crate::directory::{lock, next_aside, tables_dir};
 use crate::error::OpenError;
+use crate::read_errors::{LASTING, PROBE_PERIOD};
 use crate::scrub::Scrubber;
 use crate::tables::Tables;
 
@@ -24,6 +26,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let _lock = lock(dir)?;
     let (tables, aside) = (tables_dir(dir), next_aside(dir));
     let old = Tables::open(&tables, CACHE_BYTES)?;
+    probe_all(&old).map_err(OpenError::io(&tables))?;
     if Scrubber::default().first_spoiled(&old, || false).is_empty() {
         return Ok(None);
     }
@@ -50,4 +53,21 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     };
     let unread = replace().map_err(OpenError::io(&aside))?;
     Ok(Some((aside, unread)))
+}
+
+/// Waits until each file can be read, or its I/O errors are known to last.
+fn probe_all(tables: &Tables) -> io::Result<()> {
+    for file in tables.files().values() {
+        tables.read_errors.suspect(&file.path);
+    }
+    let mut until = None;
+    while tables.probe().len() < tables.read_errors.files() {
+        if Instant::now() > *until.get_or_insert(Instant::now() + 3 * LASTING) {
+            return Err(io::Error::other(
+                "reads fail, and nothing proves that the files are damaged: check the disk, then try again",
+            ));
+        }
+        std::thread::sleep(PROBE_PERIOD);
+    }
+    Ok(())
 }

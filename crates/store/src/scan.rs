@@ -1,6 +1,7 @@
 //! A page of records in order: what the tables hold, and over it what is only in the log yet.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use itertools::Itertools;
@@ -13,9 +14,11 @@ use crate::shared::{Shared, lock};
 
 /// A scan takes at most so many more names from the log than it needs records. They may all be removals; then the page ends early.
 const REMOVED_MAX: usize = 1_000;
+/// A page ends early when it has passed so many tombstones: about a millisecond's work.
+const TOMBSTONES_MAX: u64 = 4_000;
 
-/// A name and what is stored under it.
-pub(crate) type Read = Result<(Bytes, Bytes), StoreError>;
+/// A name and what is stored under it; `None` is a tombstone.
+pub(crate) type Read = Result<(Bytes, Option<Bytes>), StoreError>;
 
 /// A range as it was when the scan was made. Any thread may read it later.
 pub(crate) struct Scan {
@@ -44,15 +47,14 @@ impl Scan {
         let newer = Arc::clone(&in_log);
         let is_current = move |name: &[u8]| newer.binary_search_by(|entry| entry.0[..].cmp(name)).is_err();
         let end = rest.as_deref().or(range.end.as_deref());
-        let in_tables = shared.tables.range(&range.start, end, is_current);
+        let in_tables = shared.tables.entries(&range.start, end, is_current);
         if lock(&shared.unflushed).newest_number() != newest {
             // The tables may hold a later commit than the names.
             return Self::new(range.clone(), records_max, shared);
         }
-        let in_log = (0..in_log.len()).filter_map(move |at| {
+        let in_log = (0..in_log.len()).map(move |at| {
             let (name, found) = &in_log[at];
-            let stored = found.read().transpose()?;
-            Some(stored.map(|stored| (Bytes::copy_from_slice(name), stored)))
+            Ok((Bytes::copy_from_slice(name), found.read()?))
         });
         // An error comes first, so no page has a hole.
         let items = in_log.merge_by(in_tables, |a, b| a.as_ref().ok() < b.as_ref().ok());
@@ -63,17 +65,22 @@ impl Scan {
         }
     }
 
-    /// Reads a page. A damaged record does not end it.
-    pub fn page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
-        let (mut page, mut bytes) = (ScanPage::default(), 0);
+    /// Reads a page. A damaged record does not end it. Adds the tombstones that it has passed to `passed`.
+    pub fn page(self, bytes_max: usize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
+        let (mut page, mut bytes, mut tombstones) = (ScanPage::default(), 0, 0);
         page.next = self.rest;
         for item in self.items {
             let (name, stored) = item?;
             let given = page.records.len() + page.damaged.len();
-            if given > 0 && (given >= self.records_max || bytes >= bytes_max) {
+            let is_full = given > 0 && (given >= self.records_max || bytes >= bytes_max);
+            if is_full && stored.is_some() || tombstones >= TOMBSTONES_MAX {
                 page.next = Some(name);
                 break;
             }
+            let Some(stored) = stored else {
+                tombstones += 1;
+                continue;
+            };
             bytes += stored.len();
             // Nobody can ask for a malformed name, so it is left out.
             if let Some(key) = RecordKey::from_bytes(&name) {
@@ -83,6 +90,7 @@ impl Scan {
                 }
             }
         }
+        passed.fetch_add(tombstones, Relaxed);
         Ok(page)
     }
 }
@@ -101,10 +109,55 @@ pub(crate) fn is_before_end(name: &[u8], range: &Range) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use torc_core::causality::{LwwRecord, Payload, Record, Value};
     use torc_core::id::BucketId;
 
     use super::*;
     use crate::shared::tests::new_log;
+
+    /// Few records among many tombstones, some of them with separated values.
+    #[test]
+    fn a_page_passes_only_so_many_tombstones_and_the_pages_together_show_every_record() {
+        let (_dir, shared, _writer) = new_log();
+        let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");
+        let record = |number: u64| {
+            let value = Value::plain(vec![number as u8; if number.is_multiple_of(2) { 5_000 } else { 5 }].into());
+            Record::Lww(LwwRecord {
+                payload: Payload::Value(value),
+                ..LwwRecord::default()
+            })
+        };
+        let stays = |number: &u64| number % 9_001 == 9_000;
+        let stored = |number| codec::encode(&record(if stays(&number) { number } else { 1 })).into();
+        let written = (0..40_000).map(|number| Ok((key(number).to_bytes(), Some(stored(number)))));
+        shared.tables.flush(written).expect("flushed");
+        let removed = (0..40_000).filter(|number| !stays(number));
+        let removed = removed.map(|number| Ok((key(number).to_bytes(), None)));
+        shared.tables.flush(removed).expect("flushed");
+        let (bucket, mut next, mut found) = (BucketId(2), Some(Bytes::new()), Vec::new());
+        while let Some(start) = next {
+            let from = RecordKey::from_bytes(&start).map_or(0, |key| key.hash64());
+            let scan = Scan::new(
+                Range {
+                    bucket,
+                    start,
+                    end: None,
+                },
+                16,
+                &shared,
+            );
+            let page = scan.page(usize::MAX, &shared.tombstones_passed).expect("readable");
+            let to = page.next.as_deref().and_then(RecordKey::from_bytes);
+            let names = to.map_or(40_000, |key| key.hash64()) - from;
+            assert!(names <= TOMBSTONES_MAX + 1, "{names} names for one page");
+            found.extend(page.records);
+            next = page.next;
+        }
+        let expected = (0..40_000)
+            .filter(stays)
+            .map(|number| (key(number), record(number).into()));
+        assert!(found.into_iter().eq(expected));
+    }
 
     /// The scan had waited for the reader. Of two fields that were set together it showed one as it was before.
     #[test]
@@ -122,6 +175,6 @@ mod tests {
         let (bucket, end) = (BucketId(2), None);
         let scan = Scan::new(Range { bucket, start, end }, 10, &shared);
         flush("new");
-        assert_eq!(scan.items.flatten().map(|item| item.1).collect_vec(), ["old"; 2]);
+        assert_eq!(scan.items.flatten().flat_map(|item| item.1).collect_vec(), ["old"; 2]);
     }
 }

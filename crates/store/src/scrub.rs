@@ -1,14 +1,16 @@
-//! A scrub's parts. First every file of the tables is read past all caches and its sum compared with the manifest: a bad filter
-//! would make records absent. Then the checksum of every record is verified, and of every fact about this node.
+//! A scrub's parts. First the batches of the log are read from the disk, past all caches. Then every file of the tables is, and its
+//! sum compared with the manifest: a bad filter would make records absent. Then the checksum of every record is verified, and of
+//! every fact about this node.
 //!
 //! ```text
-//! position: | 0x01 | number u64 BE |   the file to begin with: those with lower numbers are done
+//! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
+//!           | 0x01 | number u64 BE |   the file to begin with: those with lower numbers are done
 //!           | 0x02 | name |            the record or fact to begin with
 //! ```
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
+use std::fmt::Display;
+use std::io::{self, BufRead};
 
 use bytes::Bytes;
 use torc_core::causality::codec;
@@ -16,18 +18,20 @@ use torc_core::key::{RecordKey, after_prefix};
 use torc_core::storage::{Scrubbed, Spoiled, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
+use crate::disk::DiskReader;
+use crate::log::{Log, Position};
 use crate::meta::{self, Facts};
 use crate::shared::lock;
 use crate::tables::{TableFile, Tables, damaged, is_lost};
 
 const FILES: u8 = 1;
 const RECORDS: u8 = 2;
-const READ_BYTES: usize = 64 << 10;
+const LOG: u8 = 3;
 
 /// A file that is half read.
 struct Reading {
     number: u64,
-    handle: File,
+    reader: DiskReader,
     sum: Hasher,
 }
 
@@ -39,13 +43,18 @@ pub(crate) struct Scrubber {
 
 impl Scrubber {
     /// Reads about `bytes_max` bytes from a position on.
-    pub fn part(&mut self, tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    pub fn part(&mut self, log: &Log, tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
         let mut part = match from.split_first() {
             Some((&RECORDS, name)) => records(tables, name, bytes_max)?,
+            Some((&LOG, position)) => batches(log, position, bytes_max)?,
             Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
-            None => self.files(tables, 0, bytes_max)?,
+            None => batches(log, &[], bytes_max)?,
         };
-        part.spoiled.append(&mut lock(&tables.spoiled));
+        for spoiled in std::mem::take(&mut *lock(&tables.spoiled)) {
+            if !part.spoiled.contains(&spoiled) {
+                part.spoiled.push(spoiled);
+            }
+        }
         Ok(part)
     }
 
@@ -57,7 +66,7 @@ impl Scrubber {
             && let Some((&number, file)) = files.range(next..).next()
         {
             next = number + 1;
-            match self.read_on(number, file) {
+            match self.read_on(tables, number, file) {
                 Ok(None) => {}
                 Ok(Some(count)) => {
                     part.bytes += count;
@@ -66,7 +75,7 @@ impl Scrubber {
                 Err(error) if is_lost(&error) => part.spoiled.extend(spoiled(tables, number, file, &error)),
                 Err(error) => {
                     tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
-                    // That proves nothing of what is stored. What was found before is told first.
+                    // That proves nothing of what is stored yet. What was found before is told first.
                     if part.spoiled.is_empty() && (part.bytes == 0 || number == first) {
                         return Err(StoreError::Unreadable);
                     }
@@ -86,7 +95,7 @@ impl Scrubber {
     pub fn first_spoiled(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Spoiled> {
         for (number, file) in tables.files() {
             while !must_stop() {
-                match self.read_on(number, &file) {
+                match self.read_on(tables, number, &file) {
                     Ok(Some(_)) => {}
                     Err(error) if is_lost(&error) => return spoiled(tables, number, &file, &error),
                     Ok(None) | Err(_) => break,
@@ -97,26 +106,55 @@ impl Scrubber {
     }
 
     /// Reads the next bytes of a file; `None`: it has ended, and its sum is right.
-    fn read_on(&mut self, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
+    fn read_on(&mut self, tables: &Tables, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
+        let read = self.read_piece(number, file);
+        read.map_err(|error| tables.read_errors.note(&file.path, error))
+    }
+
+    fn read_piece(&mut self, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
         let mut reading = match self.reading.take() {
             Some(reading) if reading.number == number => reading,
             Some(_) | None => Reading {
                 number,
-                handle: File::open(&file.path)?,
+                reader: DiskReader::open(&file.path, 0)?,
                 sum: Hasher::new(),
             },
         };
-        let mut buffer = vec![0; READ_BYTES];
-        let count = reading.handle.read(&mut buffer)?;
+        let piece = reading.reader.fill_buf()?;
+        let count = piece.len();
         if count == 0 {
             let is_sound = reading.sum.finish_128() == file.sum;
             let wrong = || damaged("its sum is not the one in the manifest");
             return is_sound.then_some(None).ok_or_else(wrong);
         }
-        reading.sum.write(&buffer[..count]);
+        reading.sum.write(piece);
+        reading.reader.consume(count);
         self.reading = Some(reading);
         Ok(Some(count as u64))
     }
+}
+
+/// Verifies the log from a position on; without one, from its beginning to the segment that is being written.
+fn batches(log: &Log, position: &[u8], bytes_max: u64) -> Result<Scrubbed, StoreError> {
+    let [last, segment, offset] = match position.as_chunks() {
+        (&[last, segment, offset], []) => [last, segment, offset].map(u32::from_be_bytes),
+        _ => [log.newest().number, 0, 0],
+    };
+    let verified = log.verify(Position::new(segment, offset as usize), last, bytes_max);
+    let verified = verified.map_err(|error| {
+        tracing::error!(%error, "the log can't be read");
+        StoreError::Unreadable
+    })?;
+    let next = verified.next.map_or(vec![FILES], |next| {
+        let numbers = [last, next.segment(), next.offset() as u32].map(u32::to_be_bytes);
+        [&[LOG], numbers.as_flattened()].concat()
+    });
+    Ok(Scrubbed {
+        bytes: verified.bytes,
+        damaged_segments: verified.is_damaged.into(),
+        next: Some(next.into()),
+        ..Scrubbed::default()
+    })
 }
 
 /// Verifies the checksum of each record from a name on, and behind the last one those of the facts.
@@ -124,7 +162,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     let mut part = Scrubbed::default();
     let mut next = (!meta::is_fact(from)).then(|| meta::range().start);
     let mut at = Bytes::copy_from_slice(from);
-    for item in tables.range(from, None, |_| true) {
+    for item in tables.entries(from, None, |_| true) {
         let (name, stored) = match item {
             Ok(item) => item,
             // A file has gone bad since its sum was checked. The next pass names it; this one reports a slice of the names.
@@ -145,8 +183,10 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
             next = Some(name);
             break;
         }
-        part.bytes += (name.len() + stored.len()) as u64;
-        verify(&name, &stored, &mut part);
+        part.bytes += (name.len() + stored.as_ref().map_or(0, Bytes::len)) as u64;
+        if let Some(stored) = stored {
+            verify(&name, &stored, &mut part);
+        }
         at = name;
     }
     part.done_per_mille = match &next {
@@ -179,7 +219,7 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
 }
 
 /// All tables that rest on a damaged file; none if a merge has replaced it meanwhile.
-fn spoiled(tables: &Tables, number: u64, file: &TableFile, error: &io::Error) -> Vec<Spoiled> {
+pub(crate) fn spoiled(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Spoiled> {
     if !tables.files().contains_key(&number) {
         return Vec::new();
     }
@@ -190,4 +230,50 @@ fn spoiled(tables: &Tables, number: u64, file: &TableFile, error: &io::Error) ->
         Spoiled { first, last, file }
     });
     spoiled.collect()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use crate::shared::tests::new_log_in;
+
+    /// What the kernel has fetched from devices for this thread.
+    fn fetched_bytes() -> Option<u64> {
+        let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        counts
+            .lines()
+            .find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok())
+    }
+
+    /// All files were just written, so the operating system has all their pages.
+    #[test]
+    fn a_pass_fetches_the_log_the_tables_and_the_values_from_the_device() -> io::Result<()> {
+        let dir = tempfile::tempdir_in(std::env::current_exe()?.parent().expect("a folder"))?;
+        let is_in_memory = rustix::fs::statfs(dir.path())?.f_type == 0x0102_1994;
+        if is_in_memory || fetched_bytes().is_none() {
+            eprintln!("skipped: there is no device here whose reads are counted");
+            return Ok(());
+        }
+        let (_dir, shared, mut writer) = new_log_in(dir);
+        let noise = |bytes: usize| {
+            let mut noise = vec![0; bytes];
+            getrandom::fill(&mut noise).expect("chance");
+            noise
+        };
+        writer.write_now(|batch| batch.store(b"name", |stored| stored.extend(noise(1 << 20))))?;
+        let stored = |number| Some(noise(if number < 1_024 { 1 << 10 } else { 1 << 20 }).into());
+        let items = (0..=1_024_u32).map(|number| Ok((number.to_be_bytes().to_vec().into(), stored(number))));
+        shared.tables.flush(items)?;
+        let (before, mut scrubber, mut from) = (fetched_bytes(), Scrubber::default(), Bytes::new());
+        while from.first() != Some(&RECORDS) {
+            let part = scrubber
+                .part(&shared.log, &shared.tables, &from, 100_000)
+                .expect("readable");
+            assert_eq!((part.spoiled.len(), part.damaged_segments), (0, 0));
+            from = part.next.expect("records follow");
+        }
+        let fetched = fetched_bytes().zip(before).map(|(now, before)| now - before);
+        assert!(fetched >= Some(3 << 20), "{fetched:?} bytes of 3 MiB");
+        Ok(())
+    }
 }

@@ -1,6 +1,6 @@
 //! What the threads of one store share.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -34,6 +34,8 @@ pub(crate) struct Shared {
     pub stats: Mutex<StoreStats>,
     /// When the batch that is being written was begun.
     pub batch_since: Mutex<Option<Instant>>,
+    /// By the scans of requests, since garbage was last compacted away.
+    pub tombstones_passed: AtomicU64,
     /// The disk has too little room for all writes.
     pub is_room_short: AtomicBool,
     /// Set by the writer, until the store is reopened.
@@ -56,6 +58,7 @@ impl Shared {
             faults: Mutex::default(),
             stats: Mutex::default(),
             batch_since: Mutex::default(),
+            tombstones_passed: AtomicU64::new(0),
             is_room_short: AtomicBool::new(false),
             out_of_service: AtomicBool::new(false),
         }
@@ -99,7 +102,10 @@ pub(crate) mod tests {
 
     /// A log and tables that nobody has written to, without threads.
     pub fn new_log() -> (TempDir, Arc<Shared>, Writer) {
-        let dir = directory();
+        new_log_in(directory())
+    }
+
+    pub fn new_log_in(dir: TempDir) -> (TempDir, Arc<Shared>, Writer) {
         let found = recover(&dir.path().join("log"), SALT).expect("new");
         let tables = Tables::open(&dir.path().join("tables"), 1 << 20).expect("new");
         let shared = Arc::new(Shared::new(found.log, tables, Arc::new(Nobody)));

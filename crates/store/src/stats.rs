@@ -59,6 +59,12 @@ pub struct StoreStats {
     pub queue_depth: u64,
     /// Records that failed their checksum when they were read.
     pub damaged_records: u64,
+    /// Reads of files that have failed with an I/O error.
+    pub read_errors: u64,
+    /// Files whose I/O errors have not passed, and that are not replaced yet.
+    pub unreadable_files: u64,
+    /// Segments of the log that were found damaged.
+    pub damaged_segments: u64,
     /// Segments of the log written to tables.
     pub flushes: u64,
     /// Merges of tables.

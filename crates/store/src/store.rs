@@ -2,6 +2,7 @@
 //! through [`Completions`] where a commit must become durable first.
 
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
@@ -19,12 +20,13 @@ use crate::cache::RecordCache;
 use crate::directory::{Directory, log_dir, tables_dir};
 use crate::error::OpenError;
 use crate::flusher;
-use crate::groups::Groups;
+use crate::groups::{FLUSHED, Groups};
 use crate::loads::{self, Loads, Others};
 use crate::log::{self, Writer};
 use crate::memory::MemoryRecords;
 use crate::meta;
 use crate::options::{Budget, Faults, StoreOptions};
+use crate::prober::probe;
 use crate::scan::Scan;
 use crate::shared::{Shared, lock};
 use crate::stats::StoreStats;
@@ -129,6 +131,7 @@ impl Store {
         self.spawn("torc-flusher", move |shared| flusher::flush(shared, &parts, &to_merger))?;
         self.spawn("torc-merger", move |shared| flusher::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
+        self.spawn("torc-prober", probe)?;
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
@@ -197,7 +200,7 @@ impl Store {
             }
             StoreOp::Scrub { from, bytes_max } => {
                 self.shared.background.push(token, move |shared| {
-                    let part = lock(&shared.scrubber).part(&shared.tables, &from, bytes_max);
+                    let part = lock(&shared.scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
                     part.map(StoreReply::Scrubbed)
                 });
                 None
@@ -248,6 +251,8 @@ impl Store {
             cache_misses: self.cache_misses,
             names_bytes,
             records_written: self.records_written,
+            read_errors: self.shared.tables.read_errors.count.load(Relaxed),
+            unreadable_files: self.shared.tables.read_errors.files() as u64,
             queue_depth: self.shared.queue.len() as u64,
             out_of_service: self.shared.is_out_of_service(),
             ..*lock(&self.shared.stats)
@@ -299,10 +304,16 @@ impl Store {
         for write in writes {
             self.memory.put(&write.key, write.record.as_deref());
         }
-        let bytes = self.memory.bytes;
-        lock(&self.shared.stats).memory_bytes = bytes;
-        // Both live on one half of the budget; the records must stay, the cache gives way.
-        let share = self.budget.record_cache;
+        lock(&self.shared.stats).memory_bytes = self.memory.bytes;
+        self.fit_cache();
+    }
+
+    /// The cache gives way to what must stay in memory: the records of `memory` buckets, and the filters and indexes of tables.
+    fn fit_cache(&mut self) {
+        let (share, bytes) = (
+            self.budget.record_cache,
+            self.memory.bytes + self.shared.tables.pinned_bytes(),
+        );
         self.cache.set_bytes_max(share.saturating_sub(bytes).max(share / 16));
     }
 
@@ -319,14 +330,24 @@ impl Store {
         // Names begin with bucket and hash.
         if !is_background && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(ON_THE_SPOT_RECORDS);
-            let page = Scan::new(range.clone(), few as usize, &self.shared).page(bytes_max);
+            let page =
+                Scan::new(range.clone(), few as usize, &self.shared).page(bytes_max, &self.shared.tombstones_passed);
             let is_cut = |page: &ScanPage| page.next.is_some() && records_max > ON_THE_SPOT_RECORDS;
             if !page.as_ref().is_ok_and(is_cut) {
                 return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
             }
         }
         let scan = Scan::new(range, records_max as usize, &self.shared);
-        let read = move |_: &Shared| scan.page(bytes_max).map(StoreReply::Page);
+        let read = move |shared: &Shared| {
+            // Background work passes all tombstones again and again, and nobody waits for it.
+            let uncounted = AtomicU64::new(0);
+            let passed = if is_background {
+                &uncounted
+            } else {
+                &shared.tombstones_passed
+            };
+            scan.page(bytes_max, passed).map(StoreReply::Page)
+        };
         let Shared { background, reader, .. } = &*self.shared;
         let readers = if is_background { background } else { reader };
         readers.push(token, read);
@@ -351,6 +372,9 @@ impl Store {
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.groups.answered(token, reply, &self.shared);
+        if token == FLUSHED {
+            self.fit_cache();
+        }
         if let Some(at) = self.discards.iter().position(|discard| *discard == token) {
             self.discards.swap_remove(at);
             self.cache.clear();

@@ -17,6 +17,8 @@ pub(super) const BATCH_HEAD_BYTES: usize = 24;
 const ITEM_HEAD_BYTES: usize = 7;
 /// Batches begin at multiples of it.
 pub(super) const ALIGNMENT: usize = 8;
+/// A buffer that is used again gives back what one huge commit has added to it.
+const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// A random number of each store, which no client knows. A file that is used again still holds clients' values, and a start looks for
 /// batches in them. Without the salt nobody can forge the position of a batch, or its sum.
@@ -86,6 +88,7 @@ impl Batch {
     /// An empty batch in the buffers of this one.
     pub(super) fn begin(mut self, at: Position) -> Self {
         self.bytes.clear();
+        self.bytes.shrink_to(KEPT_BYTES_MAX);
         self.bytes.resize(BATCH_HEAD_BYTES, 0);
         self.answers.clear();
         (self.at, self.must_sync, self.ends_segment) = (at, false, false);
@@ -133,11 +136,16 @@ impl Batch {
 /// The items of the batch at `at`, if a whole one that belongs there is there; and up to where the log was on the disk before it.
 pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<(&[u8], Position)> {
     let rest = segment.get(at.offset() as usize..)?;
-    let head = rest.get(..BATCH_HEAD_BYTES);
-    let mut head = head.filter(|head| head[8..16] == (at.0 ^ salt).to_le_bytes())?;
+    let (sum, bytes, durable) = read_head(rest.first_chunk()?, at, salt)?;
+    let items = rest.get(BATCH_HEAD_BYTES..bytes)?;
+    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, durable))
+}
+
+/// The sum, the length and `durable` of a batch, if its head belongs at `at`.
+pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<(u32, usize, Position)> {
+    let mut head = &head[..];
     let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
-    let (items, durable) = (rest.get(BATCH_HEAD_BYTES..bytes)?, (&head[8..]).get_u64_le());
-    (sum == crc_fast::crc32_iscsi(&rest[4..bytes])).then_some((items, Position(durable)))
+    (head.get_u64_le() == at.0 ^ salt).then(|| (sum, bytes, Position(head.get_u64_le())))
 }
 
 /// Shows the items that end at `end`. `None` if one makes no sense.

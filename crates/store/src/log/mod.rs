@@ -11,6 +11,7 @@ mod queue;
 mod recovery;
 #[cfg(test)]
 mod tests;
+mod verify;
 mod writer;
 
 use std::collections::VecDeque;
@@ -18,7 +19,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -29,6 +30,7 @@ pub(crate) use recovery::recover;
 pub(crate) use writer::Writer;
 
 use crate::directory::open;
+use crate::read_errors::is_of_medium;
 use crate::shared::lock;
 
 /// A segment ends with the batch that reaches this. Smaller ones make more tables to merge; larger ones make a start longer.
@@ -41,6 +43,11 @@ pub(crate) struct Segment {
     file: File,
     /// Its tables are on the disk. It goes once nobody holds it or an older one.
     is_flushed: AtomicBool,
+    /// Up to here it is whole batches, and on the disk.
+    durable_bytes: AtomicU64,
+    /// A scrub or a read has found a fault in it. It is to go soon, and its file is not used again.
+    is_damaged: AtomicBool,
+    is_damage_told: AtomicBool,
 }
 
 impl Segment {
@@ -49,6 +56,9 @@ impl Segment {
             number,
             file,
             is_flushed: AtomicBool::new(false),
+            durable_bytes: AtomicU64::new(0),
+            is_damaged: AtomicBool::new(false),
+            is_damage_told: AtomicBool::new(false),
         }
     }
 
@@ -60,7 +70,10 @@ impl Segment {
     pub fn read(&self, place: Spot) -> io::Result<Option<Bytes>> {
         debug_assert_eq!(place.at.segment(), self.number, "a place of another segment");
         let mut stored = vec![0; place.bytes as usize];
-        self.file.read_exact_at(&mut stored, place.at.offset())?;
+        if let Err(error) = self.file.read_exact_at(&mut stored, place.at.offset()) {
+            self.is_damaged.fetch_or(is_of_medium(&error), Ordering::Relaxed);
+            return Err(error);
+        }
         Ok((!place.is_removal()).then(|| stored.into()))
     }
 
@@ -71,6 +84,10 @@ impl Segment {
 
     pub fn is_flushed(&self) -> bool {
         self.is_flushed.load(Ordering::Acquire)
+    }
+
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Relaxed)
     }
 }
 
@@ -127,6 +144,25 @@ impl Log {
         segments.iter().find(|segment| segment.number == number).cloned()
     }
 
+    /// The oldest segment with this number or a higher one.
+    fn first_from(&self, number: u32) -> Option<Arc<Segment>> {
+        let segments = lock(&self.segments);
+        segments.iter().find(|segment| segment.number >= number).cloned()
+    }
+
+    /// The file of a segment.
+    pub fn path(&self, number: u32) -> PathBuf {
+        Segment::path(&self.dir, number)
+    }
+
+    /// The numbers of the damaged segments that no call before has given.
+    pub fn newly_damaged(&self) -> Vec<u32> {
+        let segments = lock(&self.segments);
+        let damaged = segments.iter().filter(|segment| segment.is_damaged());
+        let new = damaged.filter(|segment| !segment.is_damage_told.swap(true, Ordering::Relaxed));
+        new.map(|segment| segment.number).collect()
+    }
+
     /// The segment that is being written. Whoever holds it keeps all later ones too.
     pub fn newest(&self) -> Arc<Segment> {
         Arc::clone(lock(&self.segments).back().expect("the writer has begun one"))
@@ -155,7 +191,8 @@ impl Log {
         next.sync_data()?;
         let path = Segment::path(&self.dir, number);
         let spare = self.dir.join(format!("{number:08x}.spare"));
-        let is_kept = lock(&self.spare).is_none();
+        let is_damaged = self.segment(number).is_some_and(|segment| segment.is_damaged());
+        let is_kept = lock(&self.spare).is_none() && !is_damaged;
         let gone = if is_kept {
             std::fs::rename(&path, &spare)
         } else {
@@ -163,7 +200,9 @@ impl Log {
         };
         gone.or_else(|error| if path.try_exists()? { Err(error) } else { Ok(()) })?;
         self.directory.sync_all()?;
-        lock(&self.spare).get_or_insert(spare);
+        if !is_damaged {
+            lock(&self.spare).get_or_insert(spare);
+        }
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use super::format::{ALIGNMENT, BATCH_HEAD_BYTES, Position, Salt, read_batch, read_items};
@@ -76,6 +77,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             written.map_err(OpenError::io(&path))?;
         }
         let (segment, names) = (Arc::new(Segment::new(number, file)), found.names);
+        segment.durable_bytes.store(end.offset(), Ordering::Release);
         groups.note(found.of_groups, &segment);
         segments.push(Part { segment, names });
     }

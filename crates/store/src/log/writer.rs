@@ -237,6 +237,8 @@ impl Writer {
         }
         self.segment.file.sync_data()?;
         self.durable = self.written;
+        let durable_bytes = &self.segment.durable_bytes;
+        durable_bytes.store(self.durable.offset(), Ordering::Release);
         Ok(())
     }
 

@@ -14,6 +14,10 @@ pub(super) struct Brake {
     pub must_stop: Arc<AtomicBool>,
     /// The store is being closed: all merges fail from now on.
     pub is_closed: Arc<AtomicBool>,
+    /// The merge that is under way is not due. It fails once the tree is behind.
+    pub may_wait: Arc<AtomicBool>,
+    /// So many runs are unmerged that commits wait.
+    pub is_behind: Arc<AtomicBool>,
 }
 
 impl Factory for Brake {
@@ -28,7 +32,8 @@ impl Factory for Brake {
 
 impl CompactionFilter for Brake {
     fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        if self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed) {
+        let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
+        if gives_way || self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed) {
             return Err(std::io::Error::from(ErrorKind::Interrupted).into());
         }
         Ok(Verdict::Keep)

@@ -1,18 +1,21 @@
 //! Two ways to get rid of a damaged table. Both keep what can be read, and let no older version take the place of a lost one.
 
+use std::fs::File;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use lsm_tree::AbstractTree;
 use lsm_tree::compaction::MoveDown;
+use lsm_tree::{AbstractTree, AnyTree, KeyRange};
 use torc_core::key::RecordKey;
 use torc_core::storage::{Spoiled, StoreError};
 
 use super::error::{guard, is_lost};
 use super::runs::Among;
-use super::{Item, Tables, flush, merge};
+use super::{Item, NEWEST, Tables, flush, merge};
 use crate::meta;
 use crate::shared::lock;
 
@@ -22,10 +25,25 @@ const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
-    /// A merge has met these: the next scrub is to tell of them, and there are no merges until they are given up.
+    /// A merge or a probe has met these: the next scrub is to tell of them, and there are no merges until they are given up.
     pub fn add_spoiled(&self, spoiled: Vec<Spoiled>) {
-        self.is_damaged.store(!spoiled.is_empty(), Relaxed);
-        *lock(&self.spoiled) = spoiled;
+        self.is_damaged.fetch_or(!spoiled.is_empty(), Relaxed);
+        lock(&self.spoiled).extend(spoiled);
+    }
+
+    /// True while merges wait for a damaged file to be given up.
+    pub fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Relaxed)
+    }
+
+    /// If damage is left, the next merge meets it again, and tells of it.
+    pub fn resume_merges(&self) {
+        self.is_damaged.store(false, Relaxed);
+    }
+
+    /// Reads the files again that have had I/O errors. Gives those whose errors last.
+    pub fn probe(&self) -> Vec<PathBuf> {
+        self.read_errors.probe(&self.records.control_file(), Instant::now())
     }
 
     /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
@@ -33,8 +51,7 @@ impl Tables {
     pub fn discard(&self, spoiled: &Spoiled) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
         let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
-        // If that failed, the next merge meets the damage again, and tells of it.
-        self.is_damaged.store(false, Relaxed);
+        self.resume_merges();
         match &given_up {
             Ok(()) => tracing::warn!(file = spoiled.file, "a damaged file was given up"),
             Err(error) => tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up"),
@@ -71,7 +88,27 @@ impl Tables {
             });
             flush(records, table.chain([Ok((beyond.clone(), None))]))?;
         }
-        records.write(|tree| tree.drop_range(&first[..]..=&last[..]))
+        records.write(|tree| {
+            self.blank_unreadable(tree, &KeyRange::new((first[..].into(), last[..].into())))?;
+            tree.drop_range(&first[..]..=&last[..])?;
+            // `lsm-tree` holds the dropped files until its next change.
+            tree.register_tables(&[], None, None, &[], NEWEST)
+        })
+    }
+
+    /// `lsm-tree` drops no table without reading which files of values it points to. Where that list is lost, it is given zeros, which
+    /// say: none. These values are then never known to be garbage.
+    fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<()> {
+        for table in tree.current_version().iter_tables() {
+            if range.contains_range(&table.metadata.key_range)
+                && let Err(error) = guard(|| table.list_blob_file_references())
+                && is_lost(&self.read_errors.note(&table.path, error))
+                && let Some(handles) = &tree.tree_config().descriptor_table
+            {
+                handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());
+            }
+        }
+        Ok(())
     }
 
     /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.

@@ -1,6 +1,6 @@
 //! What went wrong in the tables. What they held is still there, and the next try may succeed. The error's kind says more:
 //!
-//! - `InvalidData`: damage. A file was read, and holds something else than was written.
+//! - `InvalidData`: damage. A file holds something else than was written, or its I/O errors last.
 //! - `Other`: `lsm-tree` gave up. Whether something is damaged, the files' sums tell.
 //! - The system gives neither of these kinds. All others are its own: no space, no file handles, a failing disk.
 

@@ -5,35 +5,37 @@ mod brake;
 mod damage;
 mod error;
 mod files;
+mod garbage;
 mod room;
 mod runs;
 #[cfg(test)]
 mod tests;
 mod tree;
 mod trickle;
+mod values;
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use itertools::Itertools;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
-use lsm_tree::{AbstractTree, AnyTree, Cache, Guard, InternalValue, SeqNo, ValueType};
+use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
 use torc_core::storage::{Spoiled, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
+use crate::read_errors::ReadErrors;
 use crate::scan::Read;
 use crate::shared::lock;
 pub use error::is_guarded;
 pub(crate) use error::{damaged, is_lost};
 use error::{guard, guarded, of_open, of_read, unusable};
 pub(crate) use files::TableFile;
-use tree::Tree;
+pub(crate) use garbage::{Garbage, TOMBSTONE_BYTES};
+use tree::{BLOCK_BYTES, Tree};
 use trickle::trickling;
 
 /// The most files that a store has open: those that stay open for later reads, the log, and what flushes, merges and readers are
@@ -47,9 +49,34 @@ const RUNS_MAX: usize = 26;
 pub(crate) const UNMERGED_RUNS_MAX: usize = 200;
 /// A manifest counts the runs of a level in one byte.
 const MANIFEST_RUNS_MAX: usize = 255;
+/// A look-up that finds a removed name in a table has read a block in vain. A flush may have so many more of these than of others.
+const VAIN_LOOK_UPS_MAX: usize = 64;
+/// Indexes may take so much memory in the smallest store before blocks grow.
+const INDEX_STEP_BYTES_MIN: u64 = 2 << 20;
+/// Blocks grow fourfold so often: to 256 KiB.
+const INDEX_STEPS_MAX: u64 = 3;
 
 /// A name and what is stored under it.
 type Item = io::Result<(Bytes, Option<Bytes>)>;
+
+/// Each has tables of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Records,
+    Facts,
+}
+
+impl Kind {
+    pub const ALL: [Self; 2] = [Self::Records, Self::Facts];
+
+    pub fn of(name: &[u8]) -> Self {
+        if meta::is_fact(name) {
+            Self::Facts
+        } else {
+            Self::Records
+        }
+    }
+}
 
 /// See the module.
 pub(crate) struct Tables {
@@ -59,10 +86,13 @@ pub(crate) struct Tables {
     is_damaged: AtomicBool,
     /// The last merge of records failed.
     merges_fail: AtomicBool,
+    /// See [`Self::fit_indexes`].
+    index_step_bytes: u64,
     /// One flush runs at a time, so later data get higher numbers.
     flushing: Mutex<()>,
     /// Damage that a merge has met. The next part of a scrub reports it.
     pub spoiled: Mutex<Vec<Spoiled>>,
+    pub read_errors: Arc<ReadErrors>,
 }
 
 impl Tables {
@@ -70,17 +100,20 @@ impl Tables {
     pub fn open(dir: &Path, block_cache_bytes: u64) -> Result<Self, OpenError> {
         // A block has a little over 4 KiB, for which the allocator takes 5.
         let cache = Arc::new(Cache::with_capacity_bytes(block_cache_bytes / 5 * 4));
+        let read_errors = Arc::default();
         let open = |name, open_files_max| {
             let dir = dir.join(name);
-            Tree::open(&dir, Arc::clone(&cache), open_files_max).map_err(|error| of_open(error, &dir))
+            Tree::open(&dir, Arc::clone(&cache), open_files_max, &read_errors).map_err(|error| of_open(error, &dir))
         };
         Ok(Self {
             records: open("records", OPEN_FILES_MAX - 128)?,
             facts: open("facts", 16)?,
             is_damaged: AtomicBool::new(false),
             merges_fail: AtomicBool::new(false),
+            index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
             flushing: Mutex::default(),
             spoiled: Mutex::default(),
+            read_errors,
         })
     }
 
@@ -90,8 +123,27 @@ impl Tables {
     }
 
     fn tree_of(&self, name: &[u8]) -> &Tree {
-        let is_fact = meta::is_fact(name);
-        if is_fact { &self.facts } else { &self.records }
+        self.tree(Kind::of(name))
+    }
+
+    fn tree(&self, kind: Kind) -> &Tree {
+        match kind {
+            Kind::Records => &self.records,
+            Kind::Facts => &self.facts,
+        }
+    }
+
+    /// What their filters and indexes take in memory beside the cache of blocks.
+    pub fn pinned_bytes(&self) -> u64 {
+        self.records.read().pinned_bytes + self.facts.read().pinned_bytes
+    }
+
+    /// An index has a name for each block, and a part of it stays in memory: with names of 2 KiB a quarter of all names. So with each
+    /// step that indexes grow by, blocks become four times as long. That makes reads slower. One thread calls it: the one that merges.
+    pub fn fit_indexes(&self) {
+        let bytes = self.records.read().tree.pinned_block_index_size() as u64;
+        let steps = (bytes / self.index_step_bytes).min(INDEX_STEPS_MAX);
+        self.records.grow_blocks_to(BLOCK_BYTES << (2 * steps));
     }
 
     /// What is stored under a name: a copy of its exact size.
@@ -99,22 +151,18 @@ impl Tables {
         guard(|| self.tree_of(name).read().get(name)).map_err(of_read)
     }
 
-    /// The records or the facts from `from` up to `end`, as they are now. It reads nothing before it is asked, and no value of a name
-    /// that is not wanted.
-    pub fn range<F>(&self, from: &[u8], end: Option<&[u8]>, is_wanted: F) -> impl Iterator<Item = Read> + use<F>
+    /// The records or the facts from `from` up to `end` as they are now, and the tombstones among them. It reads nothing before it is
+    /// asked, and leaves out the names that are not wanted.
+    pub fn entries<F>(&self, from: &[u8], end: Option<&[u8]>, is_wanted: F) -> impl Iterator<Item = Read> + use<F>
     where
         F: Fn(&[u8]) -> bool,
     {
-        let range = (Included(from), end.map_or(Unbounded, Excluded));
         let tree = self.tree_of(from);
         let scan = Arc::clone(&lock(&tree.scans));
-        let items = tree.read().tree.range::<&[u8], _>(range, NEWEST, None);
-        let items = guarded(items.map(move |item| {
+        guarded(tree.read().entries(from, end, is_wanted)).map(move |entry| {
             let _held = &scan;
-            item.into_inner_if(|name| is_wanted(name))
-        }));
-        let items = items.map(|item| item.map_err(of_read));
-        items.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
+            entry.map_err(of_read)
+        })
     }
 
     /// Writes names in order, each once, with what is stored under them from now on; `None` removes. They are records, or facts.
@@ -130,7 +178,7 @@ impl Tables {
             Some(Err(_)) => &self.records,
             None => return Ok(()),
         };
-        flush(tree, items)?;
+        flush(tree, without_needless_tombstones(tree, items))?;
         *lock(&tree.reclaimed) = None;
         Ok(())
     }
@@ -186,6 +234,27 @@ fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>)
         Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
         merged => merged,
     }
+}
+
+/// A name that was written and removed within one segment needs no tombstone, and queues and short expiries remove little else.
+/// Filters tell quickly that no table holds a name. Where tables do hold the names, only a few are looked up.
+fn without_needless_tombstones(tree: &Tree, items: impl Iterator<Item = Item>) -> impl Iterator<Item = Item> {
+    let (mut in_vain, mut removals) = (0_usize, 0_usize);
+    items.filter(move |item| {
+        let Ok((name, None)) = item else { return true };
+        removals += 1;
+        if in_vain == VAIN_LOOK_UPS_MAX && !removals.is_multiple_of(VAIN_LOOK_UPS_MAX) {
+            return true;
+        }
+        let found = guard(|| tree.read().find(0, name));
+        let is_needed = !found.is_ok_and(|found| found.is_none_or(|found| found.is_tombstone()));
+        in_vain = if is_needed {
+            VAIN_LOOK_UPS_MAX.min(in_vain + 1)
+        } else {
+            in_vain.saturating_sub(1)
+        };
+        is_needed
+    })
 }
 
 fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Result<()> {

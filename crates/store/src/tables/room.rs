@@ -11,11 +11,15 @@ use super::{NEWEST, Tables, Tree, merge_by};
 use crate::shared::lock;
 
 /// The size of merged tables and of files with separated values.
-const FILE_BYTES: u64 = 64 << 20;
+pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Of merged tables a merge reads one, and the ten or so of the next level that overlap it.
 const MERGED_BYTES_MAX: u64 = 16 * FILE_BYTES;
 /// A record takes at most so much of a table beside its name and value: lengths, filter, index.
 const ENTRY_BYTES: usize = 32;
+/// A merge holds a value and a buffer of each file whose values it moves. Together they take about so much memory at most.
+const MOVING_BYTES_MAX: u64 = 16 << 20;
+/// The buffer, and more: each file takes a handle too, and this keeps them at 128.
+const MOVING_FILE_BYTES: u64 = 128 << 10;
 
 impl Tables {
     /// What is free on their file system, if it says.
@@ -35,7 +39,7 @@ impl Tables {
         of_one(&self.records) + of_one(&self.facts)
     }
 
-    /// From now on merges move only as many values out of files with garbage as fit. They get half of the room that tables don't
+    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They get half of the room that tables don't
     /// need, because clients write meanwhile. Gives the room that is left for tables.
     pub fn fit_into(&self, room: u64) -> u64 {
         let for_values = room.saturating_sub(self.merge_bytes_max()) / 2;
@@ -44,6 +48,14 @@ impl Tables {
             let (files, garbage) = (version.gc_stats().len() as u64, version.gc_stats().stale_bytes());
             let live = version.blob_files.on_disk_size().saturating_sub(garbage);
             let parts = live.min(files * FILE_BYTES) as f64 / for_values.max(1) as f64;
+            let stale = version
+                .blob_files
+                .iter()
+                .filter(|file| version.gc_stats().contains_key(&file.id()));
+            let held = stale
+                .map(|file| MOVING_FILE_BYTES + file.path().metadata().map_or(0, |of| of.len()) / file.len().max(1));
+            // One file at a time is always held, however long its values are.
+            let parts = parts.max((held.sum::<u64>() as f64 / MOVING_BYTES_MAX as f64).min(files as f64 / 2.0));
             // With more parts than files nothing is moved.
             tree.move_values_in(parts.min(files as f64 + 1.0));
         }
@@ -96,7 +108,7 @@ fn reclaim(tree: &Tree, room: u64) -> io::Result<bool> {
 }
 
 /// True if the records that a merge would keep fit, even uncompressed.
-fn rest_fits(tree: &AnyTree, room: u64) -> lsm_tree::Result<bool> {
+pub(super) fn rest_fits(tree: &AnyTree, room: u64) -> lsm_tree::Result<bool> {
     let mut bytes = 0;
     for item in index_of(tree).iter(NEWEST, None) {
         let (name, stored) = item.into_inner()?;
@@ -109,7 +121,7 @@ fn rest_fits(tree: &AnyTree, room: u64) -> lsm_tree::Result<bool> {
 }
 
 /// The tables alone: they show where a separated value is, not the value.
-fn index_of(tree: &AnyTree) -> &lsm_tree::Tree {
+pub(super) fn index_of(tree: &AnyTree) -> &lsm_tree::Tree {
     let (AnyTree::Standard(index) | AnyTree::Blob(BlobTree { index, .. })) = tree;
     index
 }

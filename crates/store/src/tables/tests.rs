@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::iter::once;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,6 +12,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use itertools::Itertools;
 use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
@@ -21,6 +22,7 @@ use torc_core::storage::{Spoiled, StoreError};
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
 use crate::flusher;
+use crate::read_errors::{LASTING, is_of_medium};
 use crate::scrub::Scrubber;
 use crate::shared::lock;
 use crate::shared::tests::{directory, new_log};
@@ -47,10 +49,16 @@ fn flush(tables: &Tables, text: &str) {
     tables.flush(items).expect("flushed");
 }
 
+/// A scan of all records.
+fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), StoreError>> + use<> {
+    let entries = tables.entries(b"", None, |_| true);
+    entries.filter_map_ok(|(name, stored)| Some((name, stored?)))
+}
+
 /// All that is there, in the same form.
 fn all(tables: &Tables) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let items = tables.range(b"", None, |_| true).map(|item| item.expect("readable"));
+    let items = records(tables).map(|item| item.expect("readable"));
     let items = items.map(|(name, stored)| format!("{} {}", text(&name), text(&stored)));
     items.collect::<Vec<_>>().join(", ")
 }
@@ -98,7 +106,7 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
         }
         let written = (0..40).flat_map(|round| documents(round, length));
         let written: BTreeMap<_, _> = written.map(|item| item.expect("one")).collect();
-        let found = tables.range(b"", None, |_| true).map(|item| item.expect("readable"));
+        let found = records(&tables).map(|item| item.expect("readable"));
         assert!(found.map(|(name, stored)| (name, Some(stored))).eq(written));
     }
 }
@@ -129,6 +137,23 @@ fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_
         tables.flush(removals).expect("flushed");
         assert_eq!([(); 2].map(|()| tables.reclaim(room).expect("merged")), [true, false]);
         assert_eq!(tables.records.read().tree.approximate_len(), left);
+    }
+}
+
+/// The whole index of each unmerged table stayed in memory: half as much as all its names.
+#[test]
+fn of_long_names_only_a_small_part_stays_in_memory() {
+    let (_dir, tables) = new(&[]);
+    let name = |number: u32| Bytes::from([&number.to_be_bytes()[..], &[7; 2_044]].concat());
+    for round in 0..20 {
+        let items = (0..2_000).map(|number| Ok((name(number * 20 + round), Some("1".into()))));
+        tables.flush(items).expect("flushed");
+        tables.fit_indexes();
+    }
+    let pinned = tables.pinned_bytes();
+    assert!(pinned < 6 << 20, "{pinned} bytes for 80 MB of names");
+    for number in (0..40_000).step_by(97) {
+        assert_eq!(tables.get(&name(number)), Ok(Some("1".into())));
     }
 }
 
@@ -165,7 +190,7 @@ fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
 #[test]
 fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
     let (_dir, tables) = new(&["a 1"]);
-    let scan = tables.range(b"", None, |_| true);
+    let scan = records(&tables);
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -322,7 +347,8 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     for _ in 0..2 {
         flushed.send(()).expect("it listens");
         until(&|| !lock(&tables.spoiled).is_empty());
-        tables.add_spoiled(Vec::new());
+        lock(&tables.spoiled).clear();
+        tables.resume_merges();
     }
 }
 
@@ -414,6 +440,50 @@ fn a_panic_of_the_engine_is_an_error() {
     let error = panicked.expect_err("it panicked");
     assert!(error.kind() == ErrorKind::Other && error.to_string().ends_with("of the engine"));
     assert!(!is_guarded());
+}
+
+/// The whole file fails, as a small one does on ZFS: its records, its index, and its list of files of values.
+#[test]
+fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
+    for (folder, who) in itertools::iproduct!(["tables", "blobs"], ["read", "scan", "scrub", "merge"]) {
+        let long = "1".repeat(5_000);
+        let (dir, tables) = new(&["a 1, z 1", &format!("b {long}, c 1"), "y 1"]);
+        drop(tables);
+        let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
+        let number = usize::from(folder == "tables");
+        let mut files = tables.files().into_values().map(|file| file.path);
+        let is_in = |path: &PathBuf| path.parent().is_some_and(|parent| parent.ends_with(folder));
+        let file = files.by_ref().filter(is_in).nth(number).expect("there");
+        let handles = tables.records.read().tree.tree_config().descriptor_table.clone();
+        let id = (tables.records.read().tree.id(), 1).into();
+        handles.expect("configured").remove_for_table(&id);
+        // No process has memory at low addresses, so reads of this file fail with EIO.
+        std::fs::remove_file(&file).expect("removed");
+        std::os::unix::fs::symlink("/proc/self/mem", &file).expect("linked");
+        let spoiled = || Scrubber::default().first_spoiled(&tables, || false);
+        match who {
+            "read" => assert_eq!(tables.get(b"b"), Err(StoreError::Unreadable)),
+            "scan" => assert!(records(&tables).contains(&Err(StoreError::Unreadable))),
+            "merge" if folder == "tables" => {
+                let error = merge(&tables.records, PullDown(0, 6)).expect_err("unreadable");
+                assert!(is_of_medium(&error) && spoiled().is_empty(), "{error}");
+            }
+            _ => assert_eq!(spoiled(), []),
+        }
+        let (control, now) = (tables.records.control_file(), Instant::now());
+        let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * LASTING));
+        assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
+        assert_eq!(tables.get(b"b"), Err(StoreError::Damaged));
+        spoiled()
+            .iter()
+            .for_each(|spoiled| tables.discard(spoiled).expect("given up"));
+        let left = if folder == "tables" {
+            "a 1, y 1, z 1"
+        } else {
+            "a 1, c 1, y 1, z 1"
+        };
+        assert_eq!((&all(&tables)[..], tables.probe()), (left, vec![]), "{who} in {folder}");
+    }
 }
 
 /// An update of a node without peers wrote over what it could not read for want of a file handle.

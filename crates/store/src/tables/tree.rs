@@ -6,29 +6,34 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use lsm_tree::config::{
-    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, RestartIntervalPolicy,
+    BlockSizePolicy, BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PartitioningPolicy,
+    RestartIntervalPolicy,
 };
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions, SequenceNumberCounter,
 };
 use twox_hash::XxHash3_128;
 
-use super::NEWEST;
 use super::brake::Brake;
 use super::error::{damaged, guard};
 use super::files::numbers_in;
+use super::garbage::Survey;
 use super::room::Reclaimed;
 use super::runs::Current;
+use super::{NEWEST, RUNS_MAX};
 use crate::error::is_for_want_of_room;
+use crate::read_errors::ReadErrors;
 use crate::shared::lock;
 
 /// Values from here on are kept outside the tables, so that compactions don't copy them.
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
+/// The size of a block, unless indexes need too much memory.
+pub(super) const BLOCK_BYTES: u32 = 4 << 10;
 
 /// Says which manifest is in force.
 const CURRENT: &str = "current";
@@ -39,8 +44,8 @@ const BEFORE: &str = "before";
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,
-    /// Is given `parts`.
-    open: Box<dyn Fn(u64) -> io::Result<AnyTree> + Send + Sync>,
+    /// Is given `parts` and `block_bytes`.
+    open: Box<dyn Fn(u64, u32) -> io::Result<AnyTree> + Send + Sync>,
     /// Each flush takes a number: of two states of a name, the one with the higher number counts.
     pub numbers: SequenceNumberCounter,
     pub brake: Brake,
@@ -58,31 +63,36 @@ pub(super) struct Tree {
     last_blobs: AtomicU64,
     /// Of the files of values that are worth writing anew, a merge takes one in so many.
     pub parts: AtomicU64,
+    /// The size of the blocks of new tables, uncompressed.
+    block_bytes: AtomicU32,
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
+    pub survey: Mutex<Survey>,
+    errors: Arc<ReadErrors>,
 }
 
 impl Tree {
     /// So many of its files stay open for later reads.
-    pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize) -> io::Result<Self> {
+    pub fn open(dir: &Path, cache: Arc<Cache>, open_files_max: usize, errors: &Arc<ReadErrors>) -> io::Result<Self> {
         if exists(dir)? {
             verify_manifest(dir)?;
         }
         let numbers = SequenceNumberCounter::default();
         let brake = Brake::default();
         let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(brake.clone()));
-        let open = move |parts| {
+        let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
+            let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
-        let tree = open(1)?;
+        let tree = open(1, BLOCK_BYTES)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         Ok(Self {
             dir: tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
             brake,
-            current: RwLock::new(Current::new(tree)),
+            current: RwLock::new(Current::new(tree, errors)),
             scans: Mutex::default(),
             looking: Mutex::default(),
             merging: Mutex::default(),
@@ -90,7 +100,10 @@ impl Tree {
             must_reopen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
             parts: AtomicU64::new(1),
+            block_bytes: AtomicU32::new(BLOCK_BYTES),
             reclaimed: Mutex::default(),
+            survey: Mutex::default(),
+            errors: Arc::clone(errors),
         })
     }
 
@@ -100,26 +113,37 @@ impl Tree {
     }
 
     /// Values are moved in at least so many parts from now on. The tree is opened anew for that, so small changes don't count.
-    ///
-    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and when it merges. So
-    /// the thread that merges calls this, and waits for them. It must hold no lock, since a scan may wait behind a discard.
     pub fn move_values_in(&self, parts: f64) {
         let (before, now) = (self.parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
         if now > before || now < before && parts < before as f64 / 4.0 {
-            let begun_scans = || std::mem::take(&mut *lock(&self.scans));
-            drop_last(begun_scans());
-            self.parts.store(now, Relaxed);
-            self.must_reopen.store(true, Relaxed);
-            // If it fails, the next write tries again, and says why.
-            let _ = self.write(|_| Ok(()));
-            drop_last(begun_scans());
+            self.reconfigure(|| self.parts.store(now, Relaxed));
         }
+    }
+
+    /// New tables get blocks of at least this size from now on.
+    pub fn grow_blocks_to(&self, bytes: u32) {
+        if bytes > self.block_bytes.load(Relaxed) {
+            self.reconfigure(|| self.block_bytes.store(bytes, Relaxed));
+        }
+    }
+
+    /// A tree knows nothing of the scans of the one before it, and would delete their files: when it is opened, and when it merges. So
+    /// the thread that merges calls this, and waits for them. It must hold no lock, since a scan may wait behind a discard.
+    fn reconfigure(&self, change: impl FnOnce()) {
+        let begun_scans = || std::mem::take(&mut *lock(&self.scans));
+        drop_last(begun_scans());
+        change();
+        self.must_reopen.store(true, Relaxed);
+        // If it fails, the next write tries again, and says why.
+        let _ = self.write(|_| Ok(()));
+        drop_last(begun_scans());
     }
 
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
-        let now = Current::new(tree);
+        let now = Current::new(tree, &self.errors);
+        self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         drop(alone);
         // The last owner of the old list deletes the replaced files. That takes long, so it must not be a reader.
@@ -168,7 +192,7 @@ impl Tree {
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
-        let tree = (self.open)(self.parts.load(Relaxed))?;
+        let tree = (self.open)(self.parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
         while tree.next_table_id() < last_table {
             tree.get_next_table_id();
         }
@@ -180,6 +204,11 @@ impl Tree {
         }
         self.changed(tree);
         Ok(())
+    }
+
+    /// A small file that is always there.
+    pub fn control_file(&self) -> PathBuf {
+        self.dir.join(CURRENT)
     }
 
     /// True if the manifest on the disk is the one that is known in memory.
@@ -230,6 +259,11 @@ fn config(dir: &Path, numbers: &SequenceNumberCounter, open_files_max: usize, pa
         .use_descriptor_table(Some(Arc::new(DescriptorTable::new(open_files_max))))
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
         .data_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+        // In pieces, of which only a list stays in memory. A whole index of long names takes half as much as they do.
+        .index_block_partitioning_policy(PartitioningPolicy::all(true))
+        .index_block_compression_policy(CompressionPolicy::all(CompressionType::Lz4))
+        // The filters of unmerged tables stay in memory. The others must fit into the cache of blocks.
+        .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
         .filter_policy(FilterPolicy::new([first, others]))
         .with_kv_separation(Some(separation))
 }

@@ -1,11 +1,16 @@
 //! Memory and disks that are too small.
 
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
+use torc_core::bucket::Durability;
+use torc_core::causality::Record;
 use torc_core::key::RecordKey;
 use torc_core::storage::{DiskRoom, Spoiled, StoreOp};
 use torc_store::Store;
 
-use crate::harness::{Dir, IN_MEMORY, key, put, record};
+use crate::harness::{BUCKET, Dir, IN_MEMORY, PATIENCE, all_of, commit, key, put, record, scan, write};
 use crate::scrub::value;
 
 #[test]
@@ -43,6 +48,55 @@ fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
     tested.end().open().holds([0], value);
 }
 
+/// A delete fills no segment and makes no merge due. An available bucket deletes by writing a short record.
+#[test]
+fn the_space_of_removed_and_replaced_records_comes_back_on_a_disk_with_room() {
+    let long = |number: u64| value(100 * number).repeat(2);
+    let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
+    let check = |replacement: Option<Arc<Record>>, restarts: bool| {
+        let mut tested = Dir::in_memory().open();
+        tested.fill(0..1_500, long);
+        let mut tested = tested.stop().flush().open();
+        let full = in_tables(&tested.store);
+        tested.run((1..1_500).map(|number| put(key(number), replacement.clone())));
+        if restarts {
+            tested = tested.end().open();
+        }
+        tested.until(|store| in_tables(store) < full / 20);
+        let mut tested = tested.end().open();
+        tested.holds([0], long);
+        assert_eq!(tested.get(&key(1)), Ok(replacement));
+    };
+    std::thread::scope(|scope| {
+        for (replacement, restarts) in [(None, false), (record(b"short"), false), (None, true)] {
+            scope.spawn(move || check(replacement, restarts));
+        }
+    });
+}
+
+/// Each RANDOMKEY passed all names that were ever deleted.
+#[test]
+fn soon_after_a_large_delete_one_page_reaches_the_end() {
+    let mut dir = Dir::in_memory();
+    for memory_mib in [8, 256] {
+        dir.options.memory_bytes_max = memory_mib << 20;
+        let mut tested = dir.open();
+        tested.fill(0..50_000, |_| vec![1]);
+        let removals = Vec::from_iter((1..50_000).map(|number| write(key(number), None)));
+        tested.run(
+            removals
+                .chunks(500)
+                .map(|writes| commit(writes.to_vec(), Durability::Buffered)),
+        );
+        let until = Instant::now() + PATIENCE;
+        while tested.page(scan(all_of(BUCKET), 16, 1 << 20, false)).next.is_some() {
+            assert!(Instant::now() < until, "{:?}", tested.store.stats());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        tested.holds([0], |_| vec![1]);
+    }
+}
+
 /// Once a flush that failed took the store out of service. And while facts could not be written, the records that came with them
 /// were written again and again, until the disk was full.
 #[test]
@@ -56,7 +110,7 @@ fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
         // A file stands in place of the directory.
         std::fs::write(&tables, b"").expect("writable");
         tested.fill(0..8_000, value);
-        std::thread::sleep(std::time::Duration::from_millis(1_200));
+        std::thread::sleep(Duration::from_millis(1_200));
         assert_eq!(tested.store.stats().flushes, 0);
         let written = tested.dir.files("store/tables/records/tables");
         assert!(written.len() <= 1, "one segment is full");

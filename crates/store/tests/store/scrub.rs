@@ -1,5 +1,6 @@
 //! Scrubs of real tables: sound files, flipped bytes anywhere in a table, files given up.
 
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Instant;
 
@@ -59,6 +60,7 @@ fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
         assert!(part.done_per_mille >= sum.done_per_mille, "a pass goes forward");
         sum.bytes += part.bytes;
         sum.records += part.records;
+        sum.damaged_segments += part.damaged_segments;
         sum.damaged.extend(part.damaged);
         sum.spoiled.extend(part.spoiled);
         sum.done_per_mille = part.done_per_mille;
@@ -204,4 +206,22 @@ fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
     let salvaged = torc_store::salvage(&dir.options.dir, &tested.boot).expect("writable");
     assert_eq!(salvaged, Some((dir.join("damaged-1"), 1)));
     assert_eq!(dir.open().get(&head), Ok(record));
+}
+
+/// Nobody read the log before the next start, and then the node refused to start.
+#[test]
+fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() {
+    let mut tested = Dir::new().open();
+    tested.run((0..COUNT).map(|number| put(key(number), record(&value(number)))));
+    assert_eq!(scrub(&mut tested, 1 << 30).map(|found| found.damaged_segments), Ok(0));
+    let segment = tested.dir.segments().remove(0);
+    let (bytes, seventh) = (std::fs::read(&segment).expect("readable"), value(7));
+    let at = bytes.windows(seventh.len()).position(|bytes| bytes == seventh);
+    let file = std::fs::File::options().write(true).open(&segment).expect("writable");
+    file.write_all_at(&[!seventh[0]], at.expect("there") as u64)
+        .expect("written");
+    assert_eq!(scrub(&mut tested, 1 << 30).map(|found| found.damaged_segments), Ok(1));
+    tested.until(|_| !segment.exists());
+    assert_eq!(tested.store.stats().damaged_segments, 1);
+    assert_eq!(failing(&mut tested.end().open(), StoreError::Damaged), [7]);
 }

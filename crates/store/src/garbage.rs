@@ -1,0 +1,175 @@
+//! Decides when tombstones, and the records that newer ones have replaced, are compacted away. Flushes and merges are due by what is
+//! written. A delete writes next to nothing, so without this its space would not come back, and scans would pass it for ever.
+//!
+//! ```text
+//! look ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge all tables ──▶ pause
+//! ```
+
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use crate::shared::{Shared, lock};
+use crate::tables::{Garbage, Kind, TOMBSTONE_BYTES};
+use crate::watch::room_for_merges;
+
+const LOOK_PERIOD: Duration = Duration::from_secs(1);
+/// Where look-ups wait for the disk, the period is so many times what a look takes.
+const LOOK_FACTOR: u32 = 5;
+/// Garbage has settled if it has changed by less than this part since the last look. A merge in the middle of a large delete would have
+/// to be repeated.
+const SETTLED_PART: u64 = 32;
+/// Garbage that does not settle is waited for no longer than this.
+const UNSETTLED_MAX: Duration = Duration::from_secs(60);
+/// After a compaction comes a pause of so many times its length, and no shorter than `PAUSE_MIN`.
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+/// The factor after one that has found no room, or has given way to commits.
+const IN_VAIN_PAUSE_FACTOR: u32 = 100;
+/// When a delete of so many names has ended, the log is flushed however large the tables are. That drops the tombstones of names that
+/// no table holds.
+const REMOVALS_MIN: usize = 20_000;
+/// Merges that are due wait meanwhile, so a flush is awaited no longer than this.
+const FLUSH_WAIT_MAX: Duration = Duration::from_secs(10);
+const FLUSH_WAIT_STEP: Duration = Duration::from_millis(10);
+
+/// What the segment that is being written adds to the garbage.
+#[derive(Clone, Copy, Default)]
+struct InLog {
+    /// Its number, and what its names weigh. While these stay, so does `replaced`.
+    state: (u32, usize),
+    removals: usize,
+    /// What its names replace in the tables of each kind, in bytes.
+    replaced: [u64; 2],
+}
+
+/// See the module. Used by the merger.
+pub(crate) struct Collector {
+    look_at: Instant,
+    /// When garbage was last not worth a merge.
+    calm_at: Instant,
+    in_log: InLog,
+    /// At the last look.
+    bytes: u64,
+}
+
+impl Collector {
+    pub fn new() -> Self {
+        Self {
+            look_at: Instant::now() + LOOK_PERIOD,
+            calm_at: Instant::now(),
+            in_log: InLog::default(),
+            bytes: 0,
+        }
+    }
+
+    /// Looks at the garbage if it is time, and compacts it away if that is due.
+    pub fn go_on(&mut self, shared: &Shared) -> io::Result<()> {
+        let begun = Instant::now();
+        if begun < self.look_at || shared.tables.is_damaged() {
+            return Ok(());
+        }
+        if !self.is_due(shared) {
+            self.look_at = begun + LOOK_PERIOD.max(LOOK_FACTOR * begun.elapsed());
+            return Ok(());
+        }
+        let done = compact(shared);
+        let factor = if matches!(done, Ok(true)) {
+            PAUSE_FACTOR
+        } else {
+            IN_VAIN_PAUSE_FACTOR
+        };
+        self.look_at = Instant::now() + (factor * begun.elapsed()).max(PAUSE_MIN);
+        self.calm_at = self.look_at;
+        done.map(drop)
+    }
+
+    fn is_due(&mut self, shared: &Shared) -> bool {
+        let is_overdue = self.calm_at.elapsed() > UNSETTLED_MAX;
+        let Some(in_log) = self.look_at_log(shared) else {
+            return false;
+        };
+        let before = std::mem::replace(&mut self.in_log, in_log);
+        // While segments fill as fast as that, the merges that are due do the work.
+        if in_log.state.0 != before.state.0 && !is_overdue || !shared.tables.survey() {
+            return false;
+        }
+        let garbage = Kind::ALL.map(|kind| garbage(shared, kind, in_log));
+        let bytes = garbage.iter().map(|garbage| garbage.bytes).sum();
+        let is_settled = std::mem::replace(&mut self.bytes, bytes).abs_diff(bytes) <= bytes / SETTLED_PART;
+        if garbage.iter().any(Garbage::is_worth_a_merge) {
+            return is_settled || is_overdue;
+        }
+        self.calm_at = Instant::now();
+        in_log.removals >= REMOVALS_MIN && in_log.removals == before.removals
+    }
+
+    /// `None` while a flush is under way.
+    fn look_at_log(&self, shared: &Shared) -> Option<InLog> {
+        let mut unflushed = lock(&shared.unflushed);
+        let [part] = unflushed.parts.make_contiguous() else {
+            return None;
+        };
+        let (state, removals) = ((part.segment.number, part.names.bytes), part.names.removals);
+        if state == self.in_log.state {
+            return Some(InLog {
+                removals,
+                ..self.in_log
+            });
+        }
+        let (sample, each) = part.names.sample();
+        drop(unflushed);
+        let mut replaced = [0; 2];
+        for name in sample {
+            replaced[Kind::of(&name) as usize] += each * shared.tables.stored_bytes(&name);
+        }
+        Some(InLog {
+            state,
+            removals,
+            replaced,
+        })
+    }
+}
+
+fn garbage(shared: &Shared, kind: Kind, in_log: InLog) -> Garbage {
+    let mut garbage = shared.tables.garbage(kind);
+    garbage.bytes += in_log.replaced[kind as usize];
+    if kind == Kind::Records {
+        garbage.bytes += in_log.removals as u64 * TOMBSTONE_BYTES;
+        // A few tombstones that requests pass again and again cost as much as many.
+        if garbage.bytes > 0 {
+            garbage.bytes += shared.tombstones_passed.load(Relaxed) * TOMBSTONE_BYTES;
+        }
+    }
+    garbage
+}
+
+/// False if garbage is left that was worth a merge.
+fn compact(shared: &Shared) -> io::Result<bool> {
+    let number = shared.log.newest().number;
+    let until = Instant::now() + FLUSH_WAIT_MAX;
+    shared.queue.end_segment(number);
+    let is_unflushed = || {
+        lock(&shared.unflushed)
+            .parts
+            .iter()
+            .any(|part| part.segment.number <= number)
+    };
+    while is_unflushed() && Instant::now() < until && !shared.queue.is_closed() {
+        std::thread::sleep(FLUSH_WAIT_STEP);
+    }
+    let is_surveyed = shared.tables.survey();
+    let mut is_done = true;
+    for kind in Kind::ALL {
+        let is_worth = garbage(shared, kind, InLog::default()).is_worth_a_merge();
+        if is_worth && !shared.queue.is_closed() {
+            let is_merged = shared.tables.compact(kind, room_for_merges(shared))?;
+            lock(&shared.stats).merges += u64::from(is_merged);
+            is_done &= is_merged;
+        }
+    }
+    if is_surveyed {
+        shared.tombstones_passed.store(0, Relaxed);
+    }
+    Ok(is_done)
+}

@@ -1,0 +1,74 @@
+//! Checks on the disk what the log has made durable. Otherwise damage there would first show at the next start, which it stops.
+
+use std::io::{self, BufRead, ErrorKind, Read};
+use std::sync::atomic::Ordering::{Acquire, Relaxed};
+
+use crc_fast::{CrcAlgorithm, Digest};
+
+use super::format::{BATCH_HEAD_BYTES, Position, Salt, read_head};
+use super::{Log, Segment};
+use crate::disk::DiskReader;
+use crate::read_errors::is_of_medium;
+
+/// A part of the log that was checked.
+#[derive(Default)]
+pub(crate) struct Verified {
+    pub bytes: u64,
+    /// Its segment is damaged, and is marked so.
+    pub is_damaged: bool,
+    /// Where to go on; `None` behind the last segment.
+    pub next: Option<Position>,
+}
+
+impl Log {
+    /// Checks about `bytes_max` of one segment, from a batch on. Segments behind `last` are left out, or a scrub that is slower than
+    /// the writer would never end.
+    pub fn verify(&self, from: Position, last: u32, bytes_max: u64) -> io::Result<Verified> {
+        let Some(segment) = self.first_from(from.segment()).filter(|segment| segment.number <= last) else {
+            return Ok(Verified::default());
+        };
+        let begin = from.max(Position::new(segment.number, 0));
+        let end = segment.durable_bytes.load(Acquire);
+        let check = || -> io::Result<u64> {
+            let mut reader = DiskReader::open(&Segment::path(&self.dir, segment.number), begin.offset())?;
+            while reader.offset < end.min(begin.offset().saturating_add(bytes_max)) {
+                verify_batch(&mut reader, segment.number, self.salt)?;
+            }
+            Ok(reader.offset)
+        };
+        // The first mark of a segment may just have been written anew.
+        let reached = match check().or_else(|_| check()) {
+            Ok(reached) => Some(reached),
+            Err(error) if is_of_medium(&error) => None,
+            Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => None,
+            Err(error) => return Err(error),
+        };
+        segment.is_damaged.fetch_or(reached.is_none(), Relaxed);
+        let next = match reached.filter(|reached| *reached < end) {
+            Some(reached) => Position::new(segment.number, reached as usize),
+            None => Position::new(segment.number + 1, 0),
+        };
+        Ok(Verified {
+            bytes: reached.map_or(0, |reached| reached - begin.offset()),
+            is_damaged: reached.is_none(),
+            next: Some(next),
+        })
+    }
+}
+
+/// `InvalidData` unless a whole batch that belongs there is next.
+fn verify_batch(reader: &mut DiskReader, segment: u32, salt: Salt) -> io::Result<()> {
+    let (at, mut head) = (Position::new(segment, reader.offset as usize), [0; BATCH_HEAD_BYTES]);
+    reader.read_exact(&mut head)?;
+    let (sum, bytes, _) = read_head(&head, at, salt).ok_or(ErrorKind::InvalidData)?;
+    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
+    digest.update(&head[4..]);
+    let mut items = reader.take(bytes.saturating_sub(BATCH_HEAD_BYTES) as u64);
+    while let piece @ [_, ..] = items.fill_buf()? {
+        digest.update(piece);
+        let count = piece.len();
+        items.consume(count);
+    }
+    let is_whole = digest.finalize() == u64::from(sum);
+    is_whole.then_some(()).ok_or_else(|| ErrorKind::InvalidData.into())
+}

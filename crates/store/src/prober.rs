@@ -1,0 +1,42 @@
+//! The thread that follows up failed reads. It reports tables whose I/O errors last, and has a damaged segment of the log flushed,
+//! so that it goes. A thread of its own, because a bad sector may hold a read for seconds.
+
+use std::time::{Duration, Instant};
+
+use crate::read_errors::PROBE_PERIOD;
+use crate::scrub::spoiled;
+use crate::shared::{Shared, lock};
+
+/// A damaged file that is still there after it was to be given up is reported again this often.
+const REPORT_PERIOD: Duration = Duration::from_secs(60);
+
+/// Probes until the store is closed.
+pub(crate) fn probe(shared: &Shared) {
+    let (tables, mut reported, mut reported_at) = (&shared.tables, Vec::new(), Instant::now());
+    while !shared.queue.is_closed() {
+        for number in shared.log.newly_damaged() {
+            tracing::error!(number, "a segment of the log is damaged: what it holds is written anew");
+            lock(&shared.stats).damaged_segments += 1;
+            shared.queue.end_segment(shared.log.newest().number);
+        }
+        let damaged = tables.probe();
+        if damaged.is_empty() && !reported.is_empty() {
+            tables.resume_merges();
+        }
+        if reported_at.elapsed() > REPORT_PERIOD && !tables.is_damaged() {
+            reported.clear();
+        }
+        if damaged.iter().any(|path| !reported.contains(path)) {
+            let files = tables.files();
+            let new = files.iter();
+            for (&number, file) in
+                new.filter(|(_, file)| damaged.contains(&file.path) && !reported.contains(&file.path))
+            {
+                tables.add_spoiled(spoiled(tables, number, file, "its I/O errors last"));
+            }
+            reported_at = Instant::now();
+        }
+        reported = damaged;
+        std::thread::park_timeout(PROBE_PERIOD);
+    }
+}

@@ -1,0 +1,236 @@
+//! How much of the tables is garbage, and the merge that removes all of it. The garbage is told from the tables themselves, so a
+//! restart forgets none: their tombstones are counted, and a sample of each table's names is looked up in the older ones.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use lsm_tree::compaction::PullDown;
+use lsm_tree::{AbstractTree, InternalValue, Table, TableId};
+
+use super::error::{guard, guarded};
+use super::room::{FILE_BYTES, index_of, rest_fits};
+use super::runs::Current;
+use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
+use crate::shared::lock;
+
+/// An entry costs a merge or a scan about as much time as so many bytes do.
+const ENTRY_BYTES: u64 = 64;
+/// What a tombstone counts for, with its name.
+pub(crate) const TOMBSTONE_BYTES: u64 = ENTRY_BYTES + 32;
+/// Less garbage is not worth a flush and a merge.
+const GARBAGE_BYTES_MIN: u64 = 4 << 20;
+/// A merge must remove one part in so many of what it reads. So it writes at most four bytes for each that it frees.
+const GARBAGE_PART_MIN: u64 = 5;
+/// So many names of a table are looked up.
+const SAMPLE_NAMES: u64 = 1_024;
+/// A survey begins no further table after so long: merges that are due wait meanwhile.
+const SURVEY_TIME: Duration = Duration::from_millis(300);
+
+/// What a merge of all tables would free and what it would read, in bytes.
+pub(crate) struct Garbage {
+    pub bytes: u64,
+    /// Separated values don't count: they stay where they are unless a quarter of their file is garbage.
+    read_bytes: u64,
+}
+
+impl Garbage {
+    pub fn is_worth_a_merge(&self) -> bool {
+        self.bytes >= GARBAGE_BYTES_MIN.max(self.read_bytes / GARBAGE_PART_MIN)
+    }
+}
+
+/// What is known of a tree's garbage.
+#[derive(Default)]
+pub(super) struct Survey {
+    /// What each table replaces in older ones, in bytes. That stays until the table itself is merged.
+    replaced: BTreeMap<TableId, u64>,
+    /// Garbage in files of values that has too little of each file to be removed.
+    values_left: u64,
+}
+
+impl Tables {
+    /// Looks at tables that are new. False if some are left for the next call.
+    pub fn survey(&self) -> bool {
+        let until = Instant::now() + SURVEY_TIME;
+        [&self.records, &self.facts].iter().all(|tree| survey(tree, until))
+    }
+
+    /// As far as it is surveyed.
+    pub fn garbage(&self, kind: Kind) -> Garbage {
+        let (tree, mut read_bytes) = (self.tree(kind), 0);
+        let (current, mut survey) = (tree.read(), lock(&tree.survey));
+        let values = current.tree.stale_blob_bytes();
+        survey.values_left = survey.values_left.min(values);
+        let mut bytes = values - survey.values_left;
+        for table in current.runs.iter().flatten() {
+            bytes += table.tombstone_count() * TOMBSTONE_BYTES + survey.replaced.get(&table.id()).unwrap_or(&0);
+            let uncompressed = table.metadata.data_block_count * u64::from(BLOCK_BYTES);
+            read_bytes += uncompressed.max(table.metadata.file_size) + table.metadata.item_count * ENTRY_BYTES;
+        }
+        Garbage { bytes, read_bytes }
+    }
+
+    /// What becomes garbage when the name is written again, in bytes.
+    pub fn stored_bytes(&self, name: &[u8]) -> u64 {
+        stored_bytes(&self.tree_of(name).read(), 0, name)
+    }
+
+    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `room`, or if commits came
+    /// to wait for it.
+    pub fn compact(&self, kind: Kind, room: u64) -> io::Result<bool> {
+        let tree = self.tree(kind);
+        let mut values_before = None;
+        // One merge finds the garbage in files of values. The next ones remove it, a part at a time.
+        loop {
+            let room = self.fit_into(room) / 2;
+            tree.brake.may_wait.store(true, Relaxed);
+            let merged = merge_wholly(tree, room);
+            tree.brake.may_wait.store(false, Relaxed);
+            if !merged? {
+                return Ok(false);
+            }
+            if tree.read().tree.stale_blob_bytes() > 0 {
+                // This level is empty. Any merge removes the files that are all garbage.
+                merge_by(tree, |tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST))?;
+            }
+            let values = tree.read().tree.stale_blob_bytes();
+            if values_before.replace(values).is_some_and(|before| values >= before) {
+                lock(&tree.survey).values_left = values;
+                return Ok(true);
+            }
+            // Merges that are due come first. What is left is found again.
+            if !self.garbage(kind).is_worth_a_merge() || tree.read().unmerged > 0 {
+                return Ok(true);
+            }
+        }
+    }
+}
+
+fn merge_wholly(tree: &Tree, room: u64) -> io::Result<bool> {
+    // Not the list of tables itself: the merge would wait for it to be let go.
+    let index = tree.read().tree.clone();
+    let fits = index_of(&index).disk_space() <= room || guard(|| rest_fits(&index, room))?;
+    drop(index);
+    Ok(fits && merge_by(tree, |tree| tree.major_compact(FILE_BYTES, NEWEST))?)
+}
+
+fn survey(tree: &Tree, until: Instant) -> bool {
+    loop {
+        // A flush waits for the list of tables to be let go, so it is held for one look-up at a time.
+        let tables = Vec::from_iter(tree.read().runs.iter().rev().skip(1).flatten().cloned());
+        let mut survey = lock(&tree.survey);
+        survey
+            .replaced
+            .retain(|id, _| tables.iter().any(|table| table.id() == *id));
+        let Some(table) = tables.iter().find(|table| !survey.replaced.contains_key(&table.id())) else {
+            return true;
+        };
+        if Instant::now() >= until {
+            return false;
+        }
+        survey.replaced.insert(table.id(), replaced_by(tree, table));
+    }
+}
+
+/// What can't be read counts as nothing. It is for merges and the scrub to report.
+fn replaced_by(tree: &Tree, table: &Table) -> u64 {
+    let Ok(entries) = guard(|| table.scan()) else { return 0 };
+    let each = table.metadata.item_count.div_ceil(SAMPLE_NAMES).max(1);
+    let sample = guarded(entries).map_while(Result::ok).step_by(each as usize);
+    let replaced = sample.map(|entry: InternalValue| {
+        let current = tree.read();
+        let mut runs = current.runs.iter();
+        let own = runs.position(|run| run.iter().any(|other| other.id() == table.id()));
+        own.map_or(0, |own| stored_bytes(&current, own + 1, &entry.key.user_key))
+    });
+    each * replaced.sum::<u64>()
+}
+
+/// What the newest record of a name takes, in the runs from this one on.
+fn stored_bytes(current: &Current, first_run: usize, name: &[u8]) -> u64 {
+    let found = guard(|| current.find(first_run, name)).ok().flatten();
+    found.filter(|found| !found.is_tombstone()).map_or(0, |found| {
+        let separated = values::place_of(&found).map_or(0, |place| place.bytes);
+        ENTRY_BYTES + (name.len() + found.value.len()) as u64 + separated
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::shared::tests::new_log;
+    use crate::tables::RUNS_MAX;
+
+    /// Values can't be compressed. A length of 0 removes.
+    fn write(tables: &Tables, numbers: impl Iterator<Item = u32>, length: usize) {
+        let items = numbers.map(|number| {
+            let mut stored = vec![0; length];
+            getrandom::fill(&mut stored).expect("chance");
+            let name = Bytes::copy_from_slice(&number.to_be_bytes());
+            Ok((name, (length > 0).then(|| stored.into())))
+        });
+        tables.flush(items).expect("flushed");
+    }
+
+    fn is_worth_a_merge(tables: &Tables) -> bool {
+        while !tables.survey() {}
+        tables.garbage(Kind::Records).is_worth_a_merge()
+    }
+
+    #[test]
+    fn tables_are_written_anew_only_for_a_fifth_of_garbage_and_only_once() {
+        let (_dir, shared, _writer) = new_log();
+        let tables = &shared.tables;
+        write(tables, 0..40_000, 1_000);
+        write(tables, 0..5_000, 0);
+        assert!(!is_worth_a_merge(tables), "more than the least, and an eighth");
+        write(tables, 5_000..12_000, 1);
+        assert!(is_worth_a_merge(tables));
+        assert!(!tables.compact(Kind::Records, 1 << 20).expect("no room"));
+        assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+        assert!(!is_worth_a_merge(tables) && tables.disk_bytes() < 30 << 20);
+        assert!((0..40_000_u32).all(|at| {
+            tables
+                .get(&at.to_be_bytes())
+                .is_ok_and(|found| found.is_some() == (at >= 5_000))
+        }));
+    }
+
+    #[test]
+    fn files_of_values_shrink_once_a_quarter_is_garbage_and_less_asks_for_no_merge_again() {
+        let (_dir, shared, _writer) = new_log();
+        let tables = &shared.tables;
+        write(tables, 0..400, 100_000);
+        for (replaced, left_mb) in [(0..80, 40), (80..200, 20), (200..400, 0)] {
+            write(tables, replaced, 1);
+            assert!(is_worth_a_merge(tables));
+            assert!(tables.compact(Kind::Records, 1 << 30).expect("merged"));
+            assert!(!is_worth_a_merge(tables));
+            assert_eq!(tables.disk_bytes() / 1_000_000, left_mb);
+        }
+    }
+
+    #[test]
+    fn a_merge_for_garbage_gives_way_when_commits_wait() {
+        let (_dir, shared, _writer) = new_log();
+        (0..RUNS_MAX).for_each(|_| write(&shared.tables, 0..2, 1));
+        assert!(!shared.tables.compact(Kind::Records, 1 << 30).expect("stopped"));
+        assert!(shared.tables.merge().expect("merged"));
+    }
+
+    #[test]
+    fn names_that_no_table_holds_leave_no_tombstones() {
+        let (_dir, shared, _writer) = new_log();
+        let tables = &shared.tables;
+        write(tables, 0..1_000, 1);
+        write(tables, 0..50_000, 0);
+        let tombstones = tables.records.read().tree.tombstone_count();
+        assert!((1_000..1_100).contains(&tombstones), "{tombstones}");
+        assert!((0..1_000_u32).all(|at| tables.get(&at.to_be_bytes()) == Ok(None)));
+    }
+}

@@ -1,0 +1,41 @@
+//! Where a separated value is. `lsm-tree` keeps the fields of its pointers to itself.
+//!
+//! ```text
+//! pointer: | offset | number of the file | bytes on the disk | bytes |     each LEB128
+//! ```
+
+use std::path::{Path, PathBuf};
+
+use lsm_tree::{InternalValue, ValueType};
+
+/// See the module.
+pub(super) struct Place {
+    file: u64,
+    /// On the disk.
+    pub bytes: u64,
+}
+
+impl Place {
+    /// The file, for a tree in `dir`.
+    pub fn path(&self, dir: &Path) -> PathBuf {
+        dir.join(format!("blobs/{}", self.file))
+    }
+}
+
+/// `None` if the entry holds its value itself.
+pub(super) fn place_of(entry: &InternalValue) -> Option<Place> {
+    if entry.key.value_type != ValueType::Indirection {
+        return None;
+    }
+    let numbers = entry.value.split_inclusive(|byte| *byte < 0x80);
+    let of_digits = |digits: &[u8]| {
+        digits
+            .iter()
+            .rfold(0, |high, digit| high << 7 | u64::from(digit & 0x7f))
+    };
+    let mut numbers = numbers.map(of_digits).skip(1);
+    Some(Place {
+        file: numbers.next()?,
+        bytes: numbers.next()?,
+    })
+}
