@@ -1,5 +1,5 @@
 //! Deleting what is no longer needed, a bounded piece at a time: expired keys, the records that notes name, and old
-//! answers. The store walks slowly over deleted names, so each scan goes on where the last one ended.
+//! answers. A page passes only so many tombstones, so each scan goes on where the last one ended.
 
 use bytes::Bytes;
 

@@ -16,6 +16,8 @@ use crate::word::Word;
 
 /// RANDOMKEY chooses among so many neighbours. The first one alone would favour keys after wide gaps.
 const RANDOM_AMONG: u32 = 16;
+/// After so many pages it takes the keys that it has. The others lie behind tombstones or expired keys, and the bucket waits.
+const RANDOM_PAGES: usize = 4;
 
 #[rustfmt::skip]
 pub const SPECS: &[Spec] = &[
@@ -118,9 +120,10 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    let mut listing = Listing::default();
+    let (mut listing, mut pages) = (Listing::default(), 0);
     for mut cursor in [tx.random() % PLACES, 0] {
-        while listing.found.len() < RANDOM_AMONG as usize {
+        while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {
+            pages += 1;
             cursor = listing.go_on(tx, cursor, RANDOM_AMONG).await?;
             if cursor == 0 {
                 break;
