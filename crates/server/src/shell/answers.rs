@@ -356,6 +356,14 @@ fn warnings(shell: &Shell) -> Vec<String> {
     if !shell.faults.borrow().is_healed() {
         warnings.push("faults are in force: POST {} to /v1/faults to heal".into());
     }
+    let store = engine.store().stats();
+    if store.read_errors > 0 || store.damaged_segments > 0 {
+        warnings.push(format!(
+            "since the start, {} reads of this node's disk have failed with an I/O error and {} segments of the log were damaged; \
+             {} files can't be read now: check the disk",
+            store.read_errors, store.damaged_segments, store.unreadable_files
+        ));
+    }
     let damaged = engine.node().damaged_records();
     if damaged > 0 {
         warnings.push(format!(

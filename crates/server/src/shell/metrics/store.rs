@@ -26,6 +26,16 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             stats.damaged_records,
         ),
         (
+            "torc_store_read_errors",
+            "Reads of files that failed with an I/O error",
+            stats.read_errors,
+        ),
+        (
+            "torc_store_damaged_segments",
+            "Segments of the log that were found damaged",
+            stats.damaged_segments,
+        ),
+        (
             "torc_store_cache_hits",
             "Reads answered by the record cache",
             stats.cache_hits,
@@ -110,6 +120,11 @@ pub(super) fn store(stats: &StoreStats, exposition: &mut Exposition) {
             "torc_store_queue_depth",
             "Commits that wait for the log",
             stats.queue_depth as f64,
+        ),
+        (
+            "torc_store_unreadable_files",
+            "Files whose I/O errors have not passed, and that are not replaced yet",
+            stats.unreadable_files as f64,
         ),
         (
             "torc_store_out_of_service",
