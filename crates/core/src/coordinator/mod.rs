@@ -13,6 +13,7 @@ pub mod earlier;
 pub mod forward;
 pub mod found;
 pub mod get;
+pub mod held_back;
 pub mod import;
 pub mod inspect;
 pub mod keys;

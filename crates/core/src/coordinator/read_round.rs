@@ -13,20 +13,19 @@ use smallvec::SmallVec;
 
 use crate::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::causality::Record;
+use crate::coordinator::held_back::{HeldBack, hold_back};
 use crate::coordinator::long_answers::LongAnswers;
 use crate::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
 use crate::coordinator::other_ring::{OtherRing, never_comes};
 use crate::coordinator::{Event, Meta};
 use crate::id::{Epoch, NodeId};
 use crate::key::RecordKey;
-use crate::limits::HOLD_BACK_MS_MAX;
 use crate::message::{Attempt, ReadAnswer, ReadWant, Refusal, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::outcome::{Answered, Cause};
 use crate::quorum::{DcId, Home, Need, QuorumSize, Tally, Verdict};
 use crate::ring::{Homes, Partitions};
 use crate::site::Site;
-use crate::time::Time;
 
 /// Where a round stands.
 #[derive(Clone, PartialEq, Debug)]
@@ -75,14 +74,6 @@ pub struct ReadRound {
     held_back: Option<Box<HeldBack>>,
     /// What it holds after the reply.
     charge: Option<Charge>,
-}
-
-/// Homes that a round has not asked, because the others are enough.
-#[derive(Debug)]
-struct HeldBack {
-    homes: SmallVec<[NodeId; 3]>,
-    /// When they are asked after all.
-    until: Time,
 }
 
 /// Whose answers count.
@@ -584,29 +575,4 @@ impl ReadRound {
             None => (self.tally.needed(), self.tally.answered(), self.tally.n()),
         }
     }
-}
-
-/// Takes the slow homes out of those to ask, if the others are enough.
-fn hold_back(ask: &mut SmallVec<[NodeId; 3]>, tally: &Tally, meta: Meta, site: &mut Site) -> Option<Box<HeldBack>> {
-    if ask.iter().all(|&node| node == site.id) {
-        return None;
-    }
-    site.stats.remote_reads += 1;
-    let now = site.now.time;
-    let mut homes: SmallVec<[NodeId; 3]> = SmallVec::new();
-    for &node in ask.iter() {
-        if site.circuits.is_avoided(node, now) {
-            homes.push(node);
-        }
-    }
-    let mut without = tally.clone();
-    homes.iter().for_each(|&home| without.fail(home));
-    if homes.is_empty() || without.verdict() == Verdict::Unreachable {
-        return None;
-    }
-    site.stats.reads_held_back += 1;
-    ask.retain(|node| !homes.contains(node));
-    let until = now.plus_ms(HOLD_BACK_MS_MAX);
-    site.looks.insert(until, meta.id);
-    Some(Box::new(HeldBack { homes, until }))
 }

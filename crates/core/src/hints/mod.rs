@@ -51,7 +51,7 @@ const LOOK_MS: u64 = 10_000;
 /// Hints draw their numbers from a generator of their own, so that what they do moves no other choice.
 const SEED: u64 = 0x6869_6e74_7300_0001;
 /// The weight of a hint beside its name and record, in bytes.
-const OVERHEAD_BYTES: usize = 384;
+const OVERHEAD_BYTES: usize = 96;
 
 /// What a node takes on for others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

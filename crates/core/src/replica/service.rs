@@ -16,14 +16,17 @@ use crate::event::Event;
 use crate::id::{OpId, Place, Token};
 use crate::key::RecordKey;
 use crate::map::{FastMap, tighten};
-use crate::message::{Attempt, Message, Space, WriteReply, WriteResult};
+use crate::message::{Attempt, Space, WriteResult};
 use crate::mutants::{Mutant, active};
 use crate::replica::Asker;
 use crate::replica::backpressure::Patience;
 use crate::replica::clears::{Cleared, above_clear};
 use crate::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::replica::reads::ReadJob;
-use crate::replica::writes::{Purpose, WriteJob, holds_up_move, is_cleared_out, is_stray, may_have_held_dots};
+use crate::replica::writes::{
+    Purpose, WriteJob, answer_write, holds_up_move, is_cleared_out, is_in_time, is_stray, may_have_held_dots,
+    sent_stamp,
+};
 use crate::ring::Partitions;
 use crate::site::{Site, is_of_a_write};
 use crate::storage::{StoreError, StoreOp, StoreReply, Write};
@@ -538,34 +541,5 @@ impl Replica {
         if !refused {
             answer_write(job.asker, job.result, site);
         }
-    }
-}
-
-fn sent_stamp(change: &Change) -> Option<Stamp> {
-    match change {
-        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.stamp),
-        // An expiry alone has no value that could lose.
-        Change::Registers(registers) => Some(registers.registers.stamp).filter(|stamp| *stamp != Stamp::ZERO),
-        Change::Put(_) | Change::Reap(_) | Change::Fold(..) => None,
-    }
-}
-
-/// True if the partition is as it was when the changes were planned, and this node takes its writes.
-fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
-    let place = changes.first().map(|change| site.places.place_of(&change.0));
-    place.is_none_or(|place| {
-        site.places.is_in_time(asker.epoch, place)
-            && (site.places.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
-    })
-}
-
-fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {
-    let Some(Asker { node, op, attempt, .. }) = asker else {
-        return;
-    };
-    if node == site.id {
-        site.notify(op, Event::Wrote(node, attempt, result));
-    } else {
-        site.send(&[node], Message::WriteReply(WriteReply { op, attempt, result }));
     }
 }

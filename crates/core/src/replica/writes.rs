@@ -14,7 +14,8 @@ use crate::event::Event;
 use crate::id::{CommitId, OpId, Place};
 use crate::key::RecordKey;
 use crate::life::Lineage;
-use crate::message::{Space, WriteResult};
+use crate::message::{Message, Space, WriteReply, WriteResult};
+use crate::mutants::{Mutant, active};
 use crate::replica::Asker;
 use crate::replica::backpressure::Patience;
 use crate::replica::held::{Current, JobId};
@@ -258,4 +259,35 @@ pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], 
 pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
     let bucket = site.catalog.bucket(key.bucket());
     site.minter.has_signed_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
+}
+
+/// The stamp of the value that a change brings.
+pub(super) fn sent_stamp(change: &Change) -> Option<Stamp> {
+    match change {
+        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.stamp),
+        // An expiry alone has no value that could lose.
+        Change::Registers(registers) => Some(registers.registers.stamp).filter(|stamp| *stamp != Stamp::ZERO),
+        Change::Put(_) | Change::Reap(_) | Change::Fold(..) => None,
+    }
+}
+
+/// True if the partition is as it was when the changes were planned, and this node takes its writes.
+pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let place = changes.first().map(|change| site.places.place_of(&change.0));
+    place.is_none_or(|place| {
+        site.places.is_in_time(asker.epoch, place)
+            && (site.places.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
+    })
+}
+
+/// Tells whoever waits for a write what became of it.
+pub(super) fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {
+    let Some(Asker { node, op, attempt, .. }) = asker else {
+        return;
+    };
+    if node == site.id {
+        site.notify(op, Event::Wrote(node, attempt, result));
+    } else {
+        site.send(&[node], Message::WriteReply(WriteReply { op, attempt, result }));
+    }
 }
