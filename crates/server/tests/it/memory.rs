@@ -87,8 +87,8 @@ const LONG_BYTES: usize = 500_000;
 /// Together they have more than the process may take.
 const LONG_VALUES: usize = 480;
 
-/// One node syncs in three seconds while few keys are overwritten through another. No client notices. Gives the last values.
-fn overwrite_beside_a_slow_disk(fast: &Node, slow: &Node, bucket: &str) -> Vec<Vec<u8>> {
+/// One node syncs in three seconds while few keys are overwritten through another. No client notices.
+fn overwrite_beside_a_slow_disk(fast: &Node, slow: &Node, bucket: &str) {
     let long = |at: usize| value(at).repeat(LONG_BYTES / VALUE_BYTES);
     slow.faults(r#"{"fsync":"slow","fsync_ms":3000}"#);
     let mut http = fast.http();
@@ -100,7 +100,6 @@ fn overwrite_beside_a_slow_disk(fast: &Node, slow: &Node, bucket: &str) -> Vec<V
     let peak = status_bytes(slow.pid(), "VmHWM:");
     assert!(peak <= PROMISED_BYTES, "the slow node took {} MiB", peak >> 20);
     slow.faults("{}");
-    (LONG_VALUES - KEYS..LONG_VALUES).map(long).collect()
 }
 
 fn three_small_nodes() -> Cluster {
@@ -115,6 +114,7 @@ fn three_small_nodes() -> Cluster {
 fn a_slow_home_falls_behind_within_its_memory_and_catches_up() {
     let cluster = three_small_nodes();
     overwrite_beside_a_slow_disk(&cluster[0], &cluster[2], "redis");
+    assert!(cluster[2].get("/metrics").metric("torc_merges_refused_total") > 0.0);
     eventually("all homes hold the same", Duration::from_secs(90), || {
         (0..KEYS).all(|key| {
             let shown = cluster[0].json(&format!("/v1/inspect/redis/k{key}"));

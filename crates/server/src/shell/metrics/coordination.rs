@@ -41,6 +41,11 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             stats.updates_carried,
         ),
         ("torc_forwards", "Commands sent to a home", stats.forwards),
+        (
+            "torc_merges_refused",
+            "Writes of other homes and repairs that were refused because too much waited for the disk",
+            stats.merges_refused,
+        ),
     ] {
         exposition.counter(name, help, value);
     }
@@ -48,6 +53,11 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         "torc_operations_in_flight",
         "Operations that this node coordinates",
         node.operations_in_flight() as f64,
+    );
+    exposition.gauge(
+        "torc_backlog_bytes",
+        "Memory of unfinished work and hints in available buckets",
+        node.backlog_bytes() as f64,
     );
 }
 
