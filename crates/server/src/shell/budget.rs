@@ -91,10 +91,8 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     fn budget(memory_max: usize, in_flight: usize) -> Budget {
-        let mut config = Config {
-            memory_max: ByteSize(memory_max as u64),
-            ..Config::default()
-        };
+        let mut config = Config::default();
+        config.memory_max = ByteSize(memory_max as u64);
         config.limits.in_flight_bytes_max = ByteSize(in_flight as u64);
         Budget::of(&config)
     }
