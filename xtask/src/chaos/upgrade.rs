@@ -48,9 +48,8 @@ pub(super) fn run(
     tally: &Mutex<Totals>,
     marks: &mut Vec<Mark>,
 ) -> anyhow::Result<()> {
-    let old = version(cluster.contact())?;
     let mut upgraded = 0;
-    while let Some(node) = first_with(cluster, &old)? {
+    while let Some(node) = first_without(cluster, program) {
         // Every other node leaves its log for the new release to recover.
         let is_killed = upgraded % 2 == 1;
         let how = if is_killed { "killed" } else { "stopped" };
@@ -63,19 +62,19 @@ pub(super) fn run(
             program.clone_into(&mut node.program.lock().expect("no holder panics"));
             node.start()
         })?);
-        ensure!(version(node)? != old, "both programs are release {old}");
         serve(tally)?;
         strong.drill(upgraded)?;
         upgraded += 1;
         if upgraded == 2 {
             let join = || cluster.add(&[1]).map(drop);
-            marks.push(step(cluster, format!("a node of release {old} joins"), join)?);
-            let leaver = first_with(cluster, &old)?.context("some are not upgraded yet")?;
+            marks.push(step(cluster, "a node of the old release joins".to_owned(), join)?);
+            let leaver = first_without(cluster, program).context("some are not upgraded yet")?;
             marks.push(step(cluster, format!("{} leaves", leaver.name), || {
                 cluster.drain(&[leaver])
             })?);
         }
     }
+    ensure!(upgraded > 0, "--torc and --upgrade-to name the same program");
     Ok(())
 }
 
@@ -107,20 +106,7 @@ fn serve(tally: &Mutex<Totals>) -> anyhow::Result<()> {
     })
 }
 
-fn first_with<'a>(cluster: &'a Cluster, release: &str) -> anyhow::Result<Option<&'a Node>> {
-    for node in cluster.members() {
-        if version(node)? == release {
-            return Ok(Some(node));
-        }
-    }
-    Ok(None)
-}
-
-/// The release that a node says it runs.
-fn version(node: &Node) -> anyhow::Result<String> {
-    let document = patiently(MIXED_TIME_MAX, || node.ask("/openapi.json"))?;
-    let version = document["info"]["version"]
-        .as_str()
-        .context("a node names its version")?;
-    Ok(version.to_owned())
+fn first_without<'a>(cluster: &'a Cluster, program: &Path) -> Option<&'a Node> {
+    let runs_another = |node: &&Node| *node.program.lock().expect("no holder panics") != program;
+    cluster.members().into_iter().find(runs_another)
 }
