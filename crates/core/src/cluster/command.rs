@@ -103,6 +103,15 @@ pub enum Command {
     },
 }
 
+impl Command {
+    /// Changes nothing, and is refused if what is wanted is not what it was at this epoch. Every release judges it so.
+    #[must_use]
+    pub fn confirming(expected: u64) -> Self {
+        let databases = Databases::new();
+        Self::SetDatabases { expected, databases }
+    }
+}
+
 /// Who is to have a partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Copies {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::bucket::Mode;
-use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Plan, Refusal, Survey};
+use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Phase, Plan, Refusal, Survey};
 use crate::id::NodeId;
 use crate::limits::CLUSTER_MEMBERS_MAX;
 
@@ -30,7 +30,8 @@ pub struct Wish {
 /// What would come of a wish.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
-    /// The command that makes it.
+    /// The command that makes it. If the wish asks for what is under way or done, the command changes nothing: a new wish would
+    /// begin the steward's plans and waits anew, and a script that repeats it would keep the change from ever ending.
     pub command: Command,
     /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
     pub after: Cluster,
@@ -94,8 +95,13 @@ impl Wish {
             removed,
             vacant,
         } = self.resolve(cluster, survey)?;
-        let names = removed.iter().map(|id| cluster.members[id].name.to_string()).collect();
-        if self.removes.as_ref().is_some_and(|agreed| *agreed != names) {
+        let names: BTreeSet<String> = removed.iter().map(|id| cluster.members[id].name.to_string()).collect();
+        let is_open = |name: &&String| cluster.removed_named(name).is_none();
+        if self
+            .removes
+            .as_ref()
+            .is_some_and(|agreed| !agreed.iter().filter(is_open).eq(&names))
+        {
             return Err(Objection::Refused(Refusal::Stale));
         }
         let expected = cluster.epoch;
@@ -104,7 +110,7 @@ impl Wish {
             after.wish(expected, &capacities, &removed, awaited).map(|_| after)
         };
         // Earlier wishes go on waiting for their nodes, unless this one is only about that.
-        let is_about_waiting = self.expect_nodes > 0 || (capacities.is_empty() && removed.is_empty());
+        let is_about_waiting = self.expect_nodes > 0 || self.names_nobody();
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
         let to_come = cluster.nodes_to_come(pending, &vacant);
         // Leavers stay in the place of lost nodes only if nobody is awaited. So they are not counted here.
@@ -119,12 +125,24 @@ impl Wish {
             Err(obstacle) if capacities.is_empty() && !removed.is_empty() => (Plan::default(), Some(obstacle)),
             Err(obstacle) => return Err(Objection::Obstacle(obstacle)),
         };
+        let is_repeat = removed.is_empty()
+            && capacities.iter().all(|(id, new)| cluster.members[id].capacity == *new)
+            && wanted - present == cluster.nodes_awaited()
+            && match cluster.phase() {
+                Phase::Wished { .. } | Phase::Planned => true,
+                Phase::Settled | Phase::Blocked(_) => plan.goals.is_empty(),
+                Phase::Aborted => false,
+            };
         after.plan(expected, expected, plan.goals).map_err(Objection::Refused)?;
-        let command = Command::Wish {
-            expected,
-            capacities,
-            removed: removed.clone(),
-            awaited,
+        let command = if is_repeat {
+            Command::confirming(expected)
+        } else {
+            Command::Wish {
+                expected,
+                capacities,
+                removed: removed.clone(),
+                awaited,
+            }
         };
         Ok(Preview {
             command,
@@ -134,6 +152,10 @@ impl Wish {
             obstacle,
             removed,
         })
+    }
+
+    fn names_nobody(&self) -> bool {
+        self.leave.is_empty() && self.remove.is_empty() && self.replace.is_empty() && self.capacity.is_empty()
     }
 
     /// A node that is to be removed or replaced, and of which it is not known yet whether it lives.
@@ -160,19 +182,26 @@ impl Wish {
                 (id, false) => resolved.capacities.push((id, 0)),
             }
         }
-        for name in &self.remove {
+        // Who was removed is known until its copies are replaced.
+        for name in self.remove.iter().filter(|name| cluster.removed_named(name).is_none()) {
             match find(name)? {
                 (id, true) => resolved.removed.push(id),
                 (_, false) => return Err(Objection::Running(name.clone())),
             }
         }
         for (name, successor) in &self.replace {
-            let (old, is_away) = find(name)?;
-            if is_away {
-                resolved.removed.push(old);
-            } else {
-                resolved.capacities.push((old, 0));
-            }
+            let old = match cluster.removed_named(name) {
+                Some(old) => old,
+                None => {
+                    let (old, is_away) = find(name)?;
+                    if is_away {
+                        resolved.removed.push(old);
+                    } else {
+                        resolved.capacities.push((old, 0));
+                    }
+                    old
+                }
+            };
             let Some(name) = successor else {
                 resolved.vacant.push(old);
                 continue;
@@ -188,15 +217,27 @@ impl Wish {
         let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !survey.away.contains(*id);
         let going = cluster
             .members()
-            .filter(|(id, member)| !member.may_hold() && !named.contains(id))
+            .filter(|(id, member)| !member.may_hold() && !named.contains(id) && !resolved.vacant.contains(id))
             .count();
-        let spare = cluster.members.keys().filter(is_spare).count().saturating_sub(going);
+        // The successor of a node that is going already may be awaited already.
+        let repeated = resolved.vacant.iter().filter(|id| !cluster.members[id].may_hold());
+        let (repeated, awaited) = (repeated.count(), cluster.nodes_awaited() as usize);
+        let joined = cluster.members.keys().filter(is_spare).count();
+        let spare = joined
+            .saturating_sub(going)
+            .max((joined + awaited).saturating_sub(going).min(repeated));
         resolved.vacant.truncate(resolved.vacant.len().saturating_sub(spare));
         Ok(resolved)
     }
 }
 
 impl Cluster {
+    /// The member of this name that was removed and is still listed, unless another one has the name now.
+    fn removed_named(&self, name: &str) -> Option<NodeId> {
+        let found = self.members().find(|(_, member)| *member.name == *name);
+        found.map(|(id, _)| id).filter(|_| self.named(name).is_none())
+    }
+
     /// A member's capacity. If it is leaving already, the one that it had when the cluster was last settled.
     fn capacity_to_inherit(&self, id: NodeId) -> u32 {
         match self.members[&id].capacity {

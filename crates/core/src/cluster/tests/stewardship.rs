@@ -147,6 +147,85 @@ fn joins_close_together_make_one_goal_and_leavers_are_removed_when_drained() {
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 48));
 }
 
+/// Each repeat began a new plan, and the leaver's last second anew. So it never left.
+#[test]
+fn a_wish_that_a_script_repeats_decides_nothing_and_the_change_ends() {
+    type Fill = fn(&mut Wish);
+    let wishes: [(Fill, bool, u32); 8] = [
+        (|wish| wish.leave = names(&[4]), false, 0),
+        (|wish| wish.remove = names(&[4]), true, 0),
+        (|wish| wish.replace = [("n4".into(), None)].into(), false, 1),
+        (|wish| wish.replace = [("n4".into(), None)].into(), true, 1),
+        (
+            |wish| wish.replace = [("n4".into(), Some("n1".into()))].into(),
+            false,
+            0,
+        ),
+        (|wish| wish.capacity = [("n4".into(), 3)].into(), false, 0),
+        (|wish| wish.expect_nodes = 6, false, 2),
+        (|_| (), false, 0),
+    ];
+    for (number, (fill, is_dead, joins)) in wishes.into_iter().enumerate() {
+        let mut world = World::new(4, 1);
+        if is_dead {
+            world.kill(4);
+        }
+        world.wish(fill).expect("nothing is in the way");
+        world.survey.away.clear();
+        for tick in 0..400 {
+            let before = world.group.cluster.clone();
+            let answer = world.wish(fill);
+            assert!(
+                answer.is_ok() || before.member(NodeId(4)).is_none(),
+                "{number}: {answer:?}"
+            );
+            assert_eq!(world.group.cluster, before, "wish {number}, tick {tick}");
+            if (10..10 + joins).contains(&tick) {
+                assert_eq!(before.nodes_awaited(), 10 + joins - tick);
+                world.join();
+            }
+            world.pass_ms(TICK_MS);
+        }
+        assert!(world.group.cluster.is_settled(), "wish {number}");
+    }
+}
+
+#[test]
+fn a_repeated_abort_or_change_of_a_bucket_decides_nothing() {
+    let mut world = World::new(5, 1);
+    let resize = |world: &mut World| {
+        let command = world.group.cluster.to_resize(BucketId(1), Wanted::Copies(4));
+        world
+            .group
+            .apply(command.expect("it is a bucket"))
+            .expect("there are nodes");
+    };
+    let abort = |world: &mut World| _ = world.group.call_off();
+    for order in [resize, abort] {
+        order(&mut world);
+        for _ in 0..4 {
+            world.pass_ms(TICK_MS);
+            let before = world.group.cluster.clone();
+            order(&mut world);
+            assert_eq!(world.group.cluster, before);
+        }
+    }
+}
+
+/// The node that was asked had not heard of the abort yet.
+#[test]
+fn a_wish_that_only_seems_to_be_under_way_is_refused() {
+    let mut world = World::new(4, 1);
+    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    let wish = Wish {
+        leave: names(&[4]),
+        ..Wish::default()
+    };
+    let repeat = wish.preview(&world.group.cluster, &world.survey).expect("three stay");
+    world.group.call_off().expect("it always may be");
+    assert_eq!(world.group.apply(repeat.command), Err(Refusal::Stale));
+}
+
 #[test]
 fn copies_rise_to_what_buckets_want_as_nodes_join() {
     let mut world = World::new(1, 1);

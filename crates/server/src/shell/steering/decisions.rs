@@ -142,6 +142,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             siblings_max = bucket.siblings_max,
             "a bucket is changed"
         ),
+        Command::SetDatabases { databases, .. } if databases.is_empty() => {}
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
         Command::Found { bucket, after, voters } => {
             let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
