@@ -122,7 +122,11 @@ impl Leftovers {
         }
         match reply {
             StoreReply::Page(page) => self.on_page(place, page, copies, site),
-            StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => {
+            StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_)
+            | StoreReply::Failed(_) => {
                 self.due = site.now.time.plus_ms(RETRY_MS);
             }
         }

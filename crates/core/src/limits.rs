@@ -162,15 +162,16 @@ pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
 /// Most voters of a Raft group: nine copies, and as many that come before these go.
 pub const RAFT_VOTERS_MAX: usize = 18;
 /// Bytes of entries that the consistent buckets of a node keep in memory for members that lag. One that lags more copies the records.
+/// As much may wait for the disk, and as much again as jobs.
 pub const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
+/// If one of so many parts of `memory_max` is less, that is the limit.
+pub const GROUP_MEMORY_PARTS: u64 = 4;
 /// The disk keeps one of so many parts of that: little of a segment of the store, which writes them again with each segment.
 pub const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub const CALLS_MAX: usize = 16_384;
 /// The same for calls that may wait for an element.
 pub const WAITERS_MAX: usize = 65_536;
-/// Bytes of jobs that wait at a leader for their turn, and as many again for an element. Other nodes keep the rest, and ask again.
-pub const QUEUED_JOBS_BYTES_MAX: usize = 64 << 20;
 /// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the default deadline.
 pub const JOB_MS_MAX: u64 = 4_000;
 /// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.

@@ -274,6 +274,8 @@ pub enum Mutant {
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
     ServesWhileLacking,
+    /// A member takes entries, and a leader runs writes, however much waits for its disk.
+    TakesWithoutRoom,
     /// A job takes a record that can't be read for absent.
     UnreadIsNil,
     /// A former home clears out before the leader has dismissed it.
@@ -421,6 +423,7 @@ impl Mutant {
         Self::LatePageTaken,
         Self::GivesWhatItLacks,
         Self::ServesWhileLacking,
+        Self::TakesWithoutRoom,
         Self::UnreadIsNil,
         Self::LeavesUndismissed,
         Self::ClearingForgotten,

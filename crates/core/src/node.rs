@@ -238,7 +238,7 @@ impl Node {
             .min(self.rebuild.due())
             .min(self.moves.due)
             .min(self.group.due())
-            .min(self.consistent.due())
+            .min(self.consistent.due(self.site.now.time))
             .min(
                 self.postponed
                     .iter()

@@ -160,7 +160,11 @@ impl Scrub {
             self.asked = None;
             match reply {
                 StoreReply::Scrubbed(part) => self.on_part(part, at, site),
-                StoreReply::Record(_) | StoreReply::Page(_) | StoreReply::Done | StoreReply::Failed(_) => {
+                StoreReply::Record(_)
+                | StoreReply::Page(_)
+                | StoreReply::Entries(_)
+                | StoreReply::Done
+                | StoreReply::Failed(_) => {
                     self.due = site.now.time.plus_ms(RETRY_MS);
                 }
             }

@@ -70,6 +70,15 @@ pub enum StoreOp {
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
     ChangeLog(Box<LogChange>),
+    /// Read durable entries of the log of a group.
+    ReadLog {
+        /// Whose.
+        group: GroupId,
+        /// The entry before the first one.
+        after: u64,
+        /// The last one.
+        upto: u64,
+    },
     /// Verify a part of what is on disk, past every cache.
     Scrub {
         /// Where the part before ended; empty at the beginning of a pass.
@@ -93,7 +102,7 @@ pub struct GroupLog {
     pub page: Bytes,
     /// The number of the entry before the first one that is here.
     pub start: u64,
-    /// The entries.
+    /// The entries. At a start, those up to [`applied_in`](crate::consistent::applied_in) may come without their data.
     pub entries: Vec<Bytes>,
 }
 
@@ -116,6 +125,13 @@ pub struct LogChange {
 }
 
 impl GroupLog {
+    /// What a store answers to [`StoreOp::ReadLog`].
+    #[must_use]
+    pub fn read(&self, after: u64, upto: u64) -> StoreReply {
+        let entry = |index: u64| self.entries.get(index.checked_sub(self.start + 1)? as usize).cloned();
+        StoreReply::Entries((after + 1..=upto).map_while(entry).collect())
+    }
+
     /// What a store does with a change.
     pub fn change(&mut self, change: &LogChange) {
         self.group = change.group;
@@ -259,6 +275,8 @@ pub enum StoreReply {
     Page(ScanPage),
     /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
+    /// To `ReadLog`: the entries, up to the first one that is gone.
+    Entries(Vec<Bytes>),
     /// To `Scrub`.
     Scrubbed(Scrubbed),
     /// It failed. For a commit: some of it may be on disk, none of it may be relied upon.

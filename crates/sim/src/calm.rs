@@ -202,6 +202,7 @@ impl Calm {
             }
             StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
             StoreOp::Scan { range, records_max, .. } => StoreReply::Page(scan(disk, &range, records_max as usize)),
+            StoreOp::ReadLog { .. } => StoreReply::Entries(Vec::new()),
             StoreOp::Scrub { .. } => StoreReply::Scrubbed(Scrubbed::default()),
             StoreOp::Discard(_) => StoreReply::Done,
         }

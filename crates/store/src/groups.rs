@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use itertools::Itertools;
+use torc_core::consistent::applied_in;
 use torc_core::id::{GroupId, Token};
+use torc_core::raft::Entry;
 use torc_core::storage::{GroupLog, LogChange, StoreError, StoreReply};
 
 use crate::log::{Batch, SEGMENT_BYTES, Segment, Spot};
@@ -187,9 +189,16 @@ impl Groups {
         }
     }
 
-    /// Everything, as a start finds it. `Damaged` also if something is missing.
+    /// The durable entries after one and up to another, as far as they are there.
+    pub fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
+        let found = (after + 1..=upto).map_while(|number| self.needed.get(&name_of(group, ENTRY, number)));
+        let entries: Result<_, _> = found.map(read).collect();
+        entries.map_or_else(StoreReply::Failed, StoreReply::Entries)
+    }
+
+    /// Everything, as a start finds it, but for the data of applied entries. `Damaged` also if something is missing.
     pub fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
-        let mut logs: Vec<GroupLog> = Vec::new();
+        let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
         for (name, found) in &self.needed {
             let (group, kind, number) = parts_of(name).ok_or(StoreError::Damaged)?;
             let body = read(found)?;
@@ -202,6 +211,7 @@ impl Groups {
                     start,
                     ..GroupLog::default()
                 });
+                applied = logs.last().map_or(0, applied_in);
                 continue;
             }
             let log = logs.last_mut().filter(|log| log.group == group);
@@ -209,6 +219,7 @@ impl Groups {
             let next = log.start + log.entries.len() as u64 + 1;
             match kind {
                 PAGE => log.page = body,
+                ENTRY if number == next && number <= applied => log.entries.push(Entry::without_data(&body)),
                 ENTRY if number == next => log.entries.push(body),
                 _ => return Err(StoreError::Damaged),
             }

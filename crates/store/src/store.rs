@@ -198,6 +198,7 @@ impl Store {
                 self.groups.change(token, &change, &self.shared);
                 None
             }
+            StoreOp::ReadLog { group, after, upto } => Some(self.groups.read_entries(group, after, upto)),
             StoreOp::Scrub { from, bytes_max } => {
                 self.shared.background.push(token, move |shared| {
                     let part = lock(&shared.scrubber).part(&shared.log, &shared.tables, &from, bytes_max);

@@ -179,10 +179,11 @@ impl Group {
 
     /// The leader's steward sees an entry only once it is on this disk. So a slow disk here holds every change up.
     fn hand_over_if_slow(&mut self, site: &mut Site) {
-        let is_fast = |seat: raft::Seat| !site.circuits.says_slow(seat.node);
-        if site.health.slow
-            && let Some(heir) = self.ledger.raft().best_heir(site.now.time, is_fast)
-        {
+        let is_faster = |seat: &raft::Seat| {
+            !site.circuits.says_slow(seat.node) && (site.health.slow || self.ledger.timing().is_much_faster(*seat))
+        };
+        let heir = self.ledger.raft().heirs(site.now.time).find(is_faster);
+        if let Some(heir) = heir {
             self.act(site, |raft, now, out| raft.hand_over(now, heir, out));
         }
     }

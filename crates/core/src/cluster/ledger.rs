@@ -12,7 +12,7 @@ use crate::id::{GroupId, NodeId, Token};
 use crate::limits::RAFT_APPEND_BYTES_MAX;
 use crate::message::Message;
 use crate::mutants::{Mutant, active};
-use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored};
+use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored, Timing};
 use crate::site::Site;
 use crate::storage::{GroupLog, LogChange, StoreOp};
 use crate::time::Time;
@@ -27,6 +27,7 @@ const KEPT: u64 = 1_000;
 pub struct Ledger {
     seat: Seat,
     raft: Raft,
+    timing: Timing,
     cluster: Cluster,
     applied: u64,
     /// How a log begins that has this cluster as its page.
@@ -105,6 +106,7 @@ impl Ledger {
         let mut ledger = Self {
             seat,
             raft: Raft::new(seat, stored, seed, now)?,
+            timing: Timing::default(),
             cluster,
             applied,
             shown: start.clone(),
@@ -144,6 +146,10 @@ impl Ledger {
         &self.raft
     }
 
+    pub fn timing(&self) -> &Timing {
+        &self.timing
+    }
+
     pub fn is_leading(&self) -> bool {
         self.raft.leader() == Some(self.seat)
     }
@@ -152,6 +158,7 @@ impl Ledger {
     pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
         let mut effects = Vec::new();
         let result = action(&mut self.raft, site.now.time, &mut effects);
+        self.timing.observe(&self.raft, site.now.time);
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),

@@ -14,7 +14,7 @@ use crate::consistent::talk::{Pull, Pulled, Word};
 use crate::consistent::{records, say};
 use crate::id::{NodeId, Token};
 use crate::key::RecordKey;
-use crate::limits::STEP_RECORDS_MAX;
+use crate::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::storage::{DiskRoom, ScanPage, StoreReply};
@@ -24,6 +24,8 @@ use crate::time::Time;
 const LOST_MS: u64 = 2_000;
 /// The pause after an attempt that failed, in milliseconds.
 const RETRY_MS: u64 = 100;
+/// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
+const CROWDED_MS: u64 = 20;
 
 /// How far the next page is.
 #[derive(Debug)]
@@ -40,8 +42,8 @@ enum State {
         page: Pulled,
         token: Option<Token>,
     },
-    /// The next one is asked for when this commit is answered, and not before this time.
-    Writing(Token, Time),
+    /// The next one is asked for when this commit of so many bytes is answered, and not before this time.
+    Writing(Token, Time, u64),
 }
 
 /// See the module.
@@ -88,6 +90,15 @@ impl Copies {
         }
     }
 
+    /// The memory that the next page takes, or may take.
+    pub fn bytes(&self) -> u64 {
+        match self.state {
+            State::Resting { .. } => 0,
+            State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
+            State::Writing(.., bytes) => bytes,
+        }
+    }
+
     /// When `go_on` is due.
     pub fn due(&self, journal: &Journal) -> Time {
         let needs_pages = journal.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
@@ -98,6 +109,11 @@ impl Copies {
     }
 
     fn ask(&mut self, journal: &mut Journal, site: &mut Site) {
+        if !journal.share.for_pages().admits(0) {
+            let until = site.now.time.plus_ms(CROWDED_MS);
+            self.state = State::Resting { until };
+            return;
+        }
         journal.apply_now(site);
         if journal.applied() < journal.raft.committed() {
             return;
@@ -205,7 +221,7 @@ impl Copies {
                 Some(own) => self.state = replace(own, page, journal, site),
                 None => self.retry(journal, site),
             },
-            State::Writing(asked, until) if *asked == token => {
+            State::Writing(asked, until, _) if *asked == token => {
                 if reply != StoreReply::Done {
                     site.on_commit_failed();
                 }
@@ -246,5 +262,6 @@ fn replace(own: ScanPage, page: &Pulled, journal: &mut Journal, site: &mut Site)
     State::Writing(
         records::commit(changes, true, site),
         Time(site.now.time.0 + pause_us.min(LOST_MS * 1_000)),
+        bytes,
     )
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster;
+use crate::consistent::budget::Held;
 use crate::consistent::calls::{Calls, Leader};
 use crate::consistent::census::{Census, holders};
 use crate::consistent::clearing::Clearing;
@@ -45,6 +46,10 @@ pub struct BucketGroup {
     majority: Answered,
     /// Since when calls have found no leader.
     leaderless_since: Time,
+    /// What it held after the last event.
+    pub held: Held,
+    /// It stands in the node's line for room in the backlog.
+    pub is_starved: bool,
     pub look_at: Time,
     /// When the next turn is to end.
     pub due: Time,
@@ -71,6 +76,8 @@ impl BucketGroup {
             propose_at: Time(0),
             majority: Answered::default(),
             leaderless_since: Time::NEVER,
+            held: Held::default(),
+            is_starved: false,
             look_at: site.now.time,
             due: site.now.time,
         };
@@ -163,8 +170,9 @@ impl BucketGroup {
         let leader = self.leader(site);
         if let Some(member) = &mut self.member {
             if let (Some(service), Some(leader)) = (&mut member.service, leader.filter(|leader| leader.2 == site.id)) {
+                let share = &member.journal.share;
                 self.calls
-                    .take_asks(leader, now, |ask| service.queue.push(site.id, ask, now));
+                    .take_asks(leader, now, |ask| service.take(site.id, ask, share, site));
             }
             member.go_on(settings, site);
         }
@@ -323,11 +331,13 @@ impl BucketGroup {
             (
                 Word::Asks(asks),
                 Some(GroupMember {
-                    service: Some(service), ..
+                    service: Some(service),
+                    journal,
+                    ..
                 }),
             ) => {
                 asks.into_iter()
-                    .for_each(|ask| service.queue.push(from, ask, site.now.time));
+                    .for_each(|ask| service.take(from, ask, &journal.share, site));
             }
             (
                 Word::Cancel(call),
@@ -353,6 +363,13 @@ impl BucketGroup {
                 member.copies.on_pulled(nonce, page, &mut member.journal, site)
             }
             (Word::Cancel(_) | Word::Here(_) | Word::Raft(..) | Word::Pull(_) | Word::Pulled(..), _) => {}
+        }
+    }
+
+    /// Hands over to this node for the sake of balance.
+    pub fn pass_to(&mut self, node: NodeId, site: &mut Site) {
+        if let Some(member) = &mut self.member {
+            member.succession.pass_to(node, &mut member.journal, site);
         }
     }
 

@@ -4,16 +4,18 @@
 //! applied, and how far the next commit of records may reach. A restart applies that commit again. Entries hold
 //! whole records, so that does no harm.
 
+mod memory;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::consistent::budget::Share;
 use crate::consistent::records;
 use crate::consistent::say;
 use crate::consistent::talk::{Header, Word};
 use crate::cursor::{Cursor, Malformed};
 use crate::id::{BucketId, GroupId, Token};
-use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_LOG_DISK_PARTS};
 use crate::map::FastMap;
 use crate::mutants::{Mutant, active};
 use crate::packed::{self, Packed, structs};
@@ -84,10 +86,16 @@ pub struct Journal {
     pub lack: Option<Lack>,
     /// No entry is applied: a page of a copy is under way.
     pub is_paused: bool,
-    /// See [`Header::is_fit`].
+    /// The disk is fast and has room, and the node is not about to stop.
     pub is_fit: bool,
-    /// Entries that others lack stay in memory up to so many bytes.
-    pub bytes_max: u64,
+    /// No voter is alive and out of reach. Under this member as leader, that one's clients would not be served.
+    pub reaches_all: bool,
+    /// The memory that it may take.
+    pub share: Share,
+    /// The last entry that could not be read back from the disk.
+    pub unreadable: u64,
+    /// The leader was told that there is no memory for entries.
+    said_crowded: bool,
     /// Effects of Raft that are for the member.
     pub news: Vec<Effect>,
     /// What the disk was asked to hold last. The records show no entry after `head.committed`.
@@ -139,6 +147,7 @@ impl Journal {
             clock: (notes.time_ms, site.now.time),
             ..Self::of(bucket, head, entries, site)?
         };
+        journal.raft.unload(notes.applied, journal.head.start.at.index);
         journal.tell_lack(site);
         Some(journal)
     }
@@ -154,7 +163,10 @@ impl Journal {
             lack: None,
             is_paused: false,
             is_fit: false,
-            bytes_max: GROUP_LOG_BYTES_MAX,
+            reaches_all: true,
+            share: Share::default(),
+            unreadable: 0,
+            said_crowded: false,
             news: Vec::new(),
             head,
             applied: 0,
@@ -187,7 +199,9 @@ impl Journal {
     fn begin_anew(&mut self, more: &[Entry], site: &mut Site) {
         let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
         let entries = entries.chain(more).cloned().collect();
+        let unloaded = self.raft.unloaded();
         self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
+        self.raft.unload(unloaded, self.head.start.at.index);
         self.awaited.clear();
         (self.is_seated, self.shared) = (false, 0);
         self.tell_lack(site);
@@ -240,8 +254,14 @@ impl Journal {
     }
 
     /// Another member says something.
-    pub fn on_raft(&mut self, header: Header, message: raft::Message, site: &mut Site) {
+    pub fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        if let raft::Talk::Append(append) = &mut message.talk
+            && self.share.for_entries().is_full(self.held().unstored)
+            && !active(Mutant::TakesWithoutRoom)
+        {
+            append.drop_entries();
+        }
         self.raft.on_room(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
         if self.raft.leader() == Some(from) && self.raft.term() == term {
@@ -285,15 +305,15 @@ impl Journal {
         }
     }
 
-    fn header(&self, site: &Site) -> Header {
-        let is_crowded = self.lack.is_some() && self.raft.bytes() > 2 * GROUP_LOG_BYTES_MAX;
+    fn header(&mut self, site: &Site) -> Header {
+        self.said_crowded = self.is_crowded();
         Header {
             era: self.era,
             time_ms: self.time_ms(site.now.time),
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
-            is_fit: self.is_fit && self.lack.is_none(),
-            is_full: site.health.room == DiskRoom::Gone || is_crowded,
+            is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
+            is_full: site.health.room == DiskRoom::Gone || self.said_crowded,
         }
     }
 
@@ -393,11 +413,23 @@ impl Journal {
     }
 
     fn note_time_at(&self) -> Time {
-        // Reads wait for the last entry. So none is added that full disks could keep from being committed.
-        if self.is_fit && self.raft.may_propose() && self.raft.has_room() {
+        if self.may_note_time() {
             self.written_at.plus_ms(NOTE_TIME_MS)
         } else {
             Time::NEVER
+        }
+    }
+
+    /// Reads wait for the last entry. So none is added that full disks could keep from being committed.
+    fn may_note_time(&self) -> bool {
+        self.is_fit && self.raft.may_propose() && self.raft.has_room()
+    }
+
+    /// A leader logs an empty entry.
+    pub fn note_time(&mut self, site: &mut Site) {
+        if self.may_note_time() {
+            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
+            proposed.expect("it may propose");
         }
     }
 
@@ -408,8 +440,7 @@ impl Journal {
         }
         self.act(site, |raft, now, out| raft.on_time(now, out));
         if site.now.time >= self.note_time_at() {
-            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
-            proposed.expect("it may propose");
+            self.note_time(site);
         }
         if site.now.time >= self.write_at() {
             self.write(Awaited::Nothing, &[], site);
@@ -496,27 +527,6 @@ impl Journal {
         self.applied = upto;
     }
 
-    /// Drops stored entries, but for those that a member lacks. The disk keeps fewer of those than the memory does, because the
-    /// store writes them again with each of its segments.
-    fn trim(&mut self) {
-        self.raft.on_held(self.raft.held());
-        let shared = self.raft.shared().unwrap_or(self.shared);
-        let stored = if active(Mutant::TrimsUnstored) {
-            self.head.committed
-        } else {
-            self.stored
-        };
-        let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(stored);
-        let (in_memory, on_disk) = (upto(self.bytes_max), upto(self.bytes_max / GROUP_LOG_DISK_PARTS));
-        let on_disk = on_disk.min(self.raft.trimmable());
-        if on_disk > self.head.start.at.index
-            && let Some(start) = self.raft.start_at(on_disk)
-        {
-            self.head.start = start;
-        }
-        self.raft.trim(in_memory);
-    }
-
     /// The store has answered; true if it was asked here.
     pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let of_commit = self
@@ -552,6 +562,11 @@ fn draw_seat(site: &mut Site) -> Seat {
 /// True if head and entries are as this release writes them.
 pub fn can_read(log: &GroupLog) -> bool {
     read(log).is_some()
+}
+
+/// The last entry that is in the records for certain.
+pub fn applied_in(log: &GroupLog) -> Option<u64> {
+    packed::from_bytes(VERSION, &log.head).map(|notes: Notes| notes.applied)
 }
 
 fn read(log: &GroupLog) -> Option<(Notes, Head, Vec<Entry>)> {

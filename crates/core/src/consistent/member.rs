@@ -1,18 +1,22 @@
 //! This node as a member of a bucket's group: its journal, its copies, and its service while it leads. The leader makes the homes of
 //! the group's place its voters, and sends the log to the nodes that are to become homes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_redis::Database;
 
+use crate::consistent::budget::Held;
 use crate::consistent::calls::SILENT_MS;
 use crate::consistent::copies::Copies;
 use crate::consistent::journal::Journal;
+use crate::consistent::loader::Loader;
 use crate::consistent::service::Service;
+use crate::consistent::succession::Succession;
 use crate::consistent::talk::{Header, Status, Word};
 use crate::consistent::{Settings, part_of, say};
 use crate::id::{NodeId, Token};
+use crate::liveness::Liveness;
 use crate::moves::{Role, role_of};
 use crate::mutants::{Mutant, active};
 use crate::raft::{self, Effect, Goal, Seat};
@@ -31,10 +35,10 @@ pub struct GroupMember {
     pub journal: Journal,
     pub copies: Copies,
     pub service: Option<Service>,
+    pub succession: Succession,
+    loader: Loader,
     /// The seats of other nodes, as they have named them.
     seats: BTreeMap<NodeId, Seat>,
-    /// The members that would make good leaders.
-    fit: BTreeSet<NodeId>,
     /// The leader's log does not go on from this one.
     is_behind: bool,
     /// The highest term, and when its election may be taken for failed.
@@ -48,8 +52,9 @@ impl GroupMember {
             election: (journal.raft.term(), Time(0)),
             journal,
             service: None,
+            succession: Succession::default(),
+            loader: Loader::default(),
             seats: BTreeMap::new(),
-            fit: BTreeSet::new(),
             is_behind: false,
         }
     }
@@ -60,10 +65,8 @@ impl GroupMember {
             return;
         }
         self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
-        // A group may keep what the others leave, and an equal share in any case.
-        let left = (settings.log_bytes_max + self.journal.raft.bytes()).saturating_sub(settings.log_bytes);
-        let share = settings.log_bytes_max / settings.log_count.max(1);
-        self.journal.bytes_max = left.clamp(share, settings.log_bytes_max);
+        self.journal.keep_to_share(site);
+        self.loader.go_on(&self.journal, site);
         if !settings.is_discarding {
             self.copies.go_on(&mut self.journal, site);
         }
@@ -74,6 +77,31 @@ impl GroupMember {
         if let Some(service) = &mut self.service {
             service.run(&mut self.journal, site);
         }
+        self.succession.observe(&self.journal, site.now.time);
+    }
+
+    /// What it holds in memory.
+    pub fn held(&self) -> Held {
+        let pages = self.copies.bytes();
+        let service = self.service.as_ref().map(Service::held).unwrap_or_default();
+        Held { pages, ..service }.plus(self.journal.held())
+    }
+
+    /// True if it waits for other groups to leave room in the backlog.
+    pub fn is_starved(&self) -> bool {
+        match &self.service {
+            Some(service) => service.is_starved(&self.journal),
+            None => self.journal.is_starved(),
+        }
+    }
+
+    /// True if this member leads, and could hand over to that node now without harm.
+    pub fn may_pass_to(&self, node: NodeId, now: Time) -> bool {
+        let is_calm = self
+            .service
+            .as_ref()
+            .is_some_and(|service| !service.is_in_long_job(now));
+        is_calm && self.succession.steady_heir(node, &self.journal, now).is_some()
     }
 
     /// A member serves while it leads and lacks nothing. What an ended service has not answered is asked again.
@@ -83,7 +111,14 @@ impl GroupMember {
             self.election = (term, site.now.time.plus_ms(ELECTION_MS));
         }
         let serves = self.journal.is_leading() && (self.journal.lack.is_none() || active(Mutant::ServesWhileLacking));
-        self.service.take_if(|service| !serves || service.term != term);
+        if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
+            // Nodes without a log would not hear of it until their calls are late.
+            let is_voter = |node: NodeId| self.journal.raft.voters().iter().any(|seat| seat.node == node);
+            let own = site.id;
+            for node in ended.askers.into_iter().filter(|node| !is_voter(*node) && *node != own) {
+                say(&[node], self.journal.bucket, Word::Here(self.status(node, site)), site);
+            }
+        }
         if serves && self.service.is_none() {
             self.service = Some(Service::new(Database::new(settings.interpreter.clone()), &self.journal));
             self.choose_members(site);
@@ -121,14 +156,12 @@ impl GroupMember {
             service
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
+            service.queue.drop_late(now);
         }
         self.choose_members(site);
-        if !self.journal.is_fit {
-            let is_fit = |seat: Seat| self.fit.contains(&seat.node) && site.peers.is_up(seat.node);
-            if let Some(heir) = self.journal.raft.best_heir(now, is_fit) {
-                self.journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
-            }
-        }
+        let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
+        self.journal.reaches_all = !self.journal.raft.voters().iter().any(|seat| is_cut_off(seat.node));
+        self.succession.look(&mut self.journal, site);
     }
 
     fn choose_members(&mut self, site: &mut Site) {
@@ -163,11 +196,7 @@ impl GroupMember {
         if !is_for_this || !journal.is_seated() {
             return;
         }
-        if header.is_fit {
-            self.fit.insert(from);
-        } else {
-            self.fit.remove(&from);
-        }
+        self.succession.on_word(from, header.is_fit, site.now.time);
         if let raft::Talk::Append(append) = &message.talk {
             self.is_behind &= append.is_start;
         }
@@ -232,6 +261,9 @@ impl GroupMember {
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
             service.on_stored(reply, site);
+            None
+        } else if self.loader.awaits(token) {
+            self.loader.on_stored(reply, &mut self.journal, site);
             None
         } else if self.journal.on_stored(token, reply == StoreReply::Done, site) {
             None

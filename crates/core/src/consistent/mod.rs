@@ -6,6 +6,8 @@
 //!
 //! Work gathers during a turn of the node, and leaves with the next `Input::Tick`, which is due at once then.
 
+mod balance;
+mod budget;
 mod calls;
 mod census;
 mod clearing;
@@ -13,14 +15,16 @@ mod copies;
 mod group;
 mod journal;
 mod latest;
+mod loader;
 mod member;
 mod queue;
 pub mod records;
 mod service;
+mod succession;
 pub mod talk;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::rc::Rc;
 
@@ -30,6 +34,9 @@ use torc_redis::Interpreter;
 use crate::bucket::Mode;
 use crate::cluster::{self, Part};
 use crate::command::Call;
+use crate::consistent::balance::Balance;
+pub use crate::consistent::budget::Budget;
+use crate::consistent::budget::{Held, Share};
 pub use crate::consistent::census::{NoRescue, Rescue};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
@@ -39,7 +46,6 @@ pub use crate::consistent::view::{CopyView, GroupView};
 use crate::coordinator::Origin;
 use crate::effect::Effect;
 use crate::id::{BucketId, NodeId, Place, RequestId, Token};
-use crate::limits::GROUP_LOG_BYTES_MAX;
 use crate::message::Message;
 use crate::moves::{Role, role_of};
 use crate::mutants::{Mutant, active};
@@ -53,12 +59,8 @@ use crate::time::Time;
 pub struct Settings {
     /// Runs scripts.
     pub interpreter: Option<Rc<dyn Interpreter>>,
-    /// See [`GROUP_LOG_BYTES_MAX`].
-    pub log_bytes_max: u64,
-    /// How many logs the node had at the end of its last turn.
-    log_count: u64,
-    /// Their bytes in memory.
-    log_bytes: u64,
+    /// See there.
+    pub budget: Budget,
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is giving up a damaged file. It might remove what is copied meanwhile.
@@ -79,6 +81,15 @@ pub struct Groups {
     /// For the cluster group.
     pub proposals: Vec<cluster::Command>,
     groups: BTreeMap<BucketId, BucketGroup>,
+    /// What they all hold.
+    held: Held,
+    /// How many logs the node had at the end of its last turn.
+    logs: u64,
+    /// Groups that wait for the others to leave room in the backlog, the longest wait first.
+    starved: VecDeque<BucketId>,
+    /// The one of them whose turn it is.
+    served: Option<BucketId>,
+    balance: Balance,
     due: Time,
 }
 
@@ -120,6 +131,15 @@ pub fn can_read(logs: &[GroupLog]) -> bool {
     of_buckets(logs).all(|log| log.head == clearing::CLEARING || journal::can_read(log))
 }
 
+/// Entries of this log up to the one that is given are in the records. A node that starts needs none of their data
+/// ([`Entry::without_data`](crate::raft::Entry::without_data)), and may not have the memory for them.
+#[must_use]
+pub fn applied_in(log: &GroupLog) -> u64 {
+    of_buckets(std::slice::from_ref(log))
+        .find_map(journal::applied_in)
+        .unwrap_or(0)
+}
+
 impl Groups {
     /// With the logs that the disk has.
     pub fn open(logs: &[GroupLog], site: &mut Site) -> Self {
@@ -130,14 +150,17 @@ impl Groups {
         let mut groups = Self {
             settings: Settings {
                 interpreter: None,
-                log_bytes_max: GROUP_LOG_BYTES_MAX,
-                log_count: 0,
-                log_bytes: 0,
+                budget: Budget::default(),
                 is_leaving: false,
                 is_discarding: false,
             },
             proposals: Vec::new(),
             groups: of_buckets(logs).map(open).collect(),
+            held: Held::default(),
+            logs: 0,
+            starved: VecDeque::new(),
+            served: None,
+            balance: Balance::default(),
             due: Time::NEVER,
         };
         groups.follow_ring(site);
@@ -155,11 +178,58 @@ impl Groups {
             .groups
             .entry(bucket)
             .or_insert_with(|| BucketGroup::new(bucket, None, site));
+        let others = self.held.minus(group.held);
+        if let Some(member) = &mut group.member {
+            member.journal.share = Share {
+                budget: self.settings.budget,
+                others,
+                logs: self.logs,
+                must_yield: !self.starved.is_empty() && self.served != Some(bucket),
+            };
+        }
         let result = event(group, site);
         group.go_on(&self.settings, site);
+        group.held = group.member.as_ref().map(GroupMember::held).unwrap_or_default();
+        self.held = others.plus(group.held);
+        if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
+            group.is_starved = true;
+            self.starved.push_back(bucket);
+        }
         self.proposals.extend(group.proposal.take());
         self.due = self.due.min(group.due);
         result
+    }
+
+    /// Where the first starved group stands for which there is room now. A follower needs less than a leader.
+    fn next_starved(&self) -> Option<usize> {
+        let bytes_max = self.settings.budget.backlog;
+        if self.held.unstored > bytes_max {
+            return None;
+        }
+        let may_write = self.held.unstored + self.held.undecided <= bytes_max;
+        let serves = |bucket| Some(self.groups.get(bucket)?.member.as_ref()?.service.is_some());
+        self.starved
+            .iter()
+            .position(|bucket| may_write || serves(bucket) != Some(true))
+    }
+
+    /// Lets starved groups go on while there is room. One that wants more afterwards waits behind the others.
+    fn serve_starved(&mut self, site: &mut Site) {
+        for _ in 0..self.starved.len() {
+            self.served = self.next_starved().and_then(|at| self.starved.remove(at));
+            let Some(bucket) = self.served else { break };
+            if self.groups.contains_key(&bucket) {
+                self.with(bucket, site, |group, _| group.is_starved = false);
+            }
+        }
+        self.served = None;
+    }
+
+    /// Bytes that the groups hold in memory: logs, records that are not committed, pages of copies, and jobs that wait at leaders.
+    /// The calls of this node's own clients are not counted, nor what the store has been given.
+    #[must_use]
+    pub fn held_bytes(&self) -> u64 {
+        self.held.bytes()
     }
 
     fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
@@ -214,20 +284,22 @@ impl Groups {
 
     /// When `end_turn` is due.
     #[must_use]
-    pub fn due(&self) -> Time {
-        self.due
+    pub fn due(&self, now: Time) -> Time {
+        if self.next_starved().is_some() { now } else { self.due }
     }
 
     /// Sends what has gathered, and does what waits for time.
     pub fn end_turn(&mut self, site: &mut Site) {
+        self.serve_starved(site);
+        for (bucket, node) in self.balance.next_step(&self.groups, site) {
+            self.with(bucket, site, |group, site| group.pass_to(node, site));
+        }
         let due = self.groups.iter().filter(|(_, group)| group.due <= site.now.time);
         for bucket in due.map(|(bucket, _)| *bucket).collect::<Vec<_>>() {
             self.with(bucket, site, BucketGroup::end_turn);
         }
         self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
-        let members = self.groups.values().filter_map(|group| group.member.as_ref());
-        self.settings.log_count = members.clone().count() as u64;
-        self.settings.log_bytes = members.map(|member| member.journal.raft.bytes()).sum();
+        self.logs = self.groups.values().filter(|group| group.member.is_some()).count() as u64;
     }
 
     /// The node acts on a new ring.
@@ -238,6 +310,7 @@ impl Groups {
                 .or_insert_with(|| BucketGroup::new(bucket, None, site));
         }
         self.with_each(site, BucketGroup::follow_ring);
+        self.balance.follow_ring(site.id, site.places.ring().cluster());
         self.groups
             .retain(|bucket, group| !group.is_clear() || site.catalog.bucket(*bucket).is_some());
     }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use torc_redis::{CallId, Job};
 
+use crate::consistent::budget::{Held, Share};
 use crate::consistent::calls::WAIT_MS_MAX;
 use crate::consistent::talk::Ask;
 use crate::id::NodeId;
-use crate::limits::QUEUED_JOBS_BYTES_MAX;
 use crate::map::FastMap;
+use crate::site::Site;
 use crate::time::Time;
 
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
@@ -36,6 +37,8 @@ pub struct Task {
     /// Its asker has given up by then.
     deadline: Time,
     rank: Rank,
+    /// What it takes of the queue's memory until its turn.
+    ready_bytes: usize,
     /// It runs because of the first of the queue's signals.
     is_woken: bool,
 }
@@ -59,9 +62,10 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Takes a call. A full queue does not: the asker will send it again.
-    pub fn push(&mut self, from: NodeId, ask: Ask, now: Time) {
-        if self.ready_bytes >= QUEUED_JOBS_BYTES_MAX || self.open.contains_key(&ask.call) {
+    /// Takes a call. A full queue does not: the asker will send it again. The jobs of this node's clients are in its memory anyway.
+    pub fn push(&mut self, from: NodeId, ask: Ask, share: &Share, site: &Site) {
+        let (now, is_own) = (site.now.time, from == site.id);
+        if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
             return;
         }
         self.arrivals += 1;
@@ -69,6 +73,7 @@ impl Queue {
         let task = Task {
             from,
             call: ask.call,
+            ready_bytes: if is_own { 0 } else { weight(&ask.job, &[]) },
             job: ask.job,
             wait_ends: now.plus_ms(u64::from(ask.wait_ms).min(WAIT_MS_MAX)),
             deadline: now.plus_ms(ask.left_ms.into()),
@@ -76,7 +81,7 @@ impl Queue {
             is_woken: false,
         };
         self.open.insert(task.call, task.rank);
-        self.ready_bytes += weight(&task, &[]);
+        self.ready_bytes += task.ready_bytes;
         self.ready.push_back(task);
     }
 
@@ -88,16 +93,53 @@ impl Queue {
         loop {
             let task = self.pop_woken().or_else(|| self.pop_ended(now)).or_else(|| {
                 let task = self.ready.pop_front()?;
-                self.ready_bytes -= weight(&task, &[]);
+                self.ready_bytes -= task.ready_bytes;
                 Some(task)
             })?;
-            if self.is_open(&task) {
-                if now <= task.deadline {
-                    return Some(task);
-                }
-                self.close(task.call);
+            if self.is_wanted(&task, now) {
+                return Some(task);
             }
         }
+    }
+
+    /// The same if that task only reads, while there is no room for writes.
+    pub fn pop_read(&mut self, now: Time) -> Option<Task> {
+        while self.signals.is_empty() {
+            let task = self.ready.pop_front_if(|task| !task.job.may_write())?;
+            self.ready_bytes -= task.ready_bytes;
+            if self.is_wanted(&task, now) {
+                return Some(task);
+            }
+        }
+        None
+    }
+
+    /// False if nobody waits for the task any more. It is closed then.
+    fn is_wanted(&mut self, task: &Task, now: Time) -> bool {
+        if self.is_open(task) && now > task.deadline {
+            self.close(task.call);
+        }
+        self.is_open(task)
+    }
+
+    /// True if a task may be ready to run.
+    pub fn has_work(&self) -> bool {
+        !self.ready.is_empty() || !self.signals.is_empty()
+    }
+
+    /// Frees the tasks that nobody waits for any more.
+    pub fn drop_late(&mut self, now: Time) {
+        self.ready.retain(|task| {
+            let is_open = self.open.get(&task.call) == Some(&task.rank);
+            if is_open && now <= task.deadline {
+                return true;
+            }
+            if is_open {
+                self.open.remove(&task.call);
+            }
+            self.ready_bytes -= task.ready_bytes;
+            false
+        });
     }
 
     fn pop_woken(&mut self) -> Option<Task> {
@@ -122,7 +164,7 @@ impl Queue {
     }
 
     /// A task has found nothing, and waits for one of these signals.
-    pub fn wait(&mut self, mut task: Task, signals: Vec<Bytes>) {
+    pub fn wait(&mut self, mut task: Task, signals: Vec<Bytes>, share: &Share) {
         // The key is empty again. Readers of a stream go on: each waits for other entries.
         if std::mem::take(&mut task.is_woken) && task.job.may_write() {
             self.signals.pop_front();
@@ -130,13 +172,13 @@ impl Queue {
         if !self.is_open(&task) {
             return;
         }
-        let bytes = weight(&task, &signals);
+        let bytes = weight(&task.job, &signals);
         let bytes_max = if bytes > USUAL_WAITER_BYTES_MAX {
-            QUEUED_JOBS_BYTES_MAX / 2
+            share.budget.jobs / 2
         } else {
-            QUEUED_JOBS_BYTES_MAX
+            share.budget.jobs
         };
-        if self.waiting_bytes + bytes > bytes_max {
+        if share.others.waiters + (self.waiting_bytes + bytes) as u64 > bytes_max {
             // It looks for an element each time that its asker sends it again.
             return self.close(task.call);
         }
@@ -156,7 +198,7 @@ impl Queue {
 
     fn end_wait(&mut self, rank: Rank) -> Option<Task> {
         let (task, signals) = self.waiters.remove(&rank)?;
-        self.waiting_bytes -= weight(&task, &signals);
+        self.waiting_bytes -= weight(&task.job, &signals);
         self.by_end.remove(&(task.wait_ends, rank));
         for signal in signals {
             self.by_signal.remove(&(signal, rank));
@@ -190,6 +232,14 @@ impl Queue {
         self.postponed.front().map_or(end, |first| first.0.min(end))
     }
 
+    pub fn held(&self) -> Held {
+        Held {
+            queued: self.ready_bytes as u64,
+            waiters: self.waiting_bytes as u64,
+            ..Held::default()
+        }
+    }
+
     pub fn waiters(&self) -> usize {
         self.waiters.len()
     }
@@ -200,6 +250,6 @@ impl Queue {
     }
 }
 
-fn weight(task: &Task, signals: &[Bytes]) -> usize {
-    task.job.as_bytes().len() + OVERHEAD_BYTES * (1 + signals.len())
+fn weight(job: &Job, signals: &[Bytes]) -> usize {
+    job.as_bytes().len() + OVERHEAD_BYTES * (1 + signals.len())
 }

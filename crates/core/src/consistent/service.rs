@@ -4,19 +4,20 @@
 //! answers leave when that entry is committed. If they wrote nothing, the answers leave when all earlier entries are committed and
 //! a majority has answered a new beat. Either way a majority followed this leader after the jobs had run.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Range, Step};
 
+use crate::consistent::budget::{Held, Share};
 use crate::consistent::journal::Journal;
 use crate::consistent::latest::Latest;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
-use crate::consistent::talk::Answer;
+use crate::consistent::talk::{Answer, Ask};
 use crate::id::{BucketId, NodeId, Token};
 use crate::key::RecordKey;
-use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
 use crate::mutants::{Mutant, active};
 use crate::site::Site;
 use crate::storage::{DiskRoom, StoreError, StoreReply};
@@ -28,6 +29,10 @@ const ROUNDS_MAX: usize = 2;
 const TURN_STEPS: usize = 1_000;
 /// While a job waits for the disk, the first records of so many later jobs are loaded.
 const LOOK_AHEAD: usize = 64;
+/// A job that has run for so long is not begun anew at another leader for the sake of balance, in milliseconds.
+const LONG_JOB_MS: u64 = 100;
+/// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
+const LONG_LOG_GAP_MS: u64 = 10;
 /// Each rescue lifts the revisions by so many bits. They stay exact as numbers of Lua and JavaScript.
 const RESCUE_SHIFT: u32 = 44;
 
@@ -70,6 +75,8 @@ pub struct Service {
     pub is_untidy: bool,
     /// Entries proposed.
     pub proposals: u64,
+    /// The nodes whose calls it has taken.
+    pub askers: BTreeSet<NodeId>,
     bucket: BucketId,
     /// The store must show this entry before any job runs: earlier reigns may have committed all up to it.
     first: u64,
@@ -82,6 +89,8 @@ pub struct Service {
     looked_ahead: u64,
     gathering: Round,
     rounds: VecDeque<Round>,
+    /// The next entry waits until then.
+    next_entry_at: Time,
 }
 
 impl Service {
@@ -92,6 +101,7 @@ impl Service {
             confirmed: 0,
             is_untidy: true,
             proposals: 0,
+            askers: BTreeSet::new(),
             bucket: journal.bucket,
             first: journal.raft.last().index,
             database,
@@ -102,12 +112,52 @@ impl Service {
             looked_ahead: 0,
             gathering: Round::default(),
             rounds: VecDeque::new(),
+            next_entry_at: Time(0),
         }
+    }
+
+    /// A call arrives.
+    pub fn take(&mut self, from: NodeId, ask: Ask, share: &Share, site: &Site) {
+        self.askers.insert(from);
+        self.queue.push(from, ask, share, site);
+    }
+
+    /// What it holds in memory beside the log. The job that runs stands for what it will write.
+    pub fn held(&self) -> Held {
+        let task = self.running.as_ref().and_then(|running| running.task.as_ref());
+        let job_bytes = task.map_or(0, |task| task.job.as_bytes().len());
+        Held {
+            undecided: (self.latest.open_bytes() + job_bytes) as u64,
+            ..self.queue.held()
+        }
+    }
+
+    /// What its writes hold until they are in the records.
+    fn backlog_bytes(&self, journal: &Journal) -> u64 {
+        let held = self.held().plus(journal.held());
+        held.unstored + held.undecided
+    }
+
+    fn may_write(&self, journal: &Journal) -> bool {
+        let has_room = journal.share.for_writes().admits(self.backlog_bytes(journal));
+        (has_room && !journal.share.is_overlong(journal.raft.unloaded_bytes())) || active(Mutant::TakesWithoutRoom)
+    }
+
+    /// True if its jobs wait because of what other groups hold.
+    pub fn is_starved(&self, journal: &Journal) -> bool {
+        let (room, own) = (journal.share.for_writes(), self.backlog_bytes(journal));
+        self.queue.has_work() && self.running.is_none() && room.is_little(own) && !room.admits(own)
+    }
+
+    /// True if the job that runs has done so for a while.
+    pub fn is_in_long_job(&self, now: Time) -> bool {
+        let is_long = |running: &Running| running.deadline <= now.plus_ms(JOB_MS_MAX - LONG_JOB_MS);
+        self.running.as_ref().is_some_and(is_long)
     }
 
     /// Runs jobs until one needs the store, or the turn's work is done.
     pub fn run(&mut self, journal: &mut Journal, site: &mut Site) {
-        if journal.applied() < self.first {
+        if journal.applied() < self.first || !self.may_write(journal) {
             journal.apply_now(site);
         }
         while self.steps_left > 0 {
@@ -133,7 +183,7 @@ impl Service {
                     State::Ready(Given::Nothing)
                 }
                 Step::Done(done) => {
-                    self.end(running.task, done, site.now.time);
+                    self.end(running.task, done, &journal.share, site.now.time);
                     continue;
                 }
             };
@@ -142,26 +192,28 @@ impl Service {
     }
 
     fn may_begin(&self, journal: &Journal) -> bool {
-        let unstored = journal.raft.bytes_between(journal.stored(), journal.raft.last().index);
         let gathered = (self.latest.open_bytes() + self.gathering.bytes) as u64;
-        (journal.stored() >= self.first || active(Mutant::ServesEarly))
-            && gathered < RAFT_APPEND_BYTES_MAX
-            && unstored < RAFT_UNCOMMITTED_BYTES_MAX
+        (journal.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
     }
 
     fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
-        if !self.may_begin(journal) {
-            return None;
-        }
-        let now = site.now.time;
         self.latest.forget(if active(Mutant::LatestForgottenEarly) {
             journal.applied()
         } else {
             journal.stored()
         });
+        if !self.may_begin(journal) {
+            return None;
+        }
+        let now = site.now.time;
         // Tidying gets one piece of each round, and all the time that clients leave.
-        let tidies = self.is_untidy && !self.has_tidied;
-        let task = if tidies { None } else { self.queue.pop(now) };
+        let task = if !self.may_write(journal) {
+            Some(self.queue.pop_read(now)?)
+        } else if self.is_untidy && !self.has_tidied {
+            None
+        } else {
+            self.queue.pop(now)
+        };
         if task.is_none() && !self.is_untidy {
             return None;
         }
@@ -244,7 +296,7 @@ impl Service {
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
-    fn end(&mut self, task: Option<Task>, done: Done, now: Time) {
+    fn end(&mut self, task: Option<Task>, done: Done, share: &Share, now: Time) {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
         if !is_dropped {
@@ -264,7 +316,7 @@ impl Service {
         let answer = match done.ending {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
-            Ending::Waits(signals) => return self.queue.wait(task, signals),
+            Ending::Waits(signals) => return self.queue.wait(task, signals, share),
             Ending::Stale | Ending::Tidied { .. } => return self.queue.close(task.call),
         };
         let (Answer::Done(replies) | Answer::TimedOut(replies)) = &answer;
@@ -284,7 +336,7 @@ impl Service {
     pub fn end_turn(&mut self, journal: &mut Journal, site: &mut Site) {
         self.steps_left = TURN_STEPS;
         self.look_ahead(site);
-        if !self.has_round(journal) {
+        if !self.has_round(journal) || site.now.time < self.next_entry_at {
             return;
         }
         let mut round = std::mem::take(&mut self.gathering);
@@ -292,6 +344,9 @@ impl Service {
             let proposed = journal.act(site, |raft, _, out| raft.propose(self.latest.entry(), out));
             self.latest.on_logged(proposed.expect("it may propose"));
             self.proposals += 1;
+            if journal.share.is_long(journal.raft.unloaded_bytes()) {
+                self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
+            }
         } else {
             round.beat = journal.act(site, |raft, _, out| raft.read(out)).expect("it leads").beat;
         }
@@ -336,9 +391,11 @@ impl Service {
 
     /// When the next turn is to end.
     pub fn due(&self, journal: &Journal, now: Time) -> Time {
-        if self.steps_left == 0 || self.has_round(journal) {
+        if self.steps_left == 0 {
             now
-        } else if self.running.is_none() && self.may_begin(journal) {
+        } else if self.has_round(journal) {
+            now.max(self.next_entry_at)
+        } else if self.running.is_none() && self.may_begin(journal) && self.may_write(journal) {
             self.queue.due()
         } else {
             Time::NEVER

@@ -53,9 +53,9 @@ pub struct Header {
     pub held: u64,
     /// From a leader: every member has the log up to here.
     pub shared: u64,
-    /// The sender would make a good leader: its disk is fast and has room, and it is not about to stop.
+    /// The sender would make a good leader: its disk is fast and has room, it reaches all voters that live, and it is not about to stop.
     pub is_fit: bool,
-    /// The sender has no room for entries.
+    /// The sender has no room for entries, on its disk or in its memory.
     pub is_full: bool,
 }
 

@@ -433,7 +433,11 @@ fn page_of(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
             site.damage.note_somewhere();
             None
         }
-        StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => None,
+        StoreReply::Record(_)
+        | StoreReply::Done
+        | StoreReply::Entries(_)
+        | StoreReply::Scrubbed(_)
+        | StoreReply::Failed(_) => None,
     }
 }
 

@@ -76,7 +76,11 @@ impl Node {
                 self.site.damage.note_somewhere();
                 None
             }
-            StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => None,
+            StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_)
+            | StoreReply::Failed(_) => None,
         };
         let failed = page.is_none();
         let mut page = page.unwrap_or_default();

@@ -321,7 +321,18 @@ impl Node {
 
     /// Changes how many bytes of its log a consistent bucket keeps for members that lag.
     pub fn set_log_bytes_max(&mut self, bytes: u64) {
-        self.consistent.settings.log_bytes_max = bytes;
+        self.consistent.settings.budget.log = bytes;
+    }
+
+    /// Sets the memory that the consistent buckets share.
+    pub fn set_group_budget(&mut self, budget: crate::consistent::Budget) {
+        self.consistent.settings.budget = budget;
+    }
+
+    /// Bytes that the consistent buckets hold in memory now.
+    #[must_use]
+    pub fn group_bytes(&self) -> u64 {
+        self.consistent.held_bytes()
     }
 
     /// Operations that this node coordinates now.

@@ -50,6 +50,13 @@ impl Entry {
         out.freeze()
     }
 
+    /// Of what [`Entry::to_bytes`] gave, a copy of all but the data.
+    #[must_use]
+    pub fn without_data(bytes: &[u8]) -> Bytes {
+        let outline = bytes.first_chunk::<9>().filter(|outline| outline[8] == DATA);
+        Bytes::copy_from_slice(outline.map_or(bytes, |outline| outline))
+    }
+
     /// Reads what [`Entry::to_bytes`] gave; `None` if it is malformed. Data are a slice of the bytes.
     #[must_use]
     pub fn from_bytes(bytes: &Bytes) -> Option<Self> {

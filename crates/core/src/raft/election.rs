@@ -49,15 +49,26 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_ask(&mut self, from: Seat, election: Election, last: Position, out: &mut Vec<Effect>) {
+    pub(super) fn on_ask(&mut self, now: Time, from: Seat, election: Election, last: Position, out: &mut Vec<Effect>) {
+        // Of two that want to lead at the same moment, both know which one goes on. Else each would keep its vote for itself.
+        let is_better = (last, from) > (self.log.last(), self.seat);
+        let is_trial = election == Election::Trial;
+        match self.role {
+            Role::Trying { .. } if is_trial && is_better => self.give_up(),
+            Role::Standing { .. } if !is_trial && !is_better => self.try_soon(now),
+            // The asker can't get this vote, and this member may be the only one that can lead.
+            Role::Following(_) | Role::Trying { .. } if last < self.log.last() => self.try_soon(now),
+            Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
+        }
         // What is committed is in the log of a majority. So one of any majority refuses a leader that lacks it.
         if last < self.log.last() && !active(Mutant::ShortLogWins) {
             return;
         }
-        if election == Election::Trial {
+        if is_trial {
             self.send(from, Talk::Yes { election }, out);
         } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.seat)) {
             self.ballot.vote = Some(from);
+            self.rest(now);
             if active(Mutant::VoteNotDurable) {
                 self.send(from, Talk::Yes { election }, out);
             }

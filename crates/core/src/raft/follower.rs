@@ -23,6 +23,15 @@ pub struct Following {
 }
 
 impl Append {
+    /// Makes it a beat that asks for the end of its entries. A member without room for them refuses that, and gets them again.
+    pub fn drop_entries(&mut self) {
+        let entries = std::mem::take(&mut self.entries);
+        if let Some(last) = entries.last() {
+            let (term, index) = (last.term, self.previous.index + entries.len() as u64);
+            (self.previous, self.is_start) = (Position { term, index }, false);
+        }
+    }
+
     /// Whether a leader of this term can have said it: terms never fall.
     fn is_sound(&self, term: u64) -> bool {
         let terms = self.entries.iter().map(|entry| entry.term);
@@ -94,7 +103,7 @@ impl Raft {
     }
 
     /// Says what is durable here of the leader's log.
-    pub(super) fn acknowledge(&self, out: &mut Vec<Effect>) {
+    pub fn acknowledge(&self, out: &mut Vec<Effect>) {
         if let Role::Following(following) = &self.role
             && let Some(leader) = following.leader
         {
@@ -178,6 +187,13 @@ impl Raft {
     pub fn trim(&mut self, upto: u64) -> &Start {
         self.log.trim(upto.min(self.trimmable()));
         self.log.start()
+    }
+
+    /// Drops the data of entries that are durably in the records, up to this one. The node reads them back if a member needs them
+    /// ([`Raft::to_load`]). Its disk has those after `on_disk_after`: earlier ones are trimmed instead.
+    pub fn unload(&mut self, upto: u64, on_disk_after: u64) {
+        self.log.unload(upto.min(self.commit));
+        self.log.trim(self.log.unloaded().min(on_disk_after));
     }
 
     /// Entries after this one stay. While a member copies its records, a disk that is lost could take the only other copy of

@@ -4,11 +4,11 @@
 
 use bytes::Bytes;
 
-use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_IN_FLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
 use crate::mutants::{Mutant, active};
 use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Seat, Talk};
-use crate::raft::{ABANDONED_MS, BEAT_MS, Raft, Read, Refusal, Role, agreed};
+use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
 use crate::time::Time;
 
 /// What a leader knows of its reign.
@@ -18,11 +18,13 @@ pub struct Reign {
     /// Its first entry. Before that is committed the leader does not know what the reigns before it have committed.
     pub first: u64,
     began_at: Time,
-    beat: u64,
+    pub beat: u64,
     /// The last beat that a majority has answered.
     confirmed: u64,
     /// What was committed at the last two timed beats, the earlier first.
     pub levels: [u64; 2],
+    /// Bytes of the log up to where it was committed when all members were last told so without delay.
+    announced_bytes: u64,
     pub peers: Vec<Peer>,
     /// Who is to lead next.
     pub heir: Option<Heir>,
@@ -79,13 +81,10 @@ impl Reign {
 }
 
 impl Peer {
-    /// What it is sent now, unless enough is under way.
-    fn next_entries(&self, log: &Log) -> Vec<Entry> {
+    /// Whether it may be sent entries now.
+    fn is_open(&self, log: &Log, window_bytes: u64) -> bool {
         let under_way = log.bytes_upto(self.next - 1).saturating_sub(self.answered_bytes);
-        if self.is_probed || self.is_full || under_way >= RAFT_IN_FLIGHT_BYTES_MAX {
-            return Vec::new();
-        }
-        log.batch(self.next - 1, RAFT_APPEND_BYTES_MAX)
+        !self.is_probed && !self.is_full && under_way < window_bytes
     }
 }
 
@@ -99,6 +98,7 @@ impl Raft {
             beat: 0,
             confirmed: 0,
             levels: [first; 2],
+            announced_bytes: 0,
             peers: Vec::new(),
             heir: None,
         });
@@ -185,10 +185,15 @@ impl Raft {
 
     pub(super) fn on_beat_time(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &mut self.role else { return };
-        let is_new = now < reign.began_at.plus_ms(ABANDONED_MS);
-        if !is_new && !reign.hears(self.log.voters(), ABANDONED_MS, now) {
-            // Clients are better served by an error, and by whom the others may have chosen.
+        let is_new = reign.confirmed == 0 && now < reign.began_at.plus_ms(ABANDONED_MS);
+        // After a pause the answers may wait in this node's own sockets.
+        let is_late = now >= self.deadline.plus_ms(BEAT_MS);
+        let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
+        if !is_new && !reign.hears(self.log.voters(), patience_ms, now) {
+            // Clients are better served by an error, and by whom the others may choose. If these still hear this member, its
+            // question tells them to wait no longer.
             self.give_up();
+            self.try_to_lead(now, out);
             return;
         }
         reign.levels = [reign.levels[1], self.commit];
@@ -209,7 +214,36 @@ impl Raft {
 
     /// Sends each member what is next for it.
     fn feed(&mut self, out: &mut Vec<Effect>) {
-        let keep_after = self.keep_after();
+        self.feed_with(0, &[], out);
+    }
+
+    fn batch_bytes_max(&self) -> u64 {
+        RAFT_APPEND_BYTES_MAX.min(self.window_bytes)
+    }
+
+    /// The unloaded entries after one and up to another that a member is to get next. The node reads them from its disk.
+    #[must_use]
+    pub fn to_load(&self) -> Option<(u64, u64)> {
+        let unloaded = self.log.start().at.index..self.log.unloaded();
+        let waits = |peer: &&Peer| unloaded.contains(&(peer.next - 1)) && peer.is_open(&self.log, self.window_bytes);
+        let after = self.reign().ok()?.peers.iter().find(waits)?.next - 1;
+        let upto = self.log.batch_end(after, self.batch_bytes_max());
+        Some((after, upto.min(unloaded.end)))
+    }
+
+    /// Here they are. False if they are not those of the log.
+    pub fn on_loaded(&mut self, after: u64, entries: &[Entry], out: &mut Vec<Effect>) -> bool {
+        let is_own = |(index, entry): (u64, &Entry)| self.log.entry(index).is_some_and(|own| own.term == entry.term);
+        let fits = !entries.is_empty() && (after + 1..).zip(entries).all(is_own);
+        if fits {
+            self.feed_with(after, entries, out);
+        }
+        fits
+    }
+
+    /// As `feed`, with the entries after this one at hand although they are unloaded.
+    fn feed_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
+        let (keep_after, batch_bytes_max) = (self.keep_after(), self.batch_bytes_max());
         let start = self.log.start().at;
         let Role::Leading(reign) = &mut self.role else { return };
         for peer in &mut reign.peers {
@@ -218,7 +252,13 @@ impl Raft {
                 peer.next = start.index + 1;
             }
             loop {
-                let entries = peer.next_entries(&self.log);
+                let entries = if !peer.is_open(&self.log, self.window_bytes) {
+                    Vec::new()
+                } else if peer.next == after + 1 && !loaded.is_empty() {
+                    loaded.to_vec()
+                } else {
+                    self.log.batch(peer.next - 1, batch_bytes_max)
+                };
                 if entries.is_empty() && !peer.is_owed {
                     break;
                 }
@@ -323,10 +363,21 @@ impl Raft {
         if upto > self.commit && (upto >= reign.first || active(Mutant::OldTermCounted)) {
             self.commit = upto;
         }
+        self.announce();
         self.confirm(out);
         self.pursue(now, out);
         self.press(out);
         self.feed(out);
+    }
+
+    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for the next beat.
+    fn announce(&mut self) {
+        let Role::Leading(reign) = &mut self.role else { return };
+        let committed_bytes = self.log.bytes_upto(self.commit);
+        if committed_bytes > reign.announced_bytes + self.window_bytes / 2 {
+            reign.announced_bytes = committed_bytes;
+            reign.peers.iter_mut().for_each(|peer| peer.is_owed = true);
+        }
     }
 
     fn confirm(&mut self, out: &mut Vec<Effect>) {

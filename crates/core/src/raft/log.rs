@@ -3,10 +3,14 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use crate::raft::message::{Ballot, Content, Entry, Position, Save, Seat, Start};
 
 /// What an entry takes beside its data, in bytes, so that empty ones are bounded too.
 const ENTRY_BYTES: u64 = 64;
+/// What an unloaded entry takes, here and in the store's index.
+const UNLOADED_ENTRY_BYTES: u64 = 160;
 
 /// See the module.
 #[derive(Debug)]
@@ -16,6 +20,8 @@ pub struct Log {
     /// Bytes of all entries that were trimmed.
     trimmed_bytes: u64,
     entries: VecDeque<Kept>,
+    /// The data of the entries up to here are on the disk alone. It may be before the start.
+    unloaded: u64,
     /// Entries that name voters.
     changes: VecDeque<u64>,
     /// It began anew, and no save was asked for since.
@@ -43,6 +49,7 @@ impl Log {
             start,
             trimmed_bytes: 0,
             entries: VecDeque::new(),
+            unloaded: 0,
             changes: VecDeque::new(),
             is_new: false,
             asked: first,
@@ -151,6 +158,30 @@ impl Log {
             self.changes.pop_front();
         }
         self.start = start;
+        if self.entries.capacity() > 4 * self.entries.len().max(64) {
+            self.entries.shrink_to(2 * self.entries.len());
+        }
+    }
+
+    /// Drops the data of all entries up to this one. Their terms and sizes stay, and so do the voters.
+    pub fn unload(&mut self, upto: u64) {
+        let first = self.start.at.index;
+        for index in self.unloaded()..upto {
+            if let Content::Data(data) = &mut self.entries[(index - first) as usize].entry.content {
+                *data = Bytes::new();
+            }
+            self.unloaded = index + 1;
+        }
+    }
+
+    /// The last entry whose data are not here.
+    pub fn unloaded(&self) -> u64 {
+        self.unloaded.max(self.start.at.index)
+    }
+
+    /// What the unloaded entries take in memory.
+    pub fn unloaded_bytes(&self) -> u64 {
+        (self.unloaded() - self.start.at.index) * UNLOADED_ENTRY_BYTES
     }
 
     /// How a log begins whose records show all up to this entry.
@@ -198,18 +229,19 @@ impl Log {
         self.start.at.index + self.entries.partition_point(|kept| kept.bytes <= dropped) as u64
     }
 
-    /// Entries after this one: at least one, if there is one, and others while they fit.
+    /// The last entry of a batch after this one: it has one, if there is one, and others while they fit.
+    pub fn batch_end(&self, after: u64, bytes_max: u64) -> u64 {
+        let fits = |index: &u64| *index == after + 1 || self.bytes_between(after, *index) <= bytes_max;
+        (after + 1..=self.last().index).take_while(fits).last().unwrap_or(after)
+    }
+
+    /// Such a batch; empty if it begins with an unloaded entry.
     pub fn batch(&self, after: u64, bytes_max: u64) -> Vec<Entry> {
-        let mut entries = Vec::new();
-        let mut index = after + 1;
-        while let Some(kept) = self.kept(index) {
-            if !entries.is_empty() && self.bytes_between(after, index) > bytes_max {
-                break;
-            }
-            entries.push(kept.entry.clone());
-            index += 1;
+        if after < self.unloaded() {
+            return Vec::new();
         }
-        entries
+        let indexes = after + 1..=self.batch_end(after, bytes_max);
+        indexes.filter_map(|index| self.entry(index).cloned()).collect()
     }
 
     /// Whether something here was not asked to be saved.

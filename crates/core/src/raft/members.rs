@@ -95,7 +95,8 @@ impl Raft {
         if may_stay {
             return;
         }
-        if let Some(heir) = self.best_heir(now, |_| true) {
+        let heir = self.heirs(now).next();
+        if let Some(heir) = heir {
             self.hand_over(now, heir, out);
         }
     }
@@ -104,15 +105,14 @@ impl Raft {
         self.goal.voters.is_empty() || self.goal.voters.contains(&seat)
     }
 
-    /// At a leader that is not handing over: a fit voter that could take over. It must answer: nothing is written meanwhile.
-    pub fn best_heir(&self, now: Time, is_fit: impl Fn(Seat) -> bool) -> Option<Seat> {
-        let Role::Leading(reign) = &self.role else { return None };
-        let can_lead = |seat: &Seat| {
+    /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written meanwhile.
+    pub fn heirs(&self, now: Time) -> impl Iterator<Item = Seat> {
+        let can_lead = move |seat: &Seat| {
+            let Role::Leading(reign) = &self.role else { return false };
             let is_heard = *seat != self.seat && reign.hears(&[*seat], PATIENCE_MS / 2, now);
-            is_heard && self.is_wanted(*seat) && self.is_whole(reign, *seat) && is_fit(*seat)
+            reign.heir.is_none() && is_heard && self.is_wanted(*seat) && self.is_whole(reign, *seat)
         };
-        let heir = self.log.voters().iter().copied().find(can_lead);
-        heir.filter(|_| reign.heir.is_none())
+        self.log.voters().iter().copied().filter(can_lead)
     }
 
     /// Tells the heir to take over, if it has the whole log.

@@ -13,11 +13,13 @@ mod members;
 mod message;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod view;
 
 use smallvec::SmallVec;
 
 use crate::id::NodeId;
+use crate::limits::RAFT_IN_FLIGHT_BYTES_MAX;
 use crate::mutants::{Mutant, active};
 pub use crate::raft::codec::Head;
 pub(crate) use crate::raft::codec::{push_seats, read_seat};
@@ -27,20 +29,22 @@ use crate::raft::log::Log;
 pub use crate::raft::message::{
     Ack, Append, Ballot, Content, Effect, Election, Entry, Message, Position, Save, Seat, Start, Talk,
 };
+pub use crate::raft::timing::Timing;
 use crate::random::Random;
 use crate::time::Time;
 
 /// How often a leader says that it is there, in milliseconds. All groups of a node do so at the same moments, so that their
 /// beats can travel together.
 pub const BEAT_MS: u64 = 250;
-/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six beats.
+/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six beats. A leader that has not
+/// heard a majority for as long gives up.
 const PATIENCE_MS: u64 = 1_500;
 /// A member that has heard none for this long and up to as long again wants to lead, in milliseconds. Chance spreads them, so that two
 /// seldom ask at once.
 const SILENCE_MS: u64 = PATIENCE_MS;
 /// The same if the connection to the leader broke: it has most likely died.
 const BROKEN_MS: u64 = 100;
-/// A leader that is not heard by a majority for this long gives up, in milliseconds.
+/// A leader that is new, or has stood still itself, waits so long for a majority, in milliseconds.
 const ABANDONED_MS: u64 = 3_000;
 /// A term or an index that is further ahead than this is damage: after the last one nobody could ever lead or write.
 const LEAP_MAX: u64 = 1 << 48;
@@ -101,6 +105,8 @@ pub struct Raft {
     /// See `Raft::held`.
     held: u64,
     goal: Goal,
+    /// Bytes of entries that may be under way to one member.
+    window_bytes: u64,
     /// Until then this member would vote for nobody but its leader.
     loyal_until: Time,
     deadline: Time,
@@ -156,6 +162,7 @@ impl Raft {
             copying: stored.copying,
             held: 0,
             goal: Goal::default(),
+            window_bytes: RAFT_IN_FLIGHT_BYTES_MAX,
             loyal_until: Time(0),
             deadline: Time::NEVER,
             random: Random::new(seed),
@@ -178,7 +185,7 @@ impl Raft {
             self.send(from, Talk::OtherSeat, out);
         } else if self.minds_term(now, from, term, &talk, out) {
             match talk {
-                Talk::Ask { election, last } => self.on_ask(from, election, last, out),
+                Talk::Ask { election, last } => self.on_ask(now, from, election, last, out),
                 Talk::Yes { election } => self.on_yes(now, from, election, out),
                 Talk::Append(append) => self.on_append(now, from, append, out),
                 Talk::Ack(ack) => self.on_ack(now, from, ack, out),
@@ -192,6 +199,12 @@ impl Raft {
 
     /// Whether a message is one of the present term, after this member has moved on to a newer one.
     fn minds_term(&mut self, now: Time, from: Seat, term: u64, talk: &Talk, out: &mut Vec<Effect>) -> bool {
+        // A leader that asks for votes in its own term has given up, or has restarted.
+        if matches!(talk, Talk::Ask { election, .. } if *election == Election::Trial)
+            && (self.leader(), self.ballot.term) == (Some(from), term)
+        {
+            self.on_leader_gone(now);
+        }
         // A member that was removed or cut off asks in vain, and its term ends nobody's reign.
         let is_unasked = matches!(talk, Talk::Ask { election, .. } if *election != Election::HandedOver);
         if is_unasked && self.is_loyal(now) || term > self.ballot.term.saturating_add(LEAP_MAX) {
@@ -264,10 +277,23 @@ impl Raft {
             .leader()
             .is_some_and(|leader| leader.node == node && leader != self.seat)
         {
-            self.loyal_until = now;
-            let wait_ms = BROKEN_MS + self.random.below(3 * BROKEN_MS);
-            self.deadline = self.deadline.min(now.plus_ms(wait_ms));
+            self.on_leader_gone(now);
         }
+    }
+
+    fn on_leader_gone(&mut self, now: Time) {
+        self.loyal_until = now;
+        self.try_soon(now);
+    }
+
+    fn try_soon(&mut self, now: Time) {
+        let wait_ms = BROKEN_MS + self.random.below(3 * BROKEN_MS);
+        self.deadline = self.deadline.min(now.plus_ms(wait_ms));
+    }
+
+    /// Lowers the bytes of entries that may be under way to one member. One entry always may.
+    pub fn set_window(&mut self, bytes: u64) {
+        self.window_bytes = bytes.clamp(1, RAFT_IN_FLIGHT_BYTES_MAX);
     }
 
     /// Another member leads in this term, and does not speak to this one. It is told if that term is over.
@@ -300,7 +326,7 @@ impl Raft {
         self.commit.min(self.log.durable())
     }
 
-    /// An entry, unless it was trimmed.
+    /// An entry, unless it was trimmed. One that was unloaded has no data.
     #[must_use]
     pub fn entry(&self, index: u64) -> Option<&Entry> {
         self.log.entry(index)

@@ -40,10 +40,28 @@ impl Raft {
         self.log.bytes_between(after, upto)
     }
 
-    /// Bytes of all entries that were not trimmed.
+    /// Bytes that the log takes in memory.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.log.bytes_between(0, self.log.last().index)
+        self.log.unloaded_bytes() + self.log.bytes_between(self.log.unloaded(), self.log.last().index)
+    }
+
+    /// Those of them that unloaded entries take.
+    #[must_use]
+    pub fn unloaded_bytes(&self) -> u64 {
+        self.log.unloaded_bytes()
+    }
+
+    /// The last entry whose data are not in memory.
+    #[must_use]
+    pub fn unloaded(&self) -> u64 {
+        self.log.unloaded()
+    }
+
+    /// The disk has the log up to here.
+    #[must_use]
+    pub fn durable(&self) -> u64 {
+        self.log.durable()
     }
 
     /// The entries after this one have about so many bytes, or are all there are.

@@ -183,6 +183,7 @@ impl HomeSide {
             StoreReply::Page(_)
             | StoreReply::Record(_)
             | StoreReply::Done
+            | StoreReply::Entries(_)
             | StoreReply::Scrubbed(_)
             | StoreReply::Failed(_) => None,
         };

@@ -204,7 +204,11 @@ impl Reaping {
                 site.damage.note_somewhere();
                 None
             }
-            StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => None,
+            StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_)
+            | StoreReply::Failed(_) => None,
         };
         self.lead.has_left_some |= page.is_none();
         for (place, goal, mut found) in self.walk.on_page(page, copies, site) {

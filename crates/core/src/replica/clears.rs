@@ -223,7 +223,11 @@ impl Replica {
                 site.damage.note_somewhere();
                 return self.end_survey(place, true, site);
             }
-            StoreReply::Failed(_) | StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) => {
+            StoreReply::Failed(_)
+            | StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_) => {
                 return self.end_survey(place, true, site);
             }
         };

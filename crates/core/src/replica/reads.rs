@@ -220,7 +220,9 @@ impl Replica {
         let result = match reply {
             StoreReply::Record(record) => Ok(record),
             StoreReply::Failed(error) => Err(error),
-            StoreReply::Page(_) | StoreReply::Done | StoreReply::Scrubbed(_) => Err(StoreError::OutOfService),
+            StoreReply::Page(_) | StoreReply::Done | StoreReply::Entries(_) | StoreReply::Scrubbed(_) => {
+                Err(StoreError::OutOfService)
+            }
         };
         if result == Err(StoreError::Damaged) {
             site.note_damage(&key);

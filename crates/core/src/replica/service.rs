@@ -146,7 +146,11 @@ impl Replica {
                 }
                 let page = match reply {
                     StoreReply::Page(page) => Some(page),
-                    StoreReply::Record(_) | StoreReply::Done | StoreReply::Scrubbed(_) | StoreReply::Failed(_) => None,
+                    StoreReply::Record(_)
+                    | StoreReply::Done
+                    | StoreReply::Entries(_)
+                    | StoreReply::Scrubbed(_)
+                    | StoreReply::Failed(_) => None,
                 };
                 self.on_page(id, page, site);
             }
@@ -260,9 +264,11 @@ impl Replica {
                 site.note_damage(key);
                 Current::Damaged
             }
-            StoreReply::Failed(_) | StoreReply::Page(_) | StoreReply::Done | StoreReply::Scrubbed(_) => {
-                Current::Unreadable
-            }
+            StoreReply::Failed(_)
+            | StoreReply::Page(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_) => Current::Unreadable,
         };
         for id in std::mem::take(&mut held.waiting) {
             let Some(Job::Write(job)) = self.jobs.get_mut(&id) else {

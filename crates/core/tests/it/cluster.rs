@@ -58,6 +58,8 @@ pub struct Cluster {
     pub asleep: Vec<NodeId>,
     /// The disks of these load no single record until they are woken. All else they do.
     pub slow_to_load: Vec<NodeId>,
+    /// The disks of these write only when they are told to sync.
+    pub stalled: Vec<NodeId>,
     /// What they were asked.
     unanswered: Vec<(NodeId, Token, StoreOp)>,
     /// These are not told that contexts may be folded.
@@ -122,6 +124,7 @@ impl Cluster {
             failing: Vec::new(),
             asleep: Vec::new(),
             slow_to_load: Vec::new(),
+            stalled: Vec::new(),
             unanswered: Vec::new(),
             misses_folds: Vec::new(),
             now,
@@ -188,6 +191,14 @@ impl Cluster {
             self.step(id, Input::Stored { token, reply });
         }
         self.deliver();
+    }
+
+    /// A disk answers what it was asked so far.
+    pub fn sync(&mut self, node: NodeId) {
+        for (id, token, op) in Vec::from_iter(self.unanswered.extract_if(.., |asked| asked.0 == node)) {
+            let reply = self.store(id, op);
+            self.step(id, Input::Stored { token, reply });
+        }
     }
 
     /// Takes what is on its way to a node off the wire, to be given back later.
@@ -417,7 +428,8 @@ impl Cluster {
 
     fn sleeps_over(&self, id: NodeId, op: &StoreOp) -> bool {
         let is_slow = self.slow_to_load.contains(&id) && matches!(op, StoreOp::Get { .. });
-        is_slow || (self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)))
+        let is_stalled = self.stalled.contains(&id) && matches!(op, StoreOp::Commit { .. } | StoreOp::ChangeLog(_));
+        is_slow || is_stalled || (self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)))
     }
 
     /// The answers of the disk, the first one last.
@@ -504,7 +516,12 @@ impl Cluster {
                 }
                 StoreReply::Done
             }
-            StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
+            StoreOp::ChangeLog(change) => {
+                disk.logs.entry(change.group).or_default().change(&change);
+                StoreReply::Done
+            }
+            StoreOp::ReadLog { group, after, upto } => disk.logs[&group].read(after, upto),
+            StoreOp::PutMeta(_) => StoreReply::Done,
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(disk.scrub(&from, bytes_max)),
             StoreOp::Discard(spoiled) => {
                 disk.discard(&spoiled);

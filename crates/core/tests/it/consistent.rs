@@ -1,13 +1,15 @@
 //! Stories of consistent buckets.
 
-use torc_core::bucket::Bucket;
+mod leaders;
+mod memory;
+mod weather;
+
 use torc_core::cluster;
 use torc_core::command::{Call, Command, Options};
 use torc_core::consistent::{CopyView, GroupView, NoRescue};
 use torc_core::effect::Input;
 use torc_core::id::{BucketId, NodeId, RequestId};
 use torc_core::outcome::{Certainty, Outcome};
-use torc_core::ring::Wanted;
 use torc_core::storage::{DiskRoom, StoreHealth};
 use torc_redis::{Job, Reply};
 
@@ -355,17 +357,7 @@ fn a_member_that_was_away_from_an_idle_group_lacks_an_entry() {
 fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
     const BYTES_MAX: u64 = 20_000;
     let (mut cluster, [node, _, away]) = Cluster::counting();
-    let strong = cluster.ring().catalog().bucket(STRONG).expect("it is there").clone();
-    for number in 1..=5 {
-        let mut bucket = Bucket::clone(&strong);
-        bucket.name = format!("more{number}").into();
-        cluster.decide(|expected| cluster::Command::Create {
-            expected,
-            wanted: Wanted::Copies(3),
-            bucket,
-            homes: Vec::new(),
-        });
-    }
+    cluster.consistent_buckets(6);
     let write = |cluster: &mut Cluster| {
         for group in cluster.nodes[&node].groups() {
             let set = call_in(group.bucket, &format!("SET k {}", "v".repeat(1_000)));

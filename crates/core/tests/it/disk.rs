@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use torc_core::bucket::StorageClass;
 use torc_core::causality::Record;
+use torc_core::id::GroupId;
 use torc_core::key::RecordKey;
-use torc_core::storage::{AtHand, Scrubbed, Spoiled};
+use torc_core::storage::{AtHand, GroupLog, Scrubbed, Spoiled};
 
 #[derive(Default)]
 pub struct Disk {
@@ -15,6 +16,7 @@ pub struct Disk {
     /// Sound, and not to be read for now.
     pub unreadable: BTreeSet<RecordKey>,
     pub spoiled: Vec<Spoiled>,
+    pub logs: BTreeMap<GroupId, GroupLog>,
 }
 
 impl Disk {

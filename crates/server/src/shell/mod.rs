@@ -164,6 +164,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     let mut node = Node::new(seed(), boot, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
+    node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));
     node.set_interpreter(Rc::new(torc_scripts::Lua::default()));
     tracing::info!(
         node = config.name,

@@ -1,7 +1,7 @@
 //! What a seed about a consistent bucket draws.
 
 use torc_core::bucket::Bucket;
-use torc_core::limits::GROUP_LOG_BYTES_MAX;
+use torc_core::consistent::Budget;
 
 use crate::chance::Chance;
 use crate::changes::{Deed, RingPlan};
@@ -10,12 +10,13 @@ use crate::consistent::model::DRIFT_PPM_MAX;
 use crate::scenario::{FaultKind, Scenario, draw_network};
 
 const STREAM: u64 = 40;
+const BACKLOG_STREAM: u64 = 4_040;
 
 /// What only these runs have.
 #[derive(Clone, Debug)]
 pub struct GroupPlan {
-    /// What a member keeps for others that lag. If it is small, they copy.
-    pub log_bytes_max: u64,
+    /// If a member keeps little for others that lag, they copy. If little may wait for its disk, it turns entries down.
+    pub budget: Budget,
     /// A disk ends a page after so many records, so a copy takes many pages.
     pub page_records_max: u32,
     /// A node's turn ends up to so late, in microseconds. Work gathers meanwhile.
@@ -58,8 +59,13 @@ impl Scenario {
         self.load.reads_first = 0;
         self.ring = Some(draw_ring(has_losses, chance));
         self.restored = chance.index(self.nodes);
+        let usual = Budget::default();
         self.group = Some(GroupPlan {
-            log_bytes_max: chance.pick(&[0, 500, 4_000, GROUP_LOG_BYTES_MAX]),
+            budget: Budget {
+                log: chance.pick(&[0, 500, 4_000, usual.log]),
+                backlog: Chance::new(self.seed, BACKLOG_STREAM).pick(&[1_000, 8_000, usual.backlog, usual.backlog]),
+                ..usual
+            },
             page_records_max: chance.pick(&[2, 7, u32::MAX]),
             turn_us_max: chance.pick(&[0, 200, 5_000]),
             has_losses,

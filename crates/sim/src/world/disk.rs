@@ -164,7 +164,11 @@ impl Disk {
             }
             StoreOp::PutMeta(meta) => (Entry::Meta(meta), true),
             StoreOp::ChangeLog(change) => (Entry::Log(change), true),
-            StoreOp::Get { .. } | StoreOp::Scan { .. } | StoreOp::Scrub { .. } | StoreOp::Discard(_) => {
+            StoreOp::Get { .. }
+            | StoreOp::Scan { .. }
+            | StoreOp::ReadLog { .. }
+            | StoreOp::Scrub { .. }
+            | StoreOp::Discard(_) => {
                 unreachable!("a commit")
             }
         };

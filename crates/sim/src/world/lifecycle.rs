@@ -72,7 +72,7 @@ impl World {
         node.set_context_limits(self.scenario.contexts);
         node.set_short_answer_bytes(self.scenario.short_answer_bytes);
         if let Some(plan) = &self.scenario.group {
-            node.set_log_bytes_max(plan.log_bytes_max);
+            node.set_group_budget(plan.budget);
         }
         let deadline = node.next_deadline();
         this.is_closed = node.ring().epoch().number < this.ring_awaited;

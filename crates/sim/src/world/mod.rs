@@ -402,6 +402,7 @@ impl World {
                         StoreOp::Discard(spoiled) => self.discard(host, spoiled),
                         StoreOp::Get { .. }
                         | StoreOp::Scan { .. }
+                        | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }
                         | StoreOp::PutMeta(_)

@@ -19,7 +19,11 @@ impl World {
     pub(super) fn store(&mut self, host: usize, token: Token, op: StoreOp) {
         let boot = self.hosts[host].boot;
         match op {
-            StoreOp::Get { .. } | StoreOp::Scan { .. } | StoreOp::Scrub { .. } | StoreOp::Discard(_) => {
+            StoreOp::Get { .. }
+            | StoreOp::Scan { .. }
+            | StoreOp::ReadLog { .. }
+            | StoreOp::Scrub { .. }
+            | StoreOp::Discard(_) => {
                 let at = self.now_us + self.chance.below(self.scenario.disk.read_us_max + 1);
                 self.schedule(at, Event::Read(host, boot, token, op));
             }
@@ -55,7 +59,7 @@ impl World {
     pub(super) fn is_read_lost(&mut self, host: usize, op: &StoreOp) -> bool {
         let is_of_disk = match op {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Disk,
-            StoreOp::Scrub { .. } => true,
+            StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
             StoreOp::Discard(_) | StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => false,
         };
         let percent = self.hosts[host].disk.failing_reads;
@@ -116,6 +120,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         | StoreOp::ChangeLog(_)
         | StoreOp::Get { .. }
         | StoreOp::Scan { .. }
+        | StoreOp::ReadLog { .. }
         | StoreOp::Scrub { .. }
         | StoreOp::Discard(_) => Vec::new(),
     }

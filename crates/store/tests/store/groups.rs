@@ -65,6 +65,22 @@ fn wherever_a_crash_cuts_the_log_each_change_is_there_wholly_or_not_at_all() {
     assert_eq!(found, states.len() - 1, "all of it is there in the end");
 }
 
+#[test]
+fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
+    let (mut tested, mut model, group) = (Dir::new().open(), Model::new(), GroupId(1));
+    for step in 0..30 {
+        tested.run([change(step, &mut model, group)]);
+        let log = &model[&group];
+        for after in log.start.saturating_sub(1)..log.start + 3 {
+            let upto = after + 3;
+            assert_eq!(
+                tested.ask(StoreOp::ReadLog { group, after, upto }),
+                log.read(after, upto)
+            );
+        }
+    }
+}
+
 /// One group rests while others and records fill segment after segment: its few entries held them all back.
 #[test]
 fn what_a_resting_group_needs_moves_on_and_its_segments_go() {

@@ -248,11 +248,38 @@ pub fn a_late_message_cuts_off_nothing() {
 #[test]
 fn a_leader_that_hears_nobody_gives_up() {
     let mut world = settled();
-    world.pass_ms(2_000, &[0]);
+    world.pass_ms(1_000, &[0]);
     assert_eq!(world.leader(), Some(0));
-    world.pass_ms(2_000, &[0]);
+    world.pass_ms(1_000, &[0]);
     assert_eq!(world.leader(), None);
     assert_eq!(world.propose(0, "in vain"), Err(Refusal::NotLeader(None)));
+}
+
+#[test]
+fn a_leader_that_stood_still_reads_its_answers_before_it_gives_up() {
+    let mut world = settled();
+    world.now = world.now.plus_ms(2_000);
+    world.act(0, |raft, now, out| raft.on_time(now, out));
+    assert_eq!(world.leader(), Some(0));
+}
+
+/// Of five, two candidates have two votes each. Both waited for up to three seconds.
+#[test]
+fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
+    let mut world = World::new(5, 5);
+    for (candidate, voter) in [(0, 1), (2, 3)] {
+        world.stand(candidate);
+        world.save(candidate);
+        let ask = world
+            .sent
+            .iter()
+            .find(|ask| (ask.from, ask.to) == (seat(candidate), seat(voter)));
+        world.deliver(ask.expect("it asks all").clone());
+    }
+    world.talk(&[0, 1, 2, 3]);
+    assert_eq!(world.leader(), None);
+    world.pass_ms(400, &[0, 1, 2, 3]);
+    assert_eq!(world.leaders, [(2, seat(2))].into());
 }
 
 /// All leaders beat at the same moments: the first one may come before any answer can.

@@ -216,6 +216,7 @@ impl Server {
                 StoreReply::Done
             }
             StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
+            StoreOp::ReadLog { .. } => unreachable!("no member lags"),
             StoreOp::Scrub { .. } | StoreOp::Discard(_) => unreachable!("it is over before a scrub begins"),
         }
     }

@@ -32,6 +32,10 @@ impl Disk {
                 Ok(page) => StoreReply::Page(page),
                 Err(error) => StoreReply::Failed(error),
             },
+            StoreOp::ReadLog { group, after, upto } => {
+                let log = self.durable.logs.get(group);
+                log.map_or(StoreReply::Entries(Vec::new()), |log| log.read(*after, *upto))
+            }
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(self.scrub(from, *bytes_max)),
             StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) | StoreOp::Discard(_) => {
                 unreachable!("a read")

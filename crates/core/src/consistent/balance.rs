@@ -1,0 +1,57 @@
+//! Which node should lead which group, so that all lead about equally many. Every node derives the same answer from the ring.
+//!
+//! A node that leads more than its share hands groups to their preferred leaders. None goes the other way for the sake of balance,
+//! so it comes to rest whatever the nodes believe of one another.
+
+use std::collections::BTreeMap;
+
+use crate::cluster::Cluster;
+use crate::consistent::group::BucketGroup;
+use crate::id::{BucketId, NodeId};
+use crate::raft::BEAT_MS;
+use crate::site::Site;
+use crate::time::Time;
+
+/// A node hands over so many groups in one beat: each costs all its members a few syncs.
+const STEP_GROUPS_MAX: usize = 4;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Balance {
+    preferred: BTreeMap<BucketId, NodeId>,
+    /// How many groups this node may lead. To hand over the only one would even out nothing.
+    share: usize,
+    next_at: Time,
+}
+
+impl Balance {
+    /// Each group in turn prefers that one of its homes which has the fewest so far.
+    pub fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
+        let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let choose = |bucket| {
+            let homes = cluster.part(cluster.place_of_group(bucket)?)?.next_homes();
+            let node = homes.into_iter().min_by_key(|node| counts.get(node).copied())?;
+            *counts.entry(node).or_default() += 1;
+            Some((bucket, node))
+        };
+        self.preferred = cluster.founded().filter_map(choose).collect();
+        self.share = counts.get(&own).copied().unwrap_or(1);
+    }
+
+    /// The groups that are to be handed over now, and to whom.
+    pub fn next_step(&mut self, groups: &BTreeMap<BucketId, BucketGroup>, site: &Site) -> Vec<(BucketId, NodeId)> {
+        let now = site.now.time;
+        if now < self.next_at {
+            return Vec::new();
+        }
+        self.next_at = now.plus_ms(BEAT_MS);
+        let members = groups.values().filter_map(|group| group.member.as_ref());
+        let leading = members.filter(|member| member.journal.is_leading());
+        let surplus = leading.clone().count().saturating_sub(self.share);
+        let steps = leading.filter_map(|member| {
+            let (&bucket, &node) = self.preferred.get_key_value(&member.journal.bucket)?;
+            member.may_pass_to(node, now).then_some((bucket, node))
+        });
+        steps.take(surplus.min(STEP_GROUPS_MAX)).collect()
+    }
+}

@@ -1,0 +1,82 @@
+//! How a log keeps to its share of the node's memory: it takes no more than the disk stores, and drops what is stored.
+
+use crate::consistent::budget::Held;
+use crate::consistent::journal::{Journal, Lack};
+use crate::limits::GROUP_LOG_DISK_PARTS;
+use crate::mutants::{Mutant, active};
+use crate::site::Site;
+
+impl Journal {
+    /// What the log holds in memory.
+    pub fn held(&self) -> Held {
+        let (raft, committed) = (&self.raft, self.raft.committed());
+        let saved = raft.durable().max(committed);
+        let undecided = raft.bytes_between(committed, saved);
+        Held {
+            log: raft.bytes(),
+            unloaded: raft.unloaded_bytes(),
+            unstored: raft
+                .bytes_between(self.stored, raft.last().index)
+                .saturating_sub(undecided),
+            undecided: if self.is_leading() { undecided } else { 0 },
+            ..Held::default()
+        }
+    }
+
+    /// True if a follower wants no further entries for now.
+    pub(super) fn is_crowded(&self) -> bool {
+        let held = self.held();
+        // Only the end of the copy shortens the log. That may take the entries that its pages show, and a reign's first one.
+        let last = self.raft.last();
+        let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
+        let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
+        (is_overlong || !self.share.for_entries().admits(held.unstored)) && !active(Mutant::TakesWithoutRoom)
+    }
+
+    /// True if a follower has turned entries down because of what other groups hold.
+    pub fn is_starved(&self) -> bool {
+        let (room, unstored) = (self.share.for_entries(), self.held().unstored);
+        self.said_crowded && room.is_little(unstored) && room.is_full(unstored)
+    }
+
+    /// Frees what is beyond its share of the memory, and asks for entries again once there is room.
+    pub fn keep_to_share(&mut self, site: &mut Site) {
+        self.raft.set_window(self.share.window_bytes());
+        if self.raft.bytes() > self.share.log_bytes_max() || self.share.is_long(self.raft.unloaded_bytes()) {
+            self.trim();
+        }
+        if self.is_crowded() {
+            self.apply_now(site);
+        } else if std::mem::take(&mut self.said_crowded) {
+            self.act(site, |raft, _, out| raft.acknowledge(out));
+        }
+    }
+
+    /// Drops stored entries, but for those that a member lacks. The disk keeps fewer of those than the memory does, because the
+    /// store writes them again with each of its segments. But what a copy needs stays however much it is, and on the disk alone.
+    pub(super) fn trim(&mut self) {
+        self.raft.on_held(self.raft.held());
+        let mut shared = self.raft.shared().unwrap_or(self.shared).max(self.unreadable);
+        if self.share.is_long(self.raft.unloaded_bytes()) {
+            // Writes are not held up for a member that merely lags.
+            shared = shared.max(self.raft.unloaded());
+        }
+        let stored = if active(Mutant::TrimsUnstored) {
+            self.head.committed
+        } else {
+            self.stored
+        };
+        let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(stored);
+        let bytes_max = self.share.log_bytes_max();
+        let (in_memory, on_disk) = (upto(bytes_max), upto(bytes_max / GROUP_LOG_DISK_PARTS));
+        let on_disk = on_disk.min(self.raft.trimmable());
+        if on_disk > self.head.start.at.index
+            && let Some(start) = self.raft.start_at(on_disk)
+        {
+            self.head.start = start;
+        }
+        self.raft.trim(in_memory);
+        let beyond = self.raft.index_keeping(bytes_max).min(stored);
+        self.raft.unload(beyond, self.head.start.at.index);
+    }
+}

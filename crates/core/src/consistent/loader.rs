@@ -1,0 +1,49 @@
+//! Reads entries back from the disk, for a member that lacks some whose data the leader has dropped from its memory.
+
+use crate::consistent::journal::Journal;
+use crate::id::{GroupId, Token};
+use crate::raft::{BEAT_MS, Entry};
+use crate::site::Site;
+use crate::storage::{StoreOp, StoreReply};
+use crate::time::Time;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Loader {
+    /// The read that is under way, and after which entry it begins.
+    reading: Option<(Token, u64)>,
+    /// After a read has failed, the next one waits until then.
+    next_at: Time,
+}
+
+impl Loader {
+    /// Asks the store for the entries that a member is to get next.
+    pub fn go_on(&mut self, journal: &Journal, site: &mut Site) {
+        if self.reading.is_none()
+            && self.next_at <= site.now.time
+            && let Some((after, upto)) = journal.raft.to_load()
+        {
+            let group = GroupId(journal.bucket.0.into());
+            self.reading = Some((site.ask_store(StoreOp::ReadLog { group, after, upto }), after));
+        }
+    }
+
+    /// True if this answer of the store is for the loader.
+    pub fn awaits(&self, token: Token) -> bool {
+        self.reading.is_some_and(|reading| reading.0 == token)
+    }
+
+    /// The store has answered.
+    pub fn on_stored(&mut self, reply: StoreReply, journal: &mut Journal, site: &mut Site) {
+        let Some((_, after)) = self.reading.take() else { return };
+        let entries = match reply {
+            StoreReply::Entries(entries) => entries.iter().map_while(Entry::from_bytes).collect(),
+            _ => Vec::new(),
+        };
+        if !journal.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
+            // If the entry can't be read at all, it is trimmed as soon as it may be, and the member copies the records.
+            journal.unreadable = journal.unreadable.max(after + 1);
+            self.next_at = site.now.time.plus_ms(BEAT_MS);
+        }
+    }
+}

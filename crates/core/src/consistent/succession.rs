@@ -1,0 +1,87 @@
+//! To whom a leader hands its group over: because it is unfit or slow, or because it leads more than its share (`balance.rs`).
+
+use std::collections::BTreeMap;
+
+use crate::consistent::journal::Journal;
+use crate::id::NodeId;
+use crate::raft::{Seat, Timing};
+use crate::site::Site;
+use crate::storage::DiskRoom;
+use crate::time::Time;
+
+/// For the sake of balance a group goes only to a member that has been fit for so long, in milliseconds: not to one that crashes
+/// soon after each start.
+const STEADY_MS: u64 = 10_000;
+/// If that member does not take over, nothing is written for a while. So it is not tried again for this long, in milliseconds.
+const AGAIN_MS: u64 = 60_000;
+/// A disk that takes so long for an entry is about to be called slow too, in milliseconds. Such nodes would pass groups to and fro.
+const NEARLY_SLOW_MS: u64 = 250;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Succession {
+    timing: Timing,
+    /// The members that say that they would make good leaders, and since when.
+    fit: BTreeMap<NodeId, Time>,
+    /// In which term the group was last passed on for the sake of balance, and when that may be tried again.
+    passed: (u64, Time),
+}
+
+impl Succession {
+    /// A member says whether it is fit.
+    pub fn on_word(&mut self, from: NodeId, is_fit: bool, now: Time) {
+        if is_fit {
+            self.fit.entry(from).or_insert(now);
+        } else {
+            self.fit.remove(&from);
+        }
+    }
+
+    /// To be called after each event.
+    pub fn observe(&mut self, journal: &Journal, now: Time) {
+        self.timing.observe(&journal.raft, now);
+    }
+
+    /// Runs a few times a second. A leader that is unfit, or much slower than another member, hands over.
+    pub fn look(&mut self, journal: &mut Journal, site: &mut Site) {
+        self.fit.retain(|node, _| site.peers.is_up(*node));
+        if !journal.is_leading() {
+            return;
+        }
+        let is_merely_slow = site.health.slow && site.health.room == DiskRoom::Enough;
+        let is_better = |seat: &Seat| {
+            let is_no_help = is_merely_slow && self.timing.disk_ms(*seat) >= Some(NEARLY_SLOW_MS);
+            (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*seat)
+        };
+        let heirs = journal.raft.heirs(site.now.time);
+        let mut heirs: Vec<Seat> = heirs
+            .filter(|seat| self.fit.contains_key(&seat.node) && is_better(seat))
+            .collect();
+        if heirs.iter().any(|seat| self.timing.keeps_pace(*seat)) {
+            heirs.retain(|seat| self.timing.keeps_pace(*seat));
+        }
+        if !heirs.is_empty() {
+            // The groups of a node don't all go to the same one.
+            let heir = heirs[journal.bucket.0 as usize % heirs.len()];
+            journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+        } else if self.timing.is_in_doubt() {
+            journal.note_time(site);
+        }
+    }
+
+    /// The seat of a node that could take over now without harm.
+    pub fn steady_heir(&self, node: NodeId, journal: &Journal, now: Time) -> Option<Seat> {
+        let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
+        let has_failed = self.passed.0 == journal.raft.term() && now < self.passed.1;
+        let heir = journal.raft.heirs(now).find(|seat| seat.node == node)?;
+        (is_steady && !has_failed && self.timing.keeps_pace(heir)).then_some(heir)
+    }
+
+    /// Hands over to this node for the sake of balance.
+    pub fn pass_to(&mut self, node: NodeId, journal: &mut Journal, site: &mut Site) {
+        if let Some(heir) = self.steady_heir(node, journal, site.now.time) {
+            self.passed = (journal.raft.term(), site.now.time.plus_ms(AGAIN_MS));
+            journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! How long the voters take to make an entry durable, as their leader sees it. Disks are compared with one another and with no
+//! fixed limit: if all are slow, nobody would be a better leader. None of this bears on what is committed.
+
+use crate::raft::{Raft, Role, Seat};
+use crate::time::Time;
+
+/// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another voter.
+const SLOW_LEADER: (u64, u64) = (80, 4);
+/// The same for a voter beside its leader. The limits are lower, so that no leader hands over to one that would hand back.
+const SLOW_VOTER: (u64, u64) = (40, 2);
+/// A leader that is slow for a shorter time has had a hiccup, in milliseconds.
+const SLOW_FOR_MS: u64 = 2_000;
+
+/// See the module. It begins anew with each reign.
+#[derive(Debug, Default)]
+pub struct Timing {
+    term: u64,
+    own: Stopwatch,
+    voters: Vec<Voter>,
+}
+
+#[derive(Debug)]
+struct Voter {
+    seat: Seat,
+    entries: Stopwatch,
+    /// A beat is answered without the disk, so this is the time of the network.
+    beats: Stopwatch,
+    /// Beside this voter, all of the leader's saves were slow since then.
+    faster_since: Option<Time>,
+}
+
+/// Times how long one count takes to get where another one is.
+#[derive(Debug, Default)]
+struct Stopwatch {
+    running: Option<(u64, Time)>,
+    /// The last two times in milliseconds, the later one first.
+    laps: [Option<u64>; 2],
+    /// When the later one began.
+    began_at: Time,
+}
+
+impl Stopwatch {
+    /// Gives the time of a lap that has just ended.
+    fn read(&mut self, reached: u64, goal: u64, now: Time) -> Option<u64> {
+        let lap_ms = self.running.take_if(|running| running.0 <= reached).map(|(_, since)| {
+            (self.laps, self.began_at) = ([Some(since.ms_until(now)), self.laps[0]], since);
+            since.ms_until(now)
+        });
+        if reached < goal {
+            self.running.get_or_insert((goal, now));
+        }
+        lap_ms
+    }
+
+    /// The shorter of the last two laps: a single long one may have been a hiccup, or an absence.
+    fn usual_ms(&self) -> Option<u64> {
+        self.laps.into_iter().flatten().min()
+    }
+}
+
+fn is_slow(ms: u64, other_ms: u64, (least_ms, factor): (u64, u64)) -> bool {
+    ms >= least_ms.max(factor * other_ms)
+}
+
+impl Timing {
+    /// To be called after each step of the member.
+    pub fn observe(&mut self, raft: &Raft, now: Time) {
+        let Role::Leading(reign) = &raft.role else { return };
+        if self.term != raft.term() {
+            *self = Self {
+                term: raft.term(),
+                ..Self::default()
+            };
+        }
+        let last = raft.last().index;
+        let own_ms = self.own.read(raft.log.durable(), last, now);
+        self.voters.retain(|voter| raft.voters().contains(&voter.seat));
+        for peer in reign.peers.iter().filter(|peer| raft.voters().contains(&peer.seat)) {
+            let voter = self.voter_mut(peer.seat);
+            voter.entries.read(peer.matched, last, now);
+            voter.beats.read(peer.beat, reign.beat, now);
+            if let Some((own_ms, its_ms)) = own_ms.zip(voter.entries.usual_ms()) {
+                voter.faster_since = is_slow(own_ms, its_ms, SLOW_LEADER).then(|| voter.faster_since.unwrap_or(now));
+            }
+        }
+    }
+
+    fn voter_mut(&mut self, seat: Seat) -> &mut Voter {
+        let at = self.voters.iter().position(|voter| voter.seat == seat);
+        let at = at.unwrap_or_else(|| {
+            self.voters.push(Voter {
+                seat,
+                entries: Stopwatch::default(),
+                beats: Stopwatch::default(),
+                faster_since: None,
+            });
+            self.voters.len() - 1
+        });
+        &mut self.voters[at]
+    }
+
+    fn voter(&self, seat: Seat) -> Option<&Voter> {
+        self.voters.iter().find(|voter| voter.seat == seat)
+    }
+
+    /// True if the leader has been slow beside this voter for a while.
+    #[must_use]
+    pub fn is_much_faster(&self, seat: Seat) -> bool {
+        let since = self.voter(seat).and_then(|voter| voter.faster_since);
+        since.is_some_and(|since| since.plus_ms(SLOW_FOR_MS) <= self.own.began_at)
+    }
+
+    /// True if the leader's last save was slow, and it takes another one to know whether that lasts.
+    #[must_use]
+    pub fn is_in_doubt(&self) -> bool {
+        let is_open = |voter: &Voter| voter.faster_since.is_some() && !self.is_much_faster(voter.seat);
+        self.own.running.is_none() && self.voters.iter().any(is_open)
+    }
+
+    /// How long this voter's disk usually takes for an entry, in milliseconds.
+    #[must_use]
+    pub fn disk_ms(&self, seat: Seat) -> Option<u64> {
+        let voter = self.voter(seat)?;
+        Some(voter.entries.usual_ms()?.saturating_sub(voter.beats.usual_ms()?))
+    }
+
+    /// True if this voter was timed, and its disk is not much slower than the leader's.
+    #[must_use]
+    pub fn keeps_pace(&self, seat: Seat) -> bool {
+        let times = self.disk_ms(seat).zip(self.own.usual_ms());
+        times.is_some_and(|(its_ms, own_ms)| !is_slow(its_ms, own_ms, SLOW_VOTER))
+    }
+}
