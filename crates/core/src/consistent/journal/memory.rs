@@ -76,7 +76,10 @@ impl Journal {
             self.head.start = start;
         }
         self.raft.trim(in_memory);
-        let beyond = self.raft.index_keeping(bytes_max).min(stored);
+        // The entry that reaches beyond the limit is unloaded too: many groups could each keep a large one.
+        let kept_after = self.raft.index_keeping(bytes_max);
+        let is_over = self.raft.bytes_between(kept_after, self.raft.last().index) > bytes_max;
+        let beyond = (kept_after + u64::from(is_over)).min(stored);
         self.raft.unload(beyond, self.head.start.at.index);
     }
 }

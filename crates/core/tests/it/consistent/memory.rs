@@ -93,6 +93,17 @@ fn many_groups_on_slow_disks_share_one_budget() {
     assert_eq!(cluster.done_of(requests), 200);
 }
 
+/// Each group kept its last entry, however large that was.
+#[test]
+fn many_groups_keep_no_more_than_the_budget_for_a_member_that_is_down() {
+    let (mut cluster, [node, down, _]) = Cluster::counting();
+    let buckets = cluster.consistent_buckets(60);
+    cluster.limit_groups();
+    cluster.cut(down);
+    cluster.run_for_ms(2_000);
+    cluster.flood(node, &buckets, 120, HELD_MAX);
+}
+
 /// Each group asked for a page at the same time.
 #[test]
 fn many_groups_that_copy_take_turns_with_their_pages() {
