@@ -5,6 +5,7 @@
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
 
 mod clients;
+mod migrate;
 mod previous;
 mod programs;
 mod steps;

@@ -53,6 +53,7 @@ pub const PLAN: &[Round] = &[
                 step("docs", &[], docs),
                 step("deny", &[], deny),
                 step("sweep", &["build"], sweep),
+                step("migrate", &["build", "clients"], super::migrate::check),
             ],
         ],
         is_long: false,

@@ -30,6 +30,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["torc-features", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
     ),
     ("xtask", &["torc-features", "torc-redis", "torc-core", "torc-sim"]),
+    ("torc-migrate", &["torc-core", "torc-store"]),
     ("torc-judge", &[]),
 ];
 
