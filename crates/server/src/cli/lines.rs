@@ -192,7 +192,7 @@ impl<R: Read> Reader<R> {
                 Err(error) if error.is_eof() && !bytes.ends_with(b"\n") => {
                     self.found_gap("bad_line", self.at_line("the file is cut short in this line"))?;
                 }
-                Err(error) => return Err(self.bad(&foreign(&error))),
+                Err(error) => return Err(self.bad(&foreign(text, &error))),
             }
         }
         if let Err(why) = self.verifier.finish() {
@@ -287,7 +287,16 @@ pub fn not_whole(error: &str, why: &str) -> Failure {
     Failure::local(error, format!("{why}; --partial imports what is there, as it reads"))
 }
 
-fn foreign(error: &serde_json::Error) -> String {
+fn foreign(line: &[u8], error: &serde_json::Error) -> String {
+    if line.starts_with(b"[") {
+        return "it begins a JSON array, and an export has a record on each line; `jq -c '.[]'` makes those".into();
+    }
+    if line == b"{" {
+        return "the record is spread over several lines; `jq -c .` puts each on one".into();
+    }
+    if line.contains(&b'\r') {
+        return "the lines end in CR alone; save the file with LF or CRLF".into();
+    }
     let told = error.to_string();
     let why = told
         .split([',', '\n'])

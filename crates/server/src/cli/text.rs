@@ -103,10 +103,10 @@ impl<R: Read> Read for Text<R> {
     }
 }
 
-/// UTF-8 text has no zero bytes. In UTF-16 every delimiter, digit and line break has one, always on the same side.
+/// UTF-8 text has at most a stray zero byte. In UTF-16 every delimiter, digit and line break has one, always on the same side.
 fn unmarked(start: &[u8]) -> &'static Encoding {
     let zeros = |side| start.iter().skip(side).step_by(2).filter(|byte| **byte == 0).count();
-    let is_high = |side: usize| zeros(side) > 4 * zeros(1 - side) && zeros(side) * 64 >= start.len();
+    let is_high = |side: usize| zeros(side) > 4 * zeros(1 - side) && zeros(side) >= (start.len() / 32).max(4);
     match (is_high(0), is_high(1)) {
         (true, _) => UTF_16BE,
         (_, true) => UTF_16LE,
@@ -138,6 +138,11 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_stray_zero_makes_no_utf_16() {
+        assert_eq!(read(b"k,v\na,1\0\n", None), ("k,v\na,1\0\n".into(), None));
     }
 
     #[test]

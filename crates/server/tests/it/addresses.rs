@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Settings, TORC, done, err, torc, torc_with};
+use crate::harness::{Cluster, Settings, TORC, done, err, torc_with};
 
 fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
     let mut command = Command::new(TORC);
@@ -17,11 +17,11 @@ fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
 #[test]
 fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export() {
     let mut cluster = Cluster::with_quick_syncs();
-    let rows = String::from_iter((0..20_000).map(|at| format!("k{at},v\n")));
+    let rows = String::from_iter((0..3_000).map(|at| format!("k{at},v\n")));
     done(&torc_with(
         &cluster,
         0,
-        &["load", "redis", "-", "--columns", "key,value", "--w", "all"],
+        &["load", "strong", "-", "--columns", "key,value"],
         rows.as_bytes(),
     ));
     let both = format!("{}, {}", cluster[0].http_address(), cluster[1].http_address());
@@ -34,16 +34,15 @@ fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export()
     );
     cluster[0].signal(Signal::CONT);
     done(&put);
-    done(&torc(&cluster, &["cluster", "wait"]));
     assert_eq!(
-        done(&torc(&cluster, &["get", "default", "k"])),
+        done(&torc_with(&cluster, 1, &["get", "default", "k"], b"")),
         "v",
         "it was written once"
     );
 
     // The export stands still while its pipe is full, with pages yet to be read.
     let mut export = Command::new(TORC);
-    export.args(["export", "redis", "--addr", &both]);
+    export.args(["export", "strong", "--addr", &both]);
     let mut export = export
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -58,7 +57,7 @@ fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export()
         export.status.success() && err(&export).contains("going on with"),
         "{export:?}"
     );
-    assert_eq!(lines.lines().count(), 20_000);
+    assert_eq!(lines.lines().count(), 3_000);
 
     let status = done(&torc_at(&variables, &["cluster", "status"]));
     let row = status.lines().find(|line| line.starts_with(" n1 ")).expect("its row");

@@ -72,7 +72,7 @@ pub struct LoadArgs {
     /// Quotes in the table are plain text
     #[arg(long)]
     no_quotes: bool,
-    /// What to do with spaces around cells that have no quotes [default: keep, but refuse if the header has them too]
+    /// What to do with spaces around cells that have no quotes [default: keep, unless the header has them too]
     #[arg(long, value_parser = ["keep", "trim"])]
     spaces: Option<String>,
     /// The file's encoding, such as windows-1252 [default: UTF-8 or UTF-16]

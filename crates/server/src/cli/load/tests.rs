@@ -52,6 +52,7 @@ fn files_as_spreadsheets_and_editors_save_them_give_the_same_rows() {
         table(";", "\r\n"),
         table("\t", "\r"),
         table("|", "\n\n"),
+        table(", ", "\n").replace("value", "\"value\""),
         table(",", ",,\r\n,,,\r\n \r\n"),
         table(",", "\n").replace("key,value", "\"Key\", VALUE "),
         format!("sep=:\r\n{}", table(":", "\r\n")),
@@ -124,7 +125,7 @@ fn what_is_ambiguous_is_refused_with_its_line_and_cause() {
         ("", b"key,value\na,\"open\nb,2\n", 2, "not closed"),
         ("", b"key,value\na,\"open\nb,\"2\"\n", 2, "not closed"),
         ("", b"key,value\na,\"Hi\" she said\n", 2, "--no-quotes"),
-        ("", b"key, value\na, 1\n", 2, "--spaces"),
+        ("", b"key  |value\na    |1\n", 2, "--spaces"),
         (
             "",
             b"key,value\na,1\n\xef\xbb\xbfkey,value\n",
@@ -156,5 +157,23 @@ fn lines_are_counted_across_buffers() {
     for last in [&b"b\r\n"[..], b"b,\xff"] {
         let told = read("", [rows.as_bytes(), last].concat()).expect_err("a bad row");
         assert!(told.starts_with("80002: "), "{told}");
+    }
+}
+
+#[test]
+fn any_sign_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
+    for file in [
+        "sep=;\r\nT\r\nkey; value;\r\né; \"1\"\"\r\n\";\r\nb;2",
+        "[{\"key\":\"é\\\"\",\n\"value\":[1,{}]},{}]",
+    ] {
+        for (at, sign) in (0..file.len()).flat_map(|at| b"\"\r\n;, \\{}[:\0\xff".map(|sign| (at, sign))) {
+            let (before, after) = file.as_bytes().split_at(at);
+            for changed in [[before, &[sign], &after[1..]].concat(), [before, &[sign]].concat()] {
+                if let Err(told) = read("", &changed) {
+                    let line = told.split(':').next().and_then(|line| line.parse::<u8>().ok());
+                    assert!(matches!(line, Some(1..=7)), "{told}");
+                }
+            }
+        }
     }
 }

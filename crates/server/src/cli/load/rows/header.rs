@@ -1,5 +1,6 @@
 //! Finds a table's header and delimiter: the first line in which some delimiter sets apart the columns that were asked for.
 
+use super::spaces::Unspaced;
 use super::{Flaw, Layout, Shape, is_named, line_breaks, list, no_column, quoted};
 
 /// Those that spreadsheets and databases write.
@@ -15,6 +16,8 @@ pub struct Header {
     pub line: u64,
     /// What stands between cells.
     pub delimiter: u8,
+    /// Spaces after a delimiter belong to it.
+    pub drops_spaces: bool,
     /// Says what is left out above it.
     pub title: Option<String>,
 }
@@ -27,7 +30,13 @@ pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
         .or(declared)
         .map_or(DELIMITERS.to_vec(), |only| vec![only]);
     let line_at = |offset| 1 + line_breaks(&sample[..offset]);
-    let cells = |offset: usize, delimiter| first_record(&sample[offset..], delimiter, layout);
+    let drops_spaces = |offset: usize, delimiter| {
+        let names = first_record(&sample[offset..], delimiter, false, layout);
+        let is_spaced = names.len() > 1 && names[1..].iter().all(|name| name.starts_with(' '));
+        layout.trims.unwrap_or(is_spaced && layout.columns.is_empty())
+    };
+    let cells =
+        |offset: usize, delimiter| first_record(&sample[offset..], delimiter, drops_spaces(offset, delimiter), layout);
     let filled = |cells: &[String]| cells.iter().filter(|cell| !cell.trim().is_empty()).count();
     let is_start = |&at: &usize| at == start || b"\r\n".contains(&sample[at - 1]);
     let has_text = |&at: &usize| {
@@ -45,6 +54,7 @@ pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
         offset,
         line: line_at(offset),
         delimiter,
+        drops_spaces: drops_spaces(offset, delimiter),
         title,
     };
     if !layout.columns.is_empty() {
@@ -117,7 +127,8 @@ fn declared_delimiter(sample: &[u8]) -> Option<(usize, u8)> {
     (word.eq_ignore_ascii_case(b"sep=") && is_all).then_some((length, delimiter))
 }
 
-fn first_record(text: &[u8], delimiter: u8, layout: &Layout) -> Vec<String> {
+fn first_record(text: &[u8], delimiter: u8, drops_spaces: bool, layout: &Layout) -> Vec<String> {
+    let text = Unspaced::new(text, drops_spaces.then_some(delimiter), !layout.has_no_quotes);
     let mut record = csv::ByteRecord::new();
     // Bytes in memory can't fail to be read, and records may have any length.
     let _ = super::table::reader(text, delimiter, layout).read_byte_record(&mut record);

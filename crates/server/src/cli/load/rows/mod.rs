@@ -4,6 +4,7 @@
 
 mod header;
 mod objects;
+mod spaces;
 mod table;
 
 use std::io::{self, Chain, Cursor, ErrorKind, Read};
@@ -121,7 +122,7 @@ pub struct Notes {
     pub title: Option<String>,
     /// Columns that are not loaded.
     pub unused: Option<String>,
-    /// Keys that begin or end with a space.
+    /// Spaces that are dropped, or that a key keeps.
     pub padded: Option<String>,
     /// Objects without the member that was named for the time to live.
     pub lasting: Option<String>,
@@ -158,6 +159,11 @@ impl<R: Read> Rows<R> {
         } else {
             let header = header::find(&sample, layout)?;
             notes.title = header.title.clone();
+            if header.drops_spaces && layout.trims.is_none() {
+                notes.padded = Some(
+                    "spaces after a delimiter are dropped, as the header has them too; --spaces keep keeps them".into(),
+                );
+            }
             let rest = Cursor::new(sample.split_off(header.offset)).chain(text);
             Form::Table(Table::new(rest, &header, layout)?)
         };

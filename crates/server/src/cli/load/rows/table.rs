@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use csv::{Reader, ReaderBuilder, StringRecord};
 
 use super::header::Header;
+use super::spaces::Unspaced;
 use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, bare, line_breaks, quoted, repeated};
 
 /// What the reader may have taken beyond a record.
@@ -39,7 +40,7 @@ struct Records<R> {
 
 /// Keeps what was read, from the end of the last record on.
 struct Recorder<R> {
-    text: R,
+    text: Unspaced<R>,
     kept: Vec<u8>,
     /// Where `kept` begins in the text.
     offset: u64,
@@ -180,7 +181,11 @@ fn has_padding(text: &str) -> bool {
 impl<R: Read> Records<R> {
     fn new(text: R, header: &Header, layout: &Layout) -> Self {
         let recorder = Recorder {
-            text,
+            text: Unspaced::new(
+                text,
+                header.drops_spaces.then_some(header.delimiter),
+                !layout.has_no_quotes,
+            ),
             kept: Vec::new(),
             offset: 0,
             done: 0,

@@ -1,0 +1,65 @@
+//! Drops the spaces that people type after a delimiter, so that a quote after them still opens its cell.
+
+use std::io::{self, Read};
+
+/// A table's text, with or without those spaces.
+pub struct Unspaced<R> {
+    text: R,
+    /// `None` to leave the text as it is.
+    delimiter: Option<u8>,
+    has_quotes: bool,
+    place: Place,
+}
+
+#[derive(Clone, Copy)]
+enum Place {
+    LineStart,
+    AfterDelimiter,
+    InCell,
+    InQuotes,
+    /// The quote closes its cell, unless another follows.
+    AfterQuote,
+}
+
+impl<R> Unspaced<R> {
+    /// At the beginning of a line.
+    pub fn new(text: R, delimiter: Option<u8>, has_quotes: bool) -> Self {
+        Self {
+            text,
+            delimiter,
+            has_quotes,
+            place: Place::LineStart,
+        }
+    }
+
+    fn keeps(&mut self, byte: u8) -> bool {
+        self.place = match (self.place, byte) {
+            (Place::InQuotes, b'"') => Place::AfterQuote,
+            (Place::InQuotes, _) => Place::InQuotes,
+            (Place::AfterDelimiter, b' ') => return false,
+            (_, b'\r' | b'\n') => Place::LineStart,
+            _ if Some(byte) == self.delimiter => Place::AfterDelimiter,
+            (Place::LineStart | Place::AfterDelimiter | Place::AfterQuote, b'"') if self.has_quotes => Place::InQuotes,
+            _ => Place::InCell,
+        };
+        true
+    }
+}
+
+impl<R: Read> Read for Unspaced<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let (length, mut kept) = (self.text.read(buffer)?, 0);
+            if length == 0 || self.delimiter.is_none() {
+                return Ok(length);
+            }
+            for at in 0..length {
+                buffer[kept] = buffer[at];
+                kept += usize::from(self.keeps(buffer[at]));
+            }
+            if kept > 0 {
+                return Ok(kept);
+            }
+        }
+    }
+}
