@@ -109,6 +109,11 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "release").map(|()| root.join("target/release/torc"))
 }
 
+/// Builds it as packages have it, which takes much longer: for measurements.
+pub fn build_as_shipped(root: &Path) -> anyhow::Result<PathBuf> {
+    build_with(root, "dist").map(|()| root.join("target/dist/torc"))
+}
+
 /// Builds it as the tests do.
 pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dev").map(|()| root.join("target/debug/torc"))

@@ -58,7 +58,7 @@ pub struct Options {
     /// One part alone.
     #[arg(long, value_enum)]
     only: Option<Part>,
-    /// Measure this `torc` instead of a release build made now.
+    /// Measure this `torc` instead of one that is built now with the profile `dist`.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
     /// Keys of the nodes that mend.
@@ -153,7 +153,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         Some(program) => program
             .canonicalize()
             .with_context(|| format!("--program {}", program.display()))?,
-        None => server::build(root)?,
+        None => server::build_as_shipped(root)?,
     };
 
     let folder = root.join("target/bench");

@@ -52,6 +52,7 @@ pub const PLAN: &[Round] = &[
                 step("clippy", &[], clippy),
                 step("docs", &[], docs),
                 step("deny", &[], deny),
+                step("package", &[], package),
                 step("sweep", &["build"], sweep),
                 step("migrate", &["build", "clients"], super::migrate::check),
             ],
@@ -179,6 +180,12 @@ fn docs(root: &Path) -> anyhow::Result<String> {
     cargo_aside(root, "docs", command.env("RUSTDOCFLAGS", "-D warnings"))?;
     cargo_aside(root, "doc-tests", cargo(root).args(TESTS).arg("--doc"))?;
     Ok(String::new())
+}
+
+/// The crates can be packed. Building them from their packages would take as long as everything else.
+fn package(root: &Path) -> anyhow::Result<String> {
+    let words = ["package", "--locked", "--allow-dirty", "--no-verify"];
+    cargo_aside(root, "package", cargo(root).args(words)).map(|()| String::new())
 }
 
 /// Licences and sources of the dependencies. cargo-deny takes minutes to build, so it is never installed here.
