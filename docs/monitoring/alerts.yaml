@@ -37,6 +37,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops lines of its log"
           action: "Whatever reads its stderr, or the disk of its log file, does not keep up. The node serves on."
+      - alert: TorcDiskReadsFail
+        expr: increase(torc_store_read_errors_total[1h]) > 0 or increase(torc_store_damaged_segments_total[1h]) > 0 or torc_store_unreadable_files > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} answers reads with I/O errors, or has damaged the log"
+          action: "The node mends what lasts from the other copies (docs/scrub.md). Look at the kernel's log, and replace the disk if it goes on."
       - alert: TorcStoreOutOfService
         expr: torc_store_out_of_service == 1
         labels: { severity: page }
