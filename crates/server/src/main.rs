@@ -1,5 +1,7 @@
 //! The `torc` program.
 
+// Its loop is made of epoll.
+#[cfg(target_os = "linux")]
 mod bench;
 mod cli;
 mod config;
@@ -17,7 +19,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Torc, a distributed key-value store
 #[derive(Debug, Parser)]
-#[command(name = "torc", version, subcommand_required = true, arg_required_else_help = true)]
+#[command(name = "torc", version = version(), subcommand_required = true, arg_required_else_help = true)]
 struct Torc {
     #[command(flatten)]
     common: cli::Common,
@@ -29,9 +31,17 @@ struct Torc {
 enum Task {
     Dev(dev::DevArgs),
     Serve(serve::ServeArgs),
+    #[cfg(target_os = "linux")]
     Bench(bench::BenchArgs),
     #[command(flatten)]
     Client(cli::Command),
+}
+
+/// What tells whether this program opens a directory, and which nodes it serves with.
+fn version() -> &'static str {
+    let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("TORC_BUILT_FROM"));
+    let (format, protocol) = (torc_store::FORMAT, torc_core::handshake::PROTOCOL);
+    format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
 
 fn main() -> ExitCode {
@@ -39,6 +49,7 @@ fn main() -> ExitCode {
     let result = match task {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
+        #[cfg(target_os = "linux")]
         Task::Bench(args) => bench::run(args, &common),
         Task::Client(command) => cli::run(command, &common),
     };
@@ -49,7 +60,7 @@ fn main() -> ExitCode {
             let error = serde_json::json!({"error": "failed", "message": message, "outcome": "not_applied"});
             logging::last_words(error.to_string());
         } else {
-            logging::last_words(format!("torc: {message}"));
+            logging::last_words(format!("torc: {}", cli::plain_lines(&message)));
         }
         ExitCode::FAILURE
     })

@@ -17,7 +17,7 @@ use crate::log::Salt;
 use crate::options::StoreOptions;
 
 /// The format that is written. It also rises with the rules of the cluster group, whose log a start judges again.
-const FORMAT: u32 = 7;
+pub const FORMAT: u32 = 7;
 /// Data of format 1, which was another storage engine's.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";

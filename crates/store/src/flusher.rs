@@ -175,6 +175,8 @@ fn find_damage(shared: &Shared) -> bool {
 
 /// Gives way to those that serve clients when there are too few processors.
 pub(crate) fn give_way() {
-    // On Linux this concerns the calling thread alone.
-    let _ = rustix::process::setpriority_process(None, NICENESS);
+    // Elsewhere it would concern the whole process, and not the calling thread alone.
+    if cfg!(target_os = "linux") {
+        let _ = rustix::process::setpriority_process(None, NICENESS);
+    }
 }

@@ -36,7 +36,7 @@ mod tables;
 mod unflushed;
 mod watch;
 
-pub use directory::{check, format_of, set_aside};
+pub use directory::{FORMAT, check, format_of, set_aside};
 pub use error::OpenError;
 pub use options::{Budget, Faults, FsyncFault, StoreOptions};
 pub use salvage::salvage;

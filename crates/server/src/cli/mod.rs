@@ -45,6 +45,7 @@ pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};
 use failure::{Failure, Intent};
 use nodes::Nodes;
+pub use terminal::plain_lines;
 use terminal::print_line;
 
 /// How long work of many requests goes on trying one that may succeed a moment later.
@@ -65,6 +66,10 @@ pub struct Common {
 
 impl Common {
     /// The first node that takes connections, for work that stays with one. Ends the program if TORC_CONFIG can't be read.
+    #[cfg_attr(
+        not(target_os = "linux"),
+        expect(dead_code, reason = "only `torc bench` stays with one node")
+    )]
     pub fn address(&self) -> String {
         let addresses = self.addresses().unwrap_or_else(|failure| {
             failure.report(self.json);

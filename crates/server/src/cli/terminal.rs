@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write};
 
 /// Prints lines of our own making on standard output. JSON keeps its meaning, because the escapes are JSON's.
 pub fn print_line(text: &str) {
-    print_bytes((escaped(text.as_bytes(), &['\n']) + "\n").as_bytes());
+    print_bytes((plain_lines(text) + "\n").as_bytes());
 }
 
 /// Prints exactly these bytes; a closed pipe (`torc list | head`) ends the program quietly.
@@ -34,6 +34,11 @@ pub fn note(text: &str) {
 /// Text that stays on its line, and can neither steer a terminal nor turn the text around it.
 pub fn one_line(text: impl AsRef<[u8]>) -> String {
     escaped(text.as_ref(), &[])
+}
+
+/// The same for text of several lines.
+pub fn plain_lines(text: &str) -> String {
+    escaped(text.as_bytes(), &['\n'])
 }
 
 /// A word as a shell must be given it, for commands that messages suggest.

@@ -17,6 +17,7 @@ mod faults;
 mod handover;
 mod hot_keys;
 mod http;
+#[cfg(target_os = "linux")]
 mod huge_pages;
 mod links;
 mod measures;
@@ -132,6 +133,7 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
     let mut stop = stop::Stop::listen(ends_with_parent)?;
     clients::raise_files_limit();
+    #[cfg(target_os = "linux")]
     huge_pages::avoid_if_small(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     // Addresses first: a port that is taken must not cost a life.
@@ -205,6 +207,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
     tokio::task::spawn_local(bursts::end_each(Rc::clone(shell)));
+    #[cfg(target_os = "linux")]
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
     steering::start(shell);
     let membership = Membership::start(shell, peers);

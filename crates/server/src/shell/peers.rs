@@ -129,7 +129,7 @@ async fn write(
 /// Messages leave at once, and a peer that vanished is noticed although nothing is sent.
 pub fn set_options(stream: &TcpStream) -> anyhow::Result<()> {
     stream.set_nodelay(true)?;
-    let socket = socket2::SockRef::from(stream);
-    socket.set_tcp_user_timeout(Some(SILENCE_TIME_MAX))?;
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(SILENCE_TIME_MAX))?;
     Ok(())
 }

@@ -20,7 +20,8 @@ const CONNECTIONS_MIN: usize = 16;
 pub fn raise_files_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
-        current: limit.maximum,
+        // macOS says that there is no limit, and refuses more than its OPEN_MAX.
+        current: limit.maximum.or(limit.current.max(Some(10_240))),
         ..limit
     };
     // If that is refused, the old limit counts.

@@ -127,3 +127,21 @@ fn the_export_of_each_imports_and_the_format_of_today_is_among_them() {
         expected.check_buckets(&mut client, &["n"]);
     }
 }
+
+/// Two releases printed the same version, and nothing told them apart.
+#[test]
+fn the_version_names_release_commit_format_and_protocol() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let mut git = Command::new("git");
+    let head = git.args(["rev-parse", "HEAD"]).current_dir(root()).output();
+    let head = String::from_utf8(head.expect("git is installed").stdout).expect("text");
+    let (release, commit) = (env!("CARGO_PKG_VERSION"), head.get(..7).unwrap_or("unknown"));
+    let (format, protocol) = (format_of(&cluster[0].dir), torc_core::handshake::PROTOCOL);
+    assert_eq!(
+        done(&torc(&cluster, &["--version"])),
+        format!("torc {release} (commit {commit}, {format}, protocol {protocol})\n")
+    );
+}
