@@ -8,6 +8,7 @@ use crate::bucket::{Durability, StorageClass};
 use crate::causality::Record;
 use crate::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
 use crate::key::RecordKey;
+use crate::limits::RAFT_APPEND_BYTES_MAX;
 use crate::message::Space;
 use crate::time::{Hlc, Wall};
 
@@ -70,7 +71,7 @@ pub enum StoreOp {
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
     ChangeLog(Box<LogChange>),
-    /// Read durable entries of the log of a group.
+    /// Read durable entries of the log of a group, as many as [`one_batch`] takes.
     ReadLog {
         /// Whose.
         group: GroupId,
@@ -124,12 +125,23 @@ pub struct LogChange {
     pub entries: Vec<Bytes>,
 }
 
+/// The first of these entries, and more while they fit one message. Whoever asks for entries may not know their sizes.
+pub fn one_batch<T>(entries: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
+    let mut bytes = 0;
+    entries.take_while(move |entry| {
+        let is_first = bytes == 0;
+        bytes += bytes_of(entry);
+        is_first || bytes <= RAFT_APPEND_BYTES_MAX
+    })
+}
+
 impl GroupLog {
     /// What a store answers to [`StoreOp::ReadLog`].
     #[must_use]
     pub fn read(&self, after: u64, upto: u64) -> StoreReply {
         let entry = |index: u64| self.entries.get(index.checked_sub(self.start + 1)? as usize).cloned();
-        StoreReply::Entries((after + 1..=upto).map_while(entry).collect())
+        let entries = (after + 1..=upto).map_while(entry);
+        StoreReply::Entries(one_batch(entries, |entry| entry.len() as u64).collect())
     }
 
     /// What a store does with a change.

@@ -10,7 +10,7 @@ use itertools::Itertools;
 use torc_core::consistent::applied_in;
 use torc_core::id::{GroupId, Token};
 use torc_core::raft::Entry;
-use torc_core::storage::{GroupLog, LogChange, StoreError, StoreReply};
+use torc_core::storage::{GroupLog, LogChange, StoreError, StoreReply, one_batch};
 
 use crate::log::{Batch, SEGMENT_BYTES, Segment, Spot};
 use crate::meta::without_sum;
@@ -192,7 +192,8 @@ impl Groups {
     /// The durable entries after one and up to another, as far as they are there.
     pub fn read_entries(&self, group: GroupId, after: u64, upto: u64) -> StoreReply {
         let found = (after + 1..=upto).map_while(|number| self.needed.get(&name_of(group, ENTRY, number)));
-        let entries: Result<_, _> = found.map(read).collect();
+        let batch = one_batch(found, |found| found.place.bytes.into());
+        let entries: Result<_, _> = batch.map(read).collect();
         entries.map_or_else(StoreReply::Failed, StoreReply::Entries)
     }
 

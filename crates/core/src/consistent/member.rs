@@ -64,6 +64,7 @@ impl GroupMember {
         if !self.journal.is_seated() {
             return;
         }
+        self.succession.is_leaving = settings.is_leaving;
         self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
         self.journal.keep_to_share(site);
         self.loader.go_on(&self.journal, site);

@@ -104,7 +104,7 @@ impl Queue {
 
     /// The same if that task only reads, while there is no room for writes.
     pub fn pop_read(&mut self, now: Time) -> Option<Task> {
-        while self.signals.is_empty() {
+        while self.first_woken().is_none() {
             let task = self.ready.pop_front_if(|task| !task.job.may_write())?;
             self.ready_bytes -= task.ready_bytes;
             if self.is_wanted(&task, now) {
@@ -142,16 +142,22 @@ impl Queue {
         });
     }
 
-    fn pop_woken(&mut self) -> Option<Task> {
-        while let Some(signal) = self.signals.front_mut() {
-            let next = self.by_signal.range(&*signal..).next();
+    /// The next waiter that a signal wakes. Signals that wake nobody are dropped.
+    fn first_woken(&mut self) -> Option<Rank> {
+        while let Some(signal) = self.signals.front() {
+            let next = self.by_signal.range(signal..).next();
             if let Some(&(_, rank)) = next.filter(|next| next.0 == signal.0) {
-                signal.1 = (rank.0, rank.1 + 1);
-                return self.end_wait(rank).map(|task| Task { is_woken: true, ..task });
+                return Some(rank);
             }
             self.signals.pop_front();
         }
         None
+    }
+
+    fn pop_woken(&mut self) -> Option<Task> {
+        let rank = self.first_woken()?;
+        self.signals.front_mut()?.1 = (rank.0, rank.1 + 1);
+        self.end_wait(rank).map(|task| Task { is_woken: true, ..task })
     }
 
     fn pop_ended(&mut self, now: Time) -> Option<Task> {

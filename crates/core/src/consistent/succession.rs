@@ -25,6 +25,8 @@ pub struct Succession {
     fit: BTreeMap<NodeId, Time>,
     /// In which term the group was last passed on for the sake of balance, and when that may be tried again.
     passed: (u64, Time),
+    /// The node is about to stop: any heir is better than none.
+    pub is_leaving: bool,
 }
 
 impl Succession {
@@ -48,7 +50,7 @@ impl Succession {
         if !journal.is_leading() {
             return;
         }
-        let is_merely_slow = site.health.slow && site.health.room == DiskRoom::Enough;
+        let is_merely_slow = !self.is_leaving && site.health.slow && site.health.room == DiskRoom::Enough;
         let is_better = |seat: &Seat| {
             let is_no_help = is_merely_slow && self.timing.disk_ms(*seat) >= Some(NEARLY_SLOW_MS);
             (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*seat)

@@ -221,11 +221,12 @@ impl Raft {
         RAFT_APPEND_BYTES_MAX.min(self.window_bytes)
     }
 
-    /// The unloaded entries after one and up to another that a member is to get next. The node reads them from its disk.
+    /// The unloaded entries after one and up to another that a member is to get next. The node reads the first of them from its
+    /// disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way at a time.
     #[must_use]
     pub fn to_load(&self) -> Option<(u64, u64)> {
         let unloaded = self.log.start().at.index..self.log.unloaded();
-        let waits = |peer: &&Peer| unloaded.contains(&(peer.next - 1)) && peer.is_open(&self.log, self.window_bytes);
+        let waits = |peer: &&Peer| unloaded.contains(&(peer.next - 1)) && peer.is_open(&self.log, 1);
         let after = self.reign().ok()?.peers.iter().find(waits)?.next - 1;
         let upto = self.log.batch_end(after, self.batch_bytes_max());
         Some((after, upto.min(unloaded.end)))

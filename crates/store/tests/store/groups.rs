@@ -81,6 +81,26 @@ fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
     }
 }
 
+/// After a restart a leader knows no sizes of its applied entries, and asked for more than a message between nodes can hold.
+#[test]
+fn long_entries_are_read_back_one_batch_at_a_time() {
+    let (mut tested, group) = (Dir::new().open(), GroupId(1));
+    let lengths = [400 << 10, 400 << 10, 400 << 10, 2 << 20, 10];
+    tested.run([StoreOp::ChangeLog(Box::new(LogChange {
+        group,
+        head: Bytes::from("head"),
+        page: None,
+        start: 0,
+        after: 0,
+        entries: lengths.map(|length| Bytes::from(vec![1; length])).into(),
+    }))]);
+    let counts = [0, 2, 3, 4].map(|after| match tested.ask(StoreOp::ReadLog { group, after, upto: 5 }) {
+        StoreReply::Entries(entries) => entries.len(),
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(counts, [2, 1, 1, 1]);
+}
+
 /// One group rests while others and records fill segment after segment: its few entries held them all back.
 #[test]
 fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
