@@ -148,13 +148,16 @@ fn garbage(shared: &Shared, kind: Kind, in_log: InLog) -> Garbage {
 fn compact(shared: &Shared) -> io::Result<bool> {
     let number = shared.log.newest().number;
     let until = Instant::now() + FLUSH_WAIT_MAX;
-    shared.queue.end_segment(number);
     let is_unflushed = || {
         lock(&shared.unflushed)
             .parts
             .iter()
-            .any(|part| part.segment.number <= number)
+            .any(|part| part.segment.number <= number && part.names.bytes > 0)
     };
+    // Garbage that finds no room is looked at again and again, and a new segment costs a copy of the groups' logs.
+    if is_unflushed() {
+        shared.queue.end_segment(number);
+    }
     while is_unflushed() && Instant::now() < until && !shared.queue.is_closed() {
         std::thread::sleep(FLUSH_WAIT_STEP);
     }

@@ -1,6 +1,7 @@
 //! The thread that follows up failed reads. It reports tables whose I/O errors last, and has a damaged segment of the log flushed,
 //! so that it goes. A thread of its own, because a bad sector may hold a read for seconds.
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::read_errors::PROBE_PERIOD;
@@ -12,7 +13,7 @@ const REPORT_PERIOD: Duration = Duration::from_secs(60);
 
 /// Probes until the store is closed.
 pub(crate) fn probe(shared: &Shared) {
-    let (tables, mut reported, mut reported_at) = (&shared.tables, Vec::new(), Instant::now());
+    let (tables, mut reported, mut reported_at) = (&shared.tables, Vec::<PathBuf>::new(), Instant::now());
     while !shared.queue.is_closed() {
         for number in shared.log.newly_damaged() {
             tracing::error!(number, "a segment of the log is damaged: what it holds is written anew");
@@ -20,6 +21,11 @@ pub(crate) fn probe(shared: &Shared) {
             shared.queue.end_segment(shared.log.newest().number);
         }
         let damaged = tables.probe();
+        for healed in reported.iter().filter(|path| !damaged.contains(path)) {
+            // A scrub that is paused has not taken the report yet.
+            let name = healed.display().to_string();
+            lock(&tables.spoiled).retain(|spoiled| spoiled.file != name);
+        }
         if damaged.is_empty() && !reported.is_empty() {
             tables.resume_merges();
         }
