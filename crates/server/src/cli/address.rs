@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use super::failure::Failure;
 use super::terminal::note;
 use crate::config::{Config, HTTP_PORT, Layers, home, join_host};
 
@@ -37,7 +36,7 @@ pub fn parse(text: &str) -> Result<String, String> {
 
 /// The node to talk to if none is named: the one that `torc serve` would run with these variables. Without any, a `torc serve`
 /// on this machine, or else a `torc dev`, which is said.
-pub fn find(json: bool) -> Result<String, Failure> {
+pub fn find(json: bool) -> String {
     // With a mistyped TORC_ADDR, the command would go to another cluster without a word.
     if let Some(warning) = crate::config::ignored_variables().filter(|_| !json) {
         note(&format!("torc: {warning}"));
@@ -55,8 +54,12 @@ pub fn find(json: bool) -> Result<String, Failure> {
     );
     if !variables.is_empty() {
         variables.extend(variable("TORC_NAME"));
-        let failed = |why| Failure::local("bad_configuration", format!("{why}; --addr names the node without it"));
-        return configured(&variables).map_err(failed);
+        // The file may be readable for the node's user alone.
+        match configured(&variables) {
+            Ok(address) => return address,
+            Err(why) if !json => note(&format!("torc: {why}; the usual addresses are tried")),
+            Err(_) => {}
+        }
     }
     let address = choose(is_served);
     if address != SERVE && !json {
@@ -64,7 +67,7 @@ pub fn find(json: bool) -> Result<String, Failure> {
             "torc: asking {address}, since nothing serves {SERVE}; --addr or TORC_ADDR names another node"
         ));
     }
-    Ok(address.to_owned())
+    address.to_owned()
 }
 
 /// Only `host` and `base_port` are judged: the rest may be completed by the flags of `torc serve`.
@@ -124,7 +127,8 @@ fn choose(is_served: impl Fn(&str) -> bool) -> &'static str {
         .unwrap_or(SERVE)
 }
 
-fn is_served(address: &str) -> bool {
+/// True if a process takes connections there, even one that stands still.
+pub fn is_served(address: &str) -> bool {
     let mut sockets = address.to_socket_addrs().into_iter().flatten();
     sockets.any(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX).is_ok())
 }

@@ -65,24 +65,20 @@ pub struct Common {
 }
 
 impl Common {
-    /// The first node that takes connections, for work that stays with one. Ends the program if TORC_CONFIG can't be read.
+    /// The first node that takes connections, for work that stays with one.
     #[cfg_attr(
         not(target_os = "linux"),
         expect(dead_code, reason = "only `torc bench` stays with one node")
     )]
     pub fn address(&self) -> String {
-        let addresses = self.addresses().unwrap_or_else(|failure| {
-            failure.report(self.json);
-            std::process::exit(failure.code.into())
-        });
-        address::first_served(&addresses).clone()
+        address::first_served(&self.addresses()).clone()
     }
 
-    fn addresses(&self) -> Result<Vec<String>, Failure> {
+    fn addresses(&self) -> Vec<String> {
         if self.addr.is_empty() {
-            Ok(vec![address::find(self.json)?])
+            vec![address::find(self.json)]
         } else {
-            Ok(self.addr.clone())
+            self.addr.clone()
         }
     }
 }
@@ -211,10 +207,7 @@ fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
 
 /// Runs a command.
 pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
-    let addresses = match common.addresses() {
-        Ok(addresses) => addresses,
-        Err(failure) => return Ok(failure.report(common.json)),
-    };
+    let addresses = common.addresses();
     let mut session = Session {
         nodes: Nodes::new(addresses, common.json)?,
         json: common.json,

@@ -76,17 +76,28 @@ fn a_write_whose_outcome_is_unknown_goes_to_no_other_node() {
         dying.local_addr().expect("an address"),
         cluster[0].http_address()
     );
+    let buckets = cluster[0].get("/v1/buckets/redis").text();
     std::thread::spawn(move || {
         for mut stream in dying.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head = String::from_iter(lines.take_while(|line| !line.is_empty()));
             if head.starts_with("GET /healthz") {
                 let _ = stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
+            } else if head.starts_with("GET /v1/buckets/redis") {
+                let length = buckets.len();
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{buckets}"
+                );
             }
         }
     });
     let put = torc_at(&[], &["--addr", &both, "put", "default", "k", "v", "--blind"]);
     assert_eq!(put.status.code(), Some(3), "{put:?}");
+    let file = cluster.dir.path().join("rows.csv");
+    std::fs::write(&file, "key,value\nk,v\n").expect("writable");
+    let load = torc_at(&[], &["--addr", &both, "load", "redis", file.to_str().expect("text")]);
+    assert_eq!(load.status.code(), Some(3), "{load:?}");
     let get = torc_at(&[], &["--addr", &both, "get", "default", "k"]);
     assert!(err(&get).contains("not_found"), "a read goes on: {get:?}");
 }

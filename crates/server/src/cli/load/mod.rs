@@ -16,8 +16,9 @@ use encoding_rs::Encoding;
 use serde_json::json;
 use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
 
+use super::address::is_served;
 use super::crew::Crew;
-use super::failure::Failure;
+use super::failure::{Failure, UNKNOWN};
 use super::progress::Progress;
 use super::sources::{self, unreadable};
 use super::terminal::note;
@@ -325,7 +326,13 @@ impl<'a> Input<'a> {
         );
         let mut crew = Crew::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
-            session.patiently(|session| write(&mut rows, &bucket, session))?;
+            session.patiently(|session| match write(&mut rows, &bucket, session) {
+                // A node that only stands still writes these rows when it wakes, perhaps over newer ones.
+                Err(lost) if lost.is_lost() && lost.code == UNKNOWN && is_served(session.nodes.address()) => {
+                    Ok(Err(lost))
+                }
+                written => written.map(Ok),
+            })??;
             Ok(count)
         })?;
         let (mut batch, mut bytes) = (Vec::new(), 0);
