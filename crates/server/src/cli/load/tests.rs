@@ -163,7 +163,7 @@ fn lines_are_counted_across_buffers() {
 #[test]
 fn any_sign_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
     for file in [
-        "sep=;\r\nT\r\nkey; value;\r\né; \"1\"\"\r\n\";\r\nb;2",
+        "sep=;\r\nT\r\nkey; value\r\né; \"1\"\"\r\n\";\r\nb;2",
         "[{\"key\":\"é\\\"\",\n\"value\":[1,{}]},{}]",
     ] {
         for (at, sign) in (0..file.len()).flat_map(|at| b"\"\r\n;, \\{}[:\0\xff".map(|sign| (at, sign))) {
