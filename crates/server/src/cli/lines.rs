@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_core::causality::{Payload, Record, codec};
-use torc_core::limits::{IMPORT_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::limits::IMPORT_BYTES_MAX;
 use torc_frontends::http::percent_decode;
 use torc_redis::Piece;
 
@@ -206,8 +206,8 @@ impl<R: Read> Reader<R> {
             return self.verify(&line, None).map(|()| None);
         }
         let (key, sort) = (
-            self.name("key", line.key.as_deref(), 1, PARTITION_KEY_BYTES_MAX)?,
-            self.name("sort", line.sort.as_deref(), 0, SORT_KEY_BYTES_MAX)?,
+            self.name("key", line.key.as_deref())?,
+            self.name("sort", line.sort.as_deref())?,
         );
         let encoded = line.record.as_deref().unwrap_or_default();
         let record = STANDARD.decode(encoded).ok().filter(|record| !record.is_empty());
@@ -233,15 +233,11 @@ impl<R: Read> Reader<R> {
     }
 
     /// Names stand percent-encoded in an export, as a path wants them; anything else is not let into one.
-    fn name(&self, field: &str, text: Option<&str>, bytes_min: usize, bytes_max: usize) -> Result<String, Failure> {
+    /// The node judges their lengths, which depend on the kind of bucket: a consistent one may hold the empty key.
+    fn name(&self, field: &str, text: Option<&str>) -> Result<String, Failure> {
         let is_encoded = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%".contains(&byte);
-        let fits = |text: &&str| percent_decode(text).is_ok_and(|name| (bytes_min..=bytes_max).contains(&name.len()));
-        let name = text.filter(|text| text.bytes().all(is_encoded)).filter(fits);
-        let bad = || {
-            self.bad(&format!(
-                "it needs a percent-encoded `{field}` of {bytes_min} to {bytes_max} bytes"
-            ))
-        };
+        let name = text.filter(|text| text.bytes().all(is_encoded) && percent_decode(text).is_ok());
+        let bad = || self.bad(&format!("it has no percent-encoded `{field}`"));
         name.map(str::to_owned).ok_or_else(bad)
     }
 
@@ -404,7 +400,6 @@ mod tests {
             ("piece", json!(1)),
             ("ttl", json!(60)),
             ("key", json!("a/b")),
-            ("key", json!("")),
         ] {
             assert!(
                 keys(&with(field, value), true).is_err_and(|told| told.contains(field)),
