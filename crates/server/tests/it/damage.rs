@@ -1,12 +1,15 @@
 //! Flipped bits in the files of a stopped node: found, told, mended from the others, never served, never spread.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::harness::{Cluster, Settings, TORC, eventually, torc, torc_with};
 
 const COUNT: usize = 1_500;
+const CONSISTENT_COUNT: usize = 50;
 const MEND_TIME_MAX: Duration = Duration::from_secs(60);
 
 fn value(at: usize) -> Vec<u8> {
@@ -35,6 +38,10 @@ fn written() -> Cluster {
         http.send("PUT", &target, &[], &value(at))
             .expect("an answer")
             .expect(204);
+    }
+    for at in 0..CONSISTENT_COUNT {
+        let answer = http.send("PUT", &format!("/v1/kv/strong/k{at}"), &[], &value(at));
+        answer.expect("an answer").expect(204);
     }
     // A table is written of each segment of the log that is full. One key fills it, so a rebuild has little filler to copy.
     let filler = vec![0; 500_000];
@@ -356,4 +363,66 @@ fn the_busiest_keys_are_shown() {
     assert_eq!(hot[0]["key"], "hot%3A1", "{hot}");
     assert_eq!(hot[0]["bucket"], "default");
     assert_eq!(hot[0]["requests"], 100, "{hot}");
+}
+
+/// Makes every read of these files of a node fail with EIO, until it is dropped.
+struct FailingReads(Child);
+
+impl FailingReads {
+    fn begin(pid: u32, files: &[PathBuf]) -> Self {
+        let mut strace = Command::new("strace");
+        strace.args("-f -qq -o /dev/null -e trace=read,pread64 -e inject=read,pread64:error=EIO".split(' '));
+        for file in files {
+            strace.arg("-P").arg(file);
+        }
+        Self(strace.arg(format!("-p{pid}")).spawn().expect("strace is installed"))
+    }
+}
+
+impl Drop for FailingReads {
+    fn drop(&mut self) {
+        // It has ended already if the node has.
+        let _ = kill_process(Pid::from_child(&self.0), Signal::INT);
+        let _ = self.0.wait();
+    }
+}
+
+/// ZFS and Btrfs report a flipped bit so. It was never repaired, and showed nowhere.
+#[test]
+fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
+    let cluster = written();
+    let tables = files_with(&cluster[1].dir, "/records/tables/");
+    let is_long = |path: &PathBuf| path.metadata().is_ok_and(|metadata| metadata.len() > 100_000);
+    let tables = Vec::from_iter(tables.into_iter().filter(is_long));
+    let fail = || {
+        let failing = FailingReads::begin(cluster[1].pid(), &tables);
+        // Strace may take hold only after a pass has read the tables.
+        eventually("a scrub meets the error", MEND_TIME_MAX, || {
+            if cluster[1].json("/v1/status")["scrub"]["run_going"] == false {
+                let asked = torc_with(&cluster, 1, &["admin", "scrub", "--run", "--rate", "1GiB"], b"");
+                assert!(asked.status.success(), "{asked:?}");
+            }
+            metric(&cluster, 1, "torc_store_unreadable_files") > 0.0
+        });
+        failing
+    };
+    drop(fail());
+    eventually("the error has passed", MEND_TIME_MAX, || {
+        metric(&cluster, 1, "torc_store_unreadable_files") == 0.0
+    });
+    assert!(metric(&cluster, 1, "torc_store_read_errors_total") > 0.0);
+    assert_eq!(metric(&cluster, 1, "torc_discarded_files_total"), 0.0);
+    let warnings = cluster[1].json("/v1/status")["warnings"].to_string();
+    assert!(warnings.contains("failed with an I/O error"), "{warnings}");
+
+    let _failing = fail();
+    eventually("the table is replaced", MEND_TIME_MAX, || {
+        let is_gone = tables.iter().all(|table| !table.exists());
+        is_gone && metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200
+    });
+    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the mended home answers too");
+    let copied = (0..CONSISTENT_COUNT).map(|at| value(at).len()).sum::<usize>() as f64;
+    eventually("the consistent bucket is copied", MEND_TIME_MAX, || {
+        metric(&cluster, 1, "torc_copied_bytes_total") >= copied
+    });
 }

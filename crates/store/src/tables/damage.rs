@@ -1,14 +1,15 @@
 //! Two ways to get rid of a damaged table. Both keep what can be read, and let no older version take the place of a lost one.
 
-use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use lsm_tree::compaction::MoveDown;
+use lsm_tree::blob_tree::FragmentationMap;
+use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, AnyTree, KeyRange};
 use torc_core::key::RecordKey;
 use torc_core::storage::{Spoiled, StoreError};
@@ -88,27 +89,33 @@ impl Tables {
             });
             flush(records, table.chain([Ok((beyond.clone(), None))]))?;
         }
-        records.write(|tree| {
-            self.blank_unreadable(tree, &KeyRange::new((first[..].into(), last[..].into())))?;
+        let has_left_values = records.write(|tree| {
+            let garbage = self.blank_unreadable(tree, &KeyRange::new((first[..].into(), last[..].into())))?;
+            let has_left_values = !garbage.is_empty();
             tree.drop_range(&first[..]..=&last[..])?;
-            // `lsm-tree` holds the dropped files until its next change.
-            tree.register_tables(&[], None, None, &[], NEWEST)
-        })
+            // Even without garbage: `lsm-tree` holds the dropped files until its next change.
+            tree.register_tables(&[], None, has_left_values.then_some(garbage), &[], NEWEST)?;
+            Ok(has_left_values)
+        })?;
+        if has_left_values {
+            // Any merge removes the files that are all garbage. If this one fails, the next does.
+            let _ = records.write(|tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST));
+        }
+        Ok(())
     }
 
-    /// `lsm-tree` drops no table without reading which files of values it points to. Where that list is lost, it is given zeros, which
-    /// say: none. These values are then never known to be garbage.
-    fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<()> {
+    /// Makes the unreadable tables of a range fit to be dropped. Gives the values that go with them.
+    fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<FragmentationMap> {
+        let mut garbage = FragmentationMap::default();
         for table in tree.current_version().iter_tables() {
             if range.contains_range(&table.metadata.key_range)
                 && let Err(error) = guard(|| table.list_blob_file_references())
                 && is_lost(&self.read_errors.note(&table.path, error))
-                && let Some(handles) = &tree.tree_config().descriptor_table
             {
-                handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());
+                lock(&self.records.links).blank(tree, table, &mut garbage)?;
             }
         }
-        Ok(())
+        Ok(garbage)
     }
 
     /// Copies all readable records into empty tables. Gives the number of entries whose very names are lost.

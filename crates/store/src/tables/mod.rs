@@ -6,6 +6,7 @@ mod damage;
 mod error;
 mod files;
 mod garbage;
+mod links;
 mod room;
 mod runs;
 #[cfg(test)]

@@ -483,6 +483,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
             "a 1, c 1, y 1, z 1"
         };
         assert_eq!((&all(&tables)[..], tables.probe()), (left, vec![]), "{who} in {folder}");
+        assert_eq!(tables.records.read().tree.blob_file_count(), 0, "{who} in {folder}");
     }
 }
 

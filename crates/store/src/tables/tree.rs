@@ -23,6 +23,7 @@ use super::brake::Brake;
 use super::error::{damaged, guard};
 use super::files::numbers_in;
 use super::garbage::Survey;
+use super::links::Links;
 use super::room::Reclaimed;
 use super::runs::Current;
 use super::{NEWEST, RUNS_MAX};
@@ -68,6 +69,7 @@ pub(super) struct Tree {
     /// `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub survey: Mutex<Survey>,
+    pub links: Mutex<Links>,
     errors: Arc<ReadErrors>,
 }
 
@@ -87,6 +89,8 @@ impl Tree {
         };
         let tree = open(1, BLOCK_BYTES)?;
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
+        let mut links = Links::default();
+        links.follow(tree.current_version().iter_tables());
         Ok(Self {
             dir: tree.tree_config().path.clone(),
             open: Box::new(open),
@@ -103,6 +107,7 @@ impl Tree {
             block_bytes: AtomicU32::new(BLOCK_BYTES),
             reclaimed: Mutex::default(),
             survey: Mutex::default(),
+            links: Mutex::new(links),
             errors: Arc::clone(errors),
         })
     }
@@ -143,6 +148,7 @@ impl Tree {
         // A flush and a merge may end together. The older list of tables must not replace the newer one.
         let alone = lock(&self.looking);
         let now = Current::new(tree, &self.errors);
+        lock(&self.links).follow(now.runs.iter().flatten());
         self.brake.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
         drop(alone);
