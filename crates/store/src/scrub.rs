@@ -1,6 +1,5 @@
-//! A scrub's parts. First the batches of the log are read from the disk, past all caches. Then every file of the tables is, and its
-//! sum compared with the manifest: a bad filter would make records absent. Then the checksum of every record is verified, and of
-//! every fact about this node.
+//! A scrub's parts. First the log and every file of the tables are read from the disk, past all caches, and their sums compared:
+//! a bad filter would make records absent. Then the checksum of every record is verified, and of every fact about this node.
 //!
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
