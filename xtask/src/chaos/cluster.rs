@@ -115,6 +115,12 @@ impl Cluster {
             .collect()
     }
 
+    /// The node that had the most memory at any moment, and how many bytes.
+    pub fn peak(&self) -> (&Node, u64) {
+        let peaks = self.nodes.iter().map(|node| (node, node.peak_bytes()));
+        peaks.max_by_key(|peak| peak.1).expect("a cluster has nodes")
+    }
+
     /// Starts spare nodes with these capacities. Clients ask them once they are ready.
     pub fn add(&self, capacities: &[u64]) -> anyhow::Result<Vec<&Node>> {
         let spare = self.nodes.iter().filter(|node| node.standing() == Standing::Spare);

@@ -6,6 +6,7 @@
 mod calm;
 mod change;
 mod cluster;
+mod flood;
 mod known;
 mod meter;
 mod node;
@@ -182,7 +183,7 @@ fn make_trouble(
     std::fs::create_dir_all(out)?;
     let report = Report::new(
         options.seed,
-        cluster.seconds(),
+        cluster,
         tally,
         sampler.into_samples(),
         marks,

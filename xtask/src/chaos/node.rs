@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -17,6 +17,8 @@ use crate::client::Client;
 use crate::{children, server};
 
 const STOP_TIME_MAX: Duration = Duration::from_secs(30);
+/// The `memory_max` of every node.
+pub const MEMORY_MAX_MIB: u64 = 96;
 
 /// What a node should be to the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,6 +46,7 @@ pub struct Node {
     config: PathBuf,
     standing: Mutex<Standing>,
     process: Mutex<Option<Child>>,
+    peak_bytes: AtomicU64,
 }
 
 impl Node {
@@ -61,6 +64,7 @@ impl Node {
             program: Mutex::new(program.to_owned()),
             standing: Mutex::new(Standing::Spare),
             process: Mutex::new(None),
+            peak_bytes: AtomicU64::new(0),
         }
     }
 
@@ -92,7 +96,7 @@ impl Node {
         let settings = self.settings.lock().expect("no holder panics");
         let more = format!(
             "join = {join:?}\ndc = {dc:?}\ncapacity = {capacity}\npartitions = {partitions}\n\
-             allow_faults = true\nmemory_max = \"96MiB\"\n{settings}"
+             allow_faults = true\nmemory_max = \"{MEMORY_MAX_MIB}MiB\"\n{settings}"
         );
         Ok(std::fs::write(
             &self.config,
@@ -182,6 +186,7 @@ impl Node {
     }
 
     pub fn signal(&self, signal: Signal) {
+        self.peak_bytes();
         if let Some(child) = &mut *self.process.lock().expect("no holder panics") {
             children::signal(child, signal);
         }
@@ -189,6 +194,7 @@ impl Node {
 
     /// kill -9.
     pub fn kill(&self) {
+        self.peak_bytes();
         if let Some(mut child) = self.process.lock().expect("no holder panics").take() {
             children::end_group(&mut child);
         }
@@ -209,10 +215,21 @@ impl Node {
 
     /// Resident memory in bytes; 0 while it is down.
     pub fn memory_bytes(&self) -> u64 {
+        self.peak_bytes();
+        self.status_bytes("VmRSS:")
+    }
+
+    /// The most that any of its processes had resident. The system forgets that with the process, so ask before ending one.
+    pub fn peak_bytes(&self) -> u64 {
+        let bytes = self.status_bytes("VmHWM:");
+        self.peak_bytes.fetch_max(bytes, Ordering::Relaxed).max(bytes)
+    }
+
+    fn status_bytes(&self, field: &str) -> u64 {
         let process = self.process.lock().expect("no holder panics");
         process
             .as_ref()
-            .map_or(0, |child| children::memory_bytes(child.id(), "VmRSS:"))
+            .map_or(0, |child| children::memory_bytes(child.id(), field))
     }
 }
 

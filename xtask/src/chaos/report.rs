@@ -6,14 +6,16 @@ use std::sync::Mutex;
 
 use serde::Serialize;
 
+use super::cluster::Cluster;
+use super::node::MEMORY_MAX_MIB;
 use super::plot;
 use super::rounds::Mark;
 use super::sample::Sample;
 use super::strong::Notes;
 use super::writer::Totals;
 
-/// More than this at one node is a leak: its budget is 96 MiB.
-const MEMORY_BYTES_MAX: u64 = 512 << 20;
+/// What a process is promised to take at most.
+const MEMORY_BYTES_MAX: u64 = (MEMORY_MAX_MIB + 150) << 20;
 
 /// See the module.
 #[derive(Debug, Serialize)]
@@ -39,7 +41,7 @@ pub struct Report {
 impl Report {
     pub fn new(
         seed: u64,
-        seconds: f64,
+        cluster: &Cluster,
         tally: &Mutex<Totals>,
         samples: Vec<Sample>,
         troubles: Vec<Mark>,
@@ -47,19 +49,28 @@ impl Report {
         strong: Notes,
     ) -> Self {
         let tally = tally.lock().expect("no holder panics");
+        let (largest, peak_bytes) = cluster.peak();
+        let mut broken = tally.broken.clone();
+        let is_too_large = peak_bytes > MEMORY_BYTES_MAX;
+        if is_too_large {
+            let (name, took, may) = (&largest.name, peak_bytes >> 20, MEMORY_BYTES_MAX >> 20);
+            let words = format!("{name} took {took} MiB of memory, and may take {may} MiB");
+            cluster.note(format!("BROKEN: {words}"));
+            broken.push(words);
+        }
         Self {
             seed,
-            seconds,
+            seconds: cluster.seconds(),
             reads: tally.reads,
             writes: tally.writes,
             sloppy_writes: tally.sloppy,
             reads_with_siblings: tally.siblings,
             slowest_ms: tally.times_us.iter().max().map_or(0, |us| u64::from(us / 1_000)),
             errors: tally.errors.clone(),
-            broken_promises: tally.broken_count,
-            broken: tally.broken.clone(),
+            broken_promises: tally.broken_count + u64::from(is_too_large),
+            broken,
             unequal_keys,
-            memory_bytes_max_of_a_node: samples.iter().map(|sample| sample.memory_bytes_max).max().unwrap_or(0),
+            memory_bytes_max_of_a_node: peak_bytes,
             strong,
             troubles,
             samples,
@@ -68,10 +79,7 @@ impl Report {
 
     /// True if every promise was kept.
     pub fn is_clean(&self) -> bool {
-        self.broken_promises == 0
-            && self.strong.is_linearizable
-            && self.unequal_keys == Some(0)
-            && self.memory_bytes_max_of_a_node < MEMORY_BYTES_MAX
+        self.broken_promises == 0 && self.strong.is_linearizable && self.unequal_keys == Some(0)
     }
 
     /// `chaos.json` and `chaos.svg` in a folder.

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::Draw;
 use super::cluster::Cluster;
+use super::flood::Flood;
 use super::node::Node;
 
 /// Kinds of trouble.
@@ -25,6 +26,8 @@ pub enum Trouble {
     Delay,
     Clock,
     SlowSync,
+    SlowDisk,
+    GrowingValues,
     FailingSync,
     DiskFull,
     Wipe,
@@ -63,6 +66,8 @@ impl Trouble {
             Self::Delay => format!("{name}'s messages are late by up to 400 ms"),
             Self::Clock => format!("{name}'s clock is wrong by up to ten minutes"),
             Self::SlowSync => format!("{name} syncs in 500 ms"),
+            Self::SlowDisk => format!("{name} syncs in 2 s, while long values are written through {other}"),
+            Self::GrowingValues => format!("values grow that are written through {name}"),
             Self::FailingSync => format!("{name}'s syncs fail"),
             Self::DiskFull => format!("{name}'s disk is full"),
             Self::Wipe => format!("{name} loses its directory"),
@@ -110,6 +115,15 @@ impl Trouble {
                 kill(&[node], &|| {})
             }
             Self::SlowSync => pretend(&[node], meanwhile, || json!({"fsync": "slow", "fsync_ms": 500})),
+            Self::SlowDisk => pretend(
+                &[node],
+                &|| Flood::Overwrites.run(other, meanwhile),
+                || json!({"fsync": "slow", "fsync_ms": 2_000}),
+            ),
+            Self::GrowingValues => {
+                Flood::Growth.run(node, meanwhile);
+                Ok(())
+            }
             Self::FailingSync => {
                 pretend(&[node], meanwhile, || json!({"fsync": "fail"}))?;
                 // Its store is out of service until it is opened again.

@@ -1,4 +1,4 @@
-//! A connection to a node's Redis port, in the bucket `strong`.
+//! A connection to a node's Redis port, in the bucket `strong` unless another is named.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -18,13 +18,17 @@ pub struct Connection {
 
 impl Connection {
     pub fn open(node: &Node) -> io::Result<Self> {
+        Self::open_in(node, "strong")
+    }
+
+    pub fn open_in(node: &Node, bucket: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(("127.0.0.1", node.resp_port()))?;
         stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
         let mut connection = Self {
             node: node.name.clone(),
             stream: BufReader::new(stream),
         };
-        connection.ask(&["TORC.USE", "strong"])?.map_err(io::Error::other)?;
+        connection.ask(&["TORC.USE", bucket])?.map_err(io::Error::other)?;
         Ok(connection)
     }
 

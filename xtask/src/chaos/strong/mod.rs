@@ -18,7 +18,7 @@ use anyhow::Context;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::connection::Connection;
+pub use self::connection::Connection;
 use super::cluster::Cluster;
 use super::{Draw, patiently};
 use crate::children;
