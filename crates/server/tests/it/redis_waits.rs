@@ -231,6 +231,8 @@ fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() 
 fn subscribers_that_do_not_read_hold_up_no_other() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
+        // Each of them is charged all messages, and none is to be closed for that.
+        tables: "[limits]\nin_flight_bytes_max = \"512MiB\"",
         ..Settings::default()
     });
     let mut deaf = [(); 20].map(|()| cluster[0].resp());
