@@ -56,7 +56,16 @@ impl Bug {
         commands::ACTIVE.set(in_commands);
         match self {
             Self::Available(mutant) => judge(mutant, seed),
-            Self::Consistent(_) | Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
+            Self::Consistent(mutant) => {
+                let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
+                // Both must find the bug, and both must be clean without it.
+                match scenes::catching(mutant) {
+                    Some(scene) if is_planted => of_run.and_then(|_| scenes::play(scene, seed).err()),
+                    Some(scene) => of_run.or_else(|| scenes::play(scene, seed).err()),
+                    None => of_run,
+                }
+            }
+            Self::Command(_) => run(consistent::SEEDS_FROM + seed, 0).violation,
         }
     }
 }

@@ -13,19 +13,18 @@ pub struct Bounds {
     pub of_core: usize,
 }
 
-/// Judges all running hosts.
-pub fn check(bounds: Bounds, world: &World) -> Result<(), Violation> {
-    for (index, host) in world.hosts.iter().enumerate() {
-        let Some(node) = &host.node else { continue };
-        let of_disk = (host.disk.unanswered_bytes(), bounds.of_disk, "that wait for its disk");
-        let of_core = (node.backlog_bytes(), bounds.of_core, "in its core");
-        for (bytes, bound, place) in [of_disk, of_core] {
-            if bytes > bound {
-                return Violation::new(
-                    "memory",
-                    format!("host {index} holds {bytes} bytes {place}, and may hold {bound}"),
-                );
-            }
+/// Judges a host, if it runs.
+pub fn check(index: usize, bounds: Bounds, world: &World) -> Result<(), Violation> {
+    let host = &world.hosts[index];
+    let Some(node) = &host.node else { return Ok(()) };
+    let in_core = node.backlog_bytes() + node.group_bytes() as usize;
+    let of_disk = (host.disk.unanswered_bytes(), bounds.of_disk, "that wait for its disk");
+    for (bytes, bound, place) in [of_disk, (in_core, bounds.of_core, "in its core")] {
+        if bytes > bound {
+            return Violation::new(
+                "memory",
+                format!("host {index} holds {bytes} bytes {place}, and may hold {bound}"),
+            );
         }
     }
     Ok(())

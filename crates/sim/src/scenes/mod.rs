@@ -58,6 +58,7 @@ const SCENES: &[(Mutant, Scene)] = &[
     (Mutant::GrowthUncharged, slow_disks::short_puts_make_long_records),
     (Mutant::HintsUnbounded, slow_disks::the_stand_in_is_slow),
     (Mutant::BusyHomeLost, slow_disks::a_burst_meets_sound_disks),
+    (Mutant::TakesWithoutRoom, slow_disks::a_follower_is_slow),
 ];
 
 /// The scene that fails with this bug, if there is one.

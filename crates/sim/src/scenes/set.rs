@@ -50,6 +50,8 @@ pub struct Set {
     pub bucket: BucketId,
     /// Requests count homes alone.
     pub is_strict: bool,
+    /// The only host whose memory is judged, if the others have larger bounds.
+    pub watched: Option<usize>,
     pub outcomes: BTreeMap<RequestId, Outcome>,
 }
 
@@ -94,6 +96,7 @@ impl Set {
             world: World::new(scenario, 0),
             bucket,
             is_strict: true,
+            watched: None,
             outcomes: BTreeMap::new(),
         };
         // The group takes its voters from the nodes that run.

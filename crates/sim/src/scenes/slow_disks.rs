@@ -5,12 +5,14 @@ use bytes::Bytes;
 use torc_core::background::Work;
 use torc_core::bucket::{Bucket, Conflict};
 use torc_core::causality::Value;
-use torc_core::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::command::{Call, Command, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::consistent::Budget;
 use torc_core::id::{BucketId, RequestId};
 use torc_core::key::RecordKey;
 use torc_core::outcome::{Cause, Certainty, Outcome};
 use torc_core::quorum::QuorumSize::{self, All, One, Quorum};
 use torc_core::ring::placement_hash;
+use torc_redis::{Job, Reply};
 
 use crate::checkers::memory::{self, Bounds};
 use crate::scenes::set::{BUCKET, Set};
@@ -96,6 +98,32 @@ pub fn a_burst_meets_sound_disks(seed: u64) {
     assert!(node.stats().merges_refused > 0, "no home was ever full");
 }
 
+/// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no copy.
+pub fn a_follower_is_slow(seed: u64) {
+    let mut set = Set::with_bucket(seed, 3, Bucket::consistent(BucketId(1), BUCKET));
+    let first = set.world.request(0, set.to_set(0, 1)).expect("the host runs");
+    set.until(|set| set.outcomes.contains_key(&first));
+    set.pass_ms(3_000);
+    let copy = |set: &Set, host: usize| set.world.hosts[host].node.as_ref()?.groups().pop()?.copy;
+    let leads = |host: &usize| copy(&set, *host).is_some_and(|copy| copy.is_leading);
+    let leader = (0..3).find(leads).expect("the group has a leader");
+    let slow = (leader + 1) % 3;
+    let node = set.world.hosts[slow].node.as_mut().expect("it runs");
+    node.set_group_budget(Budget::of(4 * BACKLOG_BYTES as u64));
+    set.world.hosts[slow].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    set.watched = Some(slow);
+    for outcome in set.flood(5, |set, at| (leader, set.to_set(at % 20, growing(at)))) {
+        let Outcome::Replies(replies, _) = &outcome else {
+            panic!("a write failed although a majority was sound: {outcome:?}")
+        };
+        let replies = replies.decode().expect("replies can be decoded");
+        assert!(!matches!(replies[0], Reply::Error(_)), "{replies:?}");
+    }
+    set.world.heal(slow);
+    let committed = copy(&set, leader).expect("it is a member").committed;
+    set.until(|set| copy(set, slow).is_some_and(|copy| copy.is_whole && copy.stored >= committed));
+}
+
 fn small_set(seed: u64, nodes: usize, n: u8, conflict: Conflict) -> Set {
     let bucket = Bucket {
         n,
@@ -134,6 +162,15 @@ impl Set {
         })
     }
 
+    fn to_set(&self, key: usize, bytes: usize) -> Command {
+        Command::Call(Call {
+            bucket: self.bucket,
+            job: Job::of(&[b"SET", key.to_string().as_bytes(), &vec![7; bytes]]),
+            wait_ms: 0,
+            options: Options::default(),
+        })
+    }
+
     fn has(&self, host: usize, key: usize) -> bool {
         let key = key.to_string();
         let name = RecordKey::new(self.bucket, placement_hash(BUCKET, key.as_bytes()), key.as_bytes(), b"");
@@ -158,7 +195,8 @@ impl Set {
     fn watch_ms(&mut self, ms: u64) {
         let until_us = self.world.now_us + ms * 1_000;
         while self.world.advance(until_us).is_some() {
-            if let Err(violation) = memory::check(BOUNDS, &self.world) {
+            let mut hosts = self.watched.map_or(0..self.world.hosts.len(), |host| host..host + 1);
+            if let Err(violation) = hosts.try_for_each(|host| memory::check(host, BOUNDS, &self.world)) {
                 panic!("{violation}");
             }
         }
