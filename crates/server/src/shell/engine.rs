@@ -134,7 +134,8 @@ impl Engine {
     /// What the node holds beside the store and the clients' shared memory.
     fn held_bytes(&self) -> usize {
         let connections = self.common.clients.open() * OWN_BYTES;
-        self.node.backlog_bytes() + self.links.queued_bytes() + self.published.bytes() + connections
+        let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
+        in_core + self.links.queued_bytes() + self.published.bytes() + connections
     }
 
     /// The clocks of this turn.

@@ -124,6 +124,34 @@ fn a_slow_home_falls_behind_within_its_memory_and_catches_up() {
     });
 }
 
+#[test]
+fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
+    let cluster = three_small_nodes();
+    let group = |node: &Node| node.json("/v1/status")["groups"][0].take();
+    cluster[0]
+        .ask("PUT", "/v1/kv/strong/first?timeout_ms=60000", &[], b"v")
+        .expect(204);
+    eventually("all members are whole", Duration::from_secs(40), || {
+        let committed = |node: &Node| group(node)["copy"]["committed"].as_u64();
+        cluster
+            .nodes
+            .iter()
+            .all(|node| committed(node) > Some(0) && node.get("/readyz").status == 200)
+    });
+    let name = group(&cluster[0])["leader"].take();
+    let leader = cluster
+        .nodes
+        .iter()
+        .position(|node| name == node.name)
+        .expect("a leader");
+    let (fast, slow) = (&cluster[leader], &cluster[(leader + 1) % 3]);
+    overwrite_beside_a_slow_disk(fast, slow, "strong");
+    let committed = group(fast)["copy"]["committed"].as_u64().expect("a number");
+    eventually("the follower has stored all", Duration::from_secs(90), || {
+        group(slow)["copy"]["stored"].as_u64() >= Some(committed) && slow.get("/readyz").status == 200
+    });
+}
+
 /// A read that found no other under way began without room, so each client got its long answers.
 #[test]
 fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
