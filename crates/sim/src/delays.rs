@@ -36,12 +36,12 @@ impl Scenario {
 
     /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
     fn fill_backlogs(&mut self) {
+        // Such a run is judged by what holds without any fault: no stand-in counts, and one home runs all updates of a key.
+        if self.is_about_the_ring() {
+            return;
+        }
         self.backlog_bytes_max = Chance::new(self.seed, BACKLOG_STREAM).pick(&[1, 2_000, 8_000]);
         self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
-        // There every acknowledged write is looked for at the homes, so no stand-in may count for a busy one.
-        if self.is_about_the_ring() {
-            self.load.strict = 100;
-        }
     }
 
     /// No scan finds a write that is still queued. A giver must not acknowledge it after the taker's last look.

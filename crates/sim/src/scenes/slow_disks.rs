@@ -108,8 +108,11 @@ pub fn a_follower_is_slow(seed: u64) {
     let leads = |host: &usize| copy(&set, *host).is_some_and(|copy| copy.is_leading);
     let leader = (0..3).find(leads).expect("the group has a leader");
     let slow = (leader + 1) % 3;
-    let node = set.world.hosts[slow].node.as_mut().expect("it runs");
-    node.set_group_budget(Budget::of(4 * BACKLOG_BYTES as u64));
+    let small = Budget::of(4 * BACKLOG_BYTES as u64);
+    for (host, log) in [(slow, small.log), (leader, Budget::default().log)] {
+        let node = set.world.hosts[host].node.as_mut().expect("it runs");
+        node.set_group_budget(Budget { log, ..small });
+    }
     set.world.hosts[slow].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
     set.watched = Some(slow);
     for outcome in set.flood(5, |set, at| (leader, set.to_set(at % 20, growing(at)))) {
