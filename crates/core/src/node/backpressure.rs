@@ -17,10 +17,10 @@ impl Node {
         self.site.backlog.bytes_max = bytes_max;
     }
 
-    /// About how much memory unfinished work, hints and the groups of consistent buckets take, beside the requests of this node's clients.
+    /// About how much memory unfinished work and hints of available buckets take, beside the requests of this node's clients.
     #[must_use]
     pub fn backlog_bytes(&self) -> usize {
-        self.site.backlog.memory_bytes() + (self.hints.bytes() + self.consistent.held_bytes()) as usize
+        self.site.backlog.memory_bytes() + self.hints.bytes() as usize
     }
 
     /// A disk is slow if its syncs are, or if it takes less than it is given. A node says so at once: the others must not wait for it
