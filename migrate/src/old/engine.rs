@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::FileExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,8 @@ use super::{Fact, Name, damaged, facts, journal};
 /// Each block is read once.
 const CACHE_BYTES: u64 = 8 << 20;
 const OPEN_FILES_MAX: usize = 100;
+/// No file of the engine has nearly so many sections.
+const SECTIONS_MAX: u32 = 1_000;
 
 /// An open copy. What the old node had not written to tables yet is in memory, as it was in that node's.
 pub struct Engine(Database);
@@ -97,11 +100,29 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         if from.is_dir() {
             copy_folder(&from, &to)?;
-        } else if journal_number(&from).is_none() && !(is_immutable && fs::hard_link(&from, &to).is_ok()) {
+        } else if journal_number(&from).is_some() || sections_of(&from) > Some(SECTIONS_MAX) {
+            // The engine would allocate for so many sections, and abort. If it needs the file, it says that one is missing.
+            continue;
+        } else if !(is_immutable && fs::hard_link(&from, &to).is_ok()) {
             fs::copy(&from, &to)?;
         }
     }
     Ok(())
+}
+
+/// How many sections a file of the engine says it has; `None` if it has no table of contents.
+///
+/// ```text
+/// | sections | "TOC!" | count u32 LE | entries | "SFA!" | 2 bytes | checksum u128 | offset of "TOC!" u64 LE | length u64 |
+/// ```
+fn sections_of(path: &Path) -> Option<u32> {
+    let file = fs::File::open(path).ok()?;
+    let (mut trailer, mut count) = ([0_u8; 38], [0_u8; 4]);
+    let trailer_at = file.metadata().ok()?.len().checked_sub(trailer.len() as u64)?;
+    file.read_exact_at(&mut trailer, trailer_at).ok()?;
+    let offset = u64::from_le_bytes(trailer.strip_prefix(b"SFA!")?[18..26].try_into().ok()?);
+    file.read_exact_at(&mut count, offset.checked_add(4)?).ok()?;
+    Some(u32::from_le_bytes(count))
 }
 
 fn copy_journals(engine: &Path, copy: &Path) -> anyhow::Result<()> {
