@@ -190,7 +190,12 @@ fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
 
 #[test]
 fn a_node_takes_no_new_huge_pages_while_partitions_move() {
-    let cluster = start(4);
+    // Smaller nodes never take them.
+    let cluster = Cluster::start(&Settings {
+        nodes: 4,
+        top: "partitions = 16\nmemory_max = \"1GiB\"",
+        ..Settings::default()
+    });
     let takes_them = |pid: u32| {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("it runs");
         status.contains("THP_enabled:\t1")

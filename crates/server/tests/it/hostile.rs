@@ -141,7 +141,11 @@ fn forged_contexts_move_no_clock_and_make_no_node_doubt_itself() {
     let put = |target: &str, context: &str| cluster[0].ask("PUT", target, &[("torc-context", context)], b"forged");
     let of_a_version_before = "AQACAQAAAAgHBgUEAwIBrAICAgAAAAgHBgUEAwIBrAIAAQEFUipOdg";
     let refused = put("/v1/kv/redis/k", of_a_version_before).expect(400);
-    assert!(refused.text().contains("read the key again"), "{}", refused.text());
+    assert!(
+        refused.text().contains("of a bucket that keeps siblings"),
+        "{}",
+        refused.text()
+    );
 
     put("/v1/kv/redis/k", &sealed("redis", &ClientContext::Clock(Hlc(u64::MAX)))).expect(204);
     let mut resp = cluster[1].resp();
