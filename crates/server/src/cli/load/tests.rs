@@ -177,3 +177,28 @@ fn any_sign_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
         }
     }
 }
+
+/// Each of these was loaded without a word, under keys that nobody would look for.
+#[test]
+fn joined_files_and_a_title_that_names_the_key_are_refused_with_their_line() {
+    for (options, file, told) in [
+        (
+            "--key id",
+            "Sorted by,id\n\nid,name\n7,Ada\n",
+            "1: this line or line 3 could be the header",
+        ),
+        (
+            "",
+            "key,value\na,x\nKey,Value\nb,y\n",
+            "3: the header stands here again",
+        ),
+        (
+            "",
+            "key,value\na,x\n\u{feff}b,y\n",
+            "3: the row begins with a byte order mark",
+        ),
+    ] {
+        let read = read(options, file);
+        assert!(read.as_ref().is_err_and(|why| why.starts_with(told)), "{read:?}");
+    }
+}

@@ -68,6 +68,12 @@ pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
             )),
         };
     }
+    let found_in = |names: &[String]| {
+        wanted(layout)
+            .filter(|wanted| names.iter().any(|name| is_named(name, wanted)))
+            .count()
+    };
+    let is_header = |names: &[String]| found_in(names) == wanted(layout).count() && filled(names) > 1;
     // What is most like a header, for the error: it has the most of the wanted columns, and then the most cells.
     let mut nearest = ((0, 0), first, Vec::new());
     for (offset, delimiter) in starts
@@ -75,10 +81,19 @@ pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
         .flat_map(|&at| delimiters.iter().map(move |&byte| (at, byte)))
     {
         let names = cells(offset, delimiter);
-        let found = wanted(layout)
-            .filter(|wanted| names.iter().any(|name| is_named(name, wanted)))
-            .count();
-        if found == wanted(layout).count() && filled(&names) > 1 {
+        let found = found_in(&names);
+        if is_header(&names) {
+            // A title may name the key, as in `Sorted by,id`. An empty line sets it off from the header.
+            if let Some(&next) = starts.iter().find(|&&at| line_at(at) > line_at(offset))
+                && line_at(next) > line_at(offset) + 1
+                && is_header(&cells(next, delimiter))
+            {
+                let why = format!(
+                    "this line or line {} could be the header; delete the title, or the empty lines",
+                    line_at(next)
+                );
+                return Err(Flaw::new(line_at(offset), why));
+            }
             let title = (offset > first)
                 .then(|| format!("what stands above the header in line {} is left out", line_at(offset)));
             return Ok(header(offset, delimiter, title));

@@ -259,7 +259,10 @@ fn row(line: u64, cells: &[Cell<'_>], places: &Places, layout: &Layout, notes: &
     let is_unused = |cell: &Cell<'_>| !cell.text.is_empty() && (places.value.is_some() || cell.name.is_empty());
     if notes.unused.is_none() && rest.clone().any(|cell| is_unused(&cell)) {
         let names = list(rest.by_ref().filter(is_unused).map(|cell| cell.name));
-        let advice = places.value.map_or("", |_| "; --key without --value loads all columns");
+        let advice = places.value.map_or(
+            "",
+            |_| "; --key without --value loads all columns, and --ttl-column names one with times to live",
+        );
         notes.unused = Some(format!("these columns are not loaded: {names}{advice}"));
     }
     Ok(Row {

@@ -9,7 +9,7 @@ use csv::{Reader, ReaderBuilder, StringRecord};
 
 use super::header::Header;
 use super::spaces::Unspaced;
-use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, bare, line_breaks, quoted, repeated};
+use super::{Cell, Flaw, Layout, Places, ROW_BYTES_MAX, Row, bare, is_named, line_breaks, quoted, repeated};
 
 /// What the reader may have taken beyond a record.
 const BUFFER_BYTES: usize = 8 << 10;
@@ -167,8 +167,11 @@ impl<R: Read> Table<R> {
                 },
             );
         }
-        if self.has_header && cells.iter().all(|cell| bare(cell.text) == cell.name) {
+        if self.has_header && cells.iter().all(|cell| is_named(cell.text, cell.name)) {
             return Err("the header stands here again, as in files that were joined; delete this line".into());
+        }
+        if record.get(0).is_some_and(|first| first.starts_with('\u{feff}')) {
+            return Err("the row begins with a byte order mark, as in files that were joined; delete it, or load them one by one".into());
         }
         Ok(cells)
     }
