@@ -61,7 +61,8 @@ impl Doubts {
         }
         if !self.unproven.is_empty() {
             note(&format!(
-                "note: the export for {} is of an older release, and can't prove that it is whole; compare the count of records",
+                "note: the export for {} is of an older release, and can't prove that it is whole; compare the count of records. \
+                 Exports of 0.1.0 also lack the expiry of hashes, which torc-migrate keeps",
                 std::mem::take(&mut self.unproven).join(", ")
             ));
         }
