@@ -299,8 +299,13 @@ fn commands_that_run_where_they_were_received_are_not_sent() {
 }
 
 #[test]
-fn values_are_slices_of_the_frame() {
-    let value = Value::plain(Bytes::from(vec![7; 100]));
+fn a_long_value_is_a_slice_of_the_buffer_and_a_short_one_does_not_keep_the_buffer() {
+    assert!(is_slice_of_the_buffer(100_000));
+    assert!(!is_slice_of_the_buffer(100));
+}
+
+fn is_slice_of_the_buffer(value_bytes: usize) -> bool {
+    let value = Value::plain(Bytes::from(vec![7; value_bytes]));
     let record = LwwRecord {
         payload: Payload::Value(value),
         ..LwwRecord::default()
@@ -328,7 +333,7 @@ fn values_are_slices_of_the_frame() {
     let Payload::Value(value) = payload else {
         panic!("another payload")
     };
-    assert!(frame.contains(&value.data.as_ptr()));
+    frame.contains(&value.data.as_ptr())
 }
 
 proptest! {
