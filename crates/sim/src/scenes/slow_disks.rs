@@ -29,6 +29,12 @@ const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
     of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
 };
+/// A follower takes entries up to its budget, and one message more, which the leader's window makes about as long. Its disk gets
+/// each entry twice: for the log, and for the records.
+const FOLLOWER_BOUNDS: Bounds = Bounds {
+    of_disk: 2 * (2 * BACKLOG_BYTES + VALUE_BYTES_MAX),
+    ..BOUNDS
+};
 const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
 
@@ -198,8 +204,11 @@ impl Set {
     fn watch_ms(&mut self, ms: u64) {
         let until_us = self.world.now_us + ms * 1_000;
         while self.world.advance(until_us).is_some() {
-            let mut hosts = self.watched.map_or(0..self.world.hosts.len(), |host| host..host + 1);
-            if let Err(violation) = hosts.try_for_each(|host| memory::check(host, BOUNDS, &self.world)) {
+            let (mut hosts, bounds) = match self.watched {
+                Some(follower) => (follower..follower + 1, FOLLOWER_BOUNDS),
+                None => (0..self.world.hosts.len(), BOUNDS),
+            };
+            if let Err(violation) = hosts.try_for_each(|host| memory::check(host, bounds, &self.world)) {
                 panic!("{violation}");
             }
         }
