@@ -9,6 +9,7 @@ use torc_core::command::{Call, Command, Options, Put, PutAction, PutContext, Tar
 use torc_core::consistent::Budget;
 use torc_core::id::{BucketId, RequestId};
 use torc_core::key::RecordKey;
+use torc_core::limits::RAFT_APPEND_BYTES_MAX;
 use torc_core::outcome::{Cause, Certainty, Outcome};
 use torc_core::quorum::QuorumSize::{self, All, One, Quorum};
 use torc_core::ring::placement_hash;
@@ -29,11 +30,13 @@ const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
     of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
 };
-/// A follower takes entries up to its budget, and one message more, which the leader's window makes about as long. Its disk gets
-/// each entry twice: for the log, and for the records.
+/// A follower's values are so much longer, so that they fill many messages.
+const FOLLOWER_SCALE: usize = 10;
+/// A follower takes entries up to its budget, and one message more. Its disk gets each entry twice: for the log, and for the records.
+const FOLLOWER_BYTES_MAX: usize = 2 * (BACKLOG_BYTES + RAFT_APPEND_BYTES_MAX as usize);
 const FOLLOWER_BOUNDS: Bounds = Bounds {
-    of_disk: 2 * (2 * BACKLOG_BYTES + VALUE_BYTES_MAX),
-    ..BOUNDS
+    of_disk: FOLLOWER_BYTES_MAX,
+    of_core: FOLLOWER_BYTES_MAX,
 };
 const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
@@ -114,14 +117,12 @@ pub fn a_follower_is_slow(seed: u64) {
     let leads = |host: &usize| copy(&set, *host).is_some_and(|copy| copy.is_leading);
     let leader = (0..3).find(leads).expect("the group has a leader");
     let slow = (leader + 1) % 3;
-    let small = Budget::of(4 * BACKLOG_BYTES as u64);
-    for (host, log) in [(slow, small.log), (leader, Budget::default().log)] {
-        let node = set.world.hosts[host].node.as_mut().expect("it runs");
-        node.set_group_budget(Budget { log, ..small });
-    }
+    // The leader has much memory and a wide window: the follower has to protect itself.
+    let node = set.world.hosts[slow].node.as_mut().expect("it runs");
+    node.set_group_budget(Budget::of(4 * BACKLOG_BYTES as u64));
     set.world.hosts[slow].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
     set.watched = Some(slow);
-    for outcome in set.flood(5, |set, at| (leader, set.to_set(at % 20, growing(at)))) {
+    for outcome in set.flood(5, |set, at| (leader, set.to_set(at % 20, FOLLOWER_SCALE * growing(at)))) {
         let Outcome::Replies(replies, _) = &outcome else {
             panic!("a write failed although a majority was sound: {outcome:?}")
         };
