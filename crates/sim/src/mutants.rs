@@ -55,7 +55,8 @@ impl Bug {
         plant(in_core);
         commands::ACTIVE.set(in_commands);
         match self {
-            Self::Available(mutant) => judge(mutant, seed),
+            // Only its scene writes more than a disk takes.
+            Self::Available(mutant) | Self::Consistent(mutant @ Mutant::TakesWithoutRoom) => judge(mutant, seed),
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
                 // Both must find the bug, and both must be clean without it.

@@ -1,6 +1,5 @@
 //! What the members of the group must agree on after every step. A term has one leader. A committed entry is on a majority's
 //! disks, and is the same everywhere. The records of a whole member are what the committed entries make of an empty bucket.
-//! A follower takes entries no faster than it stores them.
 
 use std::collections::BTreeMap;
 
@@ -99,40 +98,11 @@ impl Members {
         for index in before.map_or(0, |before| before.committed) + 1..=copy.committed {
             self.check_entry(host, index, &voters, world)?;
         }
-        if let Some(before) = before {
-            self.check_backlog(host, before, copy, world)?;
-        }
         let settled = |copy: CopyView| (copy.is_whole && copy.stored == copy.applied).then_some(copy.stored);
         if settled(copy).is_some() && settled(copy) != before.and_then(settled) {
             self.check_records(host, copy.stored, world)?;
         }
         Ok(before.map(|before| (before, copy)))
-    }
-
-    /// A follower takes no entry while more than its budget is committed and not stored.
-    fn check_backlog(&self, host: usize, before: CopyView, after: CopyView, world: &World) -> Result<(), Violation> {
-        let follows = |copy: CopyView| copy.is_whole && !copy.is_leading && copy.era == before.era;
-        if !follows(before) || !follows(after) || after.last <= before.last {
-            return Ok(());
-        }
-        let unstored = self
-            .log
-            .iter()
-            .take(before.committed as usize)
-            .skip(after.stored as usize);
-        let bytes: u64 = unstored.map(|(entry, _)| entry.to_bytes().len() as u64).sum();
-        if world
-            .scenario
-            .group
-            .as_ref()
-            .is_some_and(|plan| bytes > plan.budget.backlog)
-        {
-            return Violation::new(
-                "memory",
-                format!("host {host} takes entries while {bytes} bytes wait for its disk"),
-            );
-        }
-        Ok(())
     }
 
     fn check_entry(&mut self, host: usize, index: u64, voters: &[NodeId], world: &World) -> Result<(), Violation> {

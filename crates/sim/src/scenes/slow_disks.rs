@@ -33,10 +33,11 @@ const BOUNDS: Bounds = Bounds {
 /// A follower's values are so much longer, so that they fill many messages.
 const FOLLOWER_SCALE: usize = 10;
 /// A follower takes entries up to its budget, and one message more. Its disk gets each entry twice: for the log, and for the records.
-const FOLLOWER_BYTES_MAX: usize = 2 * (BACKLOG_BYTES + RAFT_APPEND_BYTES_MAX as usize);
+/// This world's disk answers for records before the sync that they share with the log, so one round more may wait for that sync.
+const FOLLOWER_BYTES_MAX: usize = BACKLOG_BYTES + RAFT_APPEND_BYTES_MAX as usize;
 const FOLLOWER_BOUNDS: Bounds = Bounds {
-    of_disk: FOLLOWER_BYTES_MAX,
-    of_core: FOLLOWER_BYTES_MAX,
+    of_disk: 3 * FOLLOWER_BYTES_MAX,
+    of_core: 2 * FOLLOWER_BYTES_MAX,
 };
 const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
