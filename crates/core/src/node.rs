@@ -46,7 +46,7 @@ use crate::replica::{Asker, Replica};
 use crate::ring::Ring;
 use crate::scrub::Scrub;
 use crate::site::{Local, Site};
-use crate::storage::{BootState, Holding, StoreReply};
+use crate::storage::{AtHand, BootState, Holding, StoreReply};
 use crate::time::{HlcClock, Now, Time};
 
 /// How often an idle node says something to its peers, in milliseconds.
@@ -199,7 +199,7 @@ impl Node {
                 self.consistent.end_turn(&mut self.site);
             }
         }
-        self.leave(out);
+        self.leave(None, out);
     }
 
     fn enter(&mut self, now: Now, out: &mut Outbox) {
@@ -208,13 +208,13 @@ impl Node {
         self.gossip.enter(now.time);
     }
 
-    fn leave(&mut self, out: &mut Outbox) {
+    fn leave(&mut self, storage: Option<&mut dyn AtHand>, out: &mut Outbox) {
         // Of many inputs of one moment the first does it. What becomes due meanwhile has its tick.
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
         self.gossip_to_world();
-        self.settle();
+        self.settle(storage);
         self.let_in();
         std::mem::swap(out, &mut self.site.out);
     }
@@ -417,7 +417,7 @@ impl Node {
     }
 
     /// Does what the parts of this node asked of one another, until nothing is left.
-    fn settle(&mut self) {
+    fn settle(&mut self, mut storage: Option<&mut dyn AtHand>) {
         self.hear_of_ring();
         self.confirm_ring();
         loop {
@@ -450,7 +450,12 @@ impl Node {
                 Local::SignFor(home, attempt, key, put) => {
                     self.hints.sign(home, attempt, key, *put, &mut self.site);
                 }
-                Local::Begin(origin, command, deadline, place) => self.begin(origin, *command, deadline, place),
+                Local::Begin(origin, command, deadline, place) => match (origin, place, &mut storage) {
+                    (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {
+                        self.begin_at_hand(origin, *command, deadline, *storage);
+                    }
+                    _ => self.begin(origin, *command, deadline, place),
+                },
                 Local::HandOver(why, Origin::Forwarder(node, op), ..) => {
                     self.leave_forwarded(node, op);
                     self.site.refuse(node, Some(op), 0, why);

@@ -94,6 +94,7 @@ impl Operations {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordinator::Origin;
     use crate::coordinator::put_alone::PutAlone;
     use crate::id::RequestId;
     use crate::time::Hlc;
@@ -107,14 +108,20 @@ mod tests {
             .map(|number| {
                 let id = operations.reserve(usize::MAX).expect("there is room");
                 let (request, signed) = (RequestId(number), Hlc::ZERO);
-                operations.insert(id, Operation::PutAlone(PutAlone { request, signed }));
+                operations.insert(
+                    id,
+                    Operation::PutAlone(PutAlone {
+                        origin: Origin::Client(request),
+                        signed,
+                    }),
+                );
                 id
             })
             .collect();
         for (number, id) in (0..).zip(ids) {
             let found = operations.find(id);
             assert!(
-                matches!(found, Some(Operation::PutAlone(put)) if put.request == RequestId(number)),
+                matches!(found, Some(Operation::PutAlone(put)) if put.origin == Origin::Client(RequestId(number))),
                 "{number}"
             );
         }

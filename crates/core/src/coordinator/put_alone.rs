@@ -7,7 +7,6 @@ use crate::change::{PutKind, PutToSign};
 use crate::command::{self, PutAction, PutContext};
 use crate::coordinator::put::check;
 use crate::coordinator::{Event, Origin, Progress};
-use crate::id::RequestId;
 use crate::message::WriteResult;
 use crate::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::site::Site;
@@ -24,7 +23,7 @@ pub const ALONE: Answered = Answered {
 #[derive(Debug)]
 pub struct PutAlone {
     /// Who waits.
-    pub request: RequestId,
+    pub origin: Origin,
     /// What was signed.
     pub signed: Hlc,
 }
@@ -55,7 +54,7 @@ impl PutAlone {
             | Event::Look
             | Event::Child(..) => return Progress::Continue,
         };
-        site.finish(Origin::Client(self.request), outcome);
+        site.finish(self.origin, outcome);
         Progress::Done
     }
 }

@@ -60,7 +60,7 @@ impl Node {
         while let Some(waiting) = self.admission.next(self.site.now.time) {
             let WaitingRequest { id, command, deadline } = waiting;
             self.begin(Origin::Client(id), command, deadline, RunsAt::Anywhere);
-            self.settle();
+            self.settle(None);
         }
     }
 

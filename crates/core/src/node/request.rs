@@ -1,6 +1,7 @@
 //! A client's request, taken with what the store has at hand: a plain put of what only this node holds is signed and on its
 //! way to the disk at once, without a read of the store and without a quorum of one. Whatever is not plain
-//! takes the way of every `Input::Request`, which answers the same.
+//! takes the way of every `Input::Request`, which answers the same. So do the puts of a batch, most of which begin when the store
+//! has answered an earlier one.
 
 use std::sync::Arc;
 
@@ -8,43 +9,52 @@ use crate::command::{self, Command, Request};
 use crate::coordinator::put_alone::{self, PutAlone};
 use crate::coordinator::{Operation, Origin, RunsAt};
 use crate::effect::Outbox;
-use crate::id::RequestId;
+use crate::id::Token;
 use crate::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
 use crate::node::Node;
 use crate::node::at_once::alone_at;
-use crate::storage::AtHand;
+use crate::storage::{AtHand, StoreReply};
 use crate::time::{Now, Time};
 
 impl Node {
     /// A step with `Input::Request`, whose records `storage` may have at hand.
     pub fn request(&mut self, now: Now, request: Request, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
-        let Some(Request { id, command }) = self.admit(request) else {
-            self.leave(out);
-            return;
-        };
-        let deadline = self.deadline_of(&command);
+        if let Some(Request { id, command }) = self.admit(request) {
+            let deadline = self.deadline_of(&command);
+            self.begin_at_hand(Origin::Client(id), command, deadline, storage);
+        }
+        self.leave(Some(storage), out);
+    }
+
+    /// A step with `Input::Stored`, which may begin further puts of a batch.
+    pub fn stored(&mut self, now: Now, token: Token, reply: StoreReply, storage: &mut impl AtHand, out: &mut Outbox) {
+        self.enter(now, out);
+        self.on_stored(token, reply);
+        self.leave(Some(storage), out);
+    }
+
+    pub(super) fn begin_at_hand(&mut self, origin: Origin, command: Command, deadline: Time, storage: &mut dyn AtHand) {
         let is_begun = if let Command::Put(put) = &command
             && !self.waits_for_ring(&command)
             && self.site.can_sign_promptly(&command)
         {
-            self.put_alone(id, put, deadline, storage).is_some()
+            self.put_alone(origin, put, deadline, storage).is_some()
         } else {
             false
         };
         if !is_begun {
-            self.begin(Origin::Client(id), command, deadline, RunsAt::Anywhere);
+            self.begin(origin, command, deadline, RunsAt::Anywhere);
         }
-        self.leave(out);
     }
 
     /// Begins a put that this node may sign; `None`: nothing was done.
     fn put_alone(
         &mut self,
-        request: RequestId,
+        origin: Origin,
         command: &command::Put,
         deadline: Time,
-        storage: &mut impl AtHand,
+        storage: &mut dyn AtHand,
     ) -> Option<()> {
         let site = &mut self.site;
         let (bucket, key) = alone_at(&command.target, command.options.write, |bucket| bucket.w, site)?;
@@ -60,7 +70,7 @@ impl Node {
         };
         let signed = stamp.hlc;
         self.operations
-            .insert(id, Operation::PutAlone(PutAlone { request, signed }));
+            .insert(id, Operation::PutAlone(PutAlone { origin, signed }));
         self.site.deadlines.insert(deadline, id);
         Some(())
     }

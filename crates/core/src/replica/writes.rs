@@ -169,7 +169,7 @@ impl Replica {
         mut put: PutToSign,
         bucket: &Bucket,
         site: &mut Site,
-        storage: &mut impl AtHand,
+        storage: &mut dyn AtHand,
     ) -> Option<Stamp> {
         if !self.may_commit(JobId::MAX, Purpose::Sign, site) {
             return None;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use torc_core::causality::{ClientContext, Value};
-use torc_core::command::{Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
+use torc_core::command::{Batch, Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
 use torc_core::id::{BucketId, ClientRequestId};
 use torc_core::keyspace::{Update, Want};
 use torc_core::outcome::Outcome;
@@ -170,5 +170,20 @@ fn a_lone_home_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
             0,
             "nothing is left of a put that is done"
         );
+    }
+}
+
+#[test]
+fn a_batch_writes_with_the_records_at_hand_what_it_writes_once_they_are_read() {
+    for bucket in [DEFAULT, REDIS] {
+        let (mut slow, mut quick) = (alone(), alone());
+        let node = slow.names[0];
+        // On one key, so that both sign in one order.
+        let commands = puts(bucket)[..4].to_vec();
+        let batch = Command::Batch(Batch { commands });
+        let slowly = slow.ask(node, batch.clone());
+        assert_eq!(quick.ask_at_hand(node, batch), Some(slowly));
+        assert_eq!(quick.disks[&node].records, slow.disks[&node].records);
+        assert_eq!(quick.nodes[&node].in_flight(), 0);
     }
 }

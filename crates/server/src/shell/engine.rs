@@ -315,7 +315,8 @@ impl Engine {
             let reply = reply.clone();
             self.step(Input::Stored { token: other, reply });
         }
-        self.step(Input::Stored { token, reply });
+        self.node.stored(self.now, token, reply, &mut self.store, &mut self.out);
+        self.run_effects();
     }
 
     /// The store's health has changed.
