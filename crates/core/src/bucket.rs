@@ -1,11 +1,15 @@
 //! A bucket: a named set of keys with one mode and one set of defaults. The catalog is the set of all buckets.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::id::BucketId;
-use crate::limits::{SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
+use crate::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
 use crate::quorum::QuorumSize;
+
+/// The Redis databases whose buckets are called `db.2` to `db.15`.
+pub const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
 
 /// The side of CAP that a bucket took at creation.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,7 +52,7 @@ pub enum StorageClass {
 pub struct Bucket {
     /// Never reused.
     pub id: BucketId,
-    /// `[a-z0-9_-]{1,64}`; placement hashes it.
+    /// `[a-z0-9_-]{1,64}`, or that of a database; placement hashes it.
     pub name: Arc<str>,
     /// Available or consistent.
     pub mode: Mode,
@@ -120,10 +124,21 @@ impl Bucket {
     /// True if `name` may name a bucket.
     #[must_use]
     pub fn is_name(name: &str) -> bool {
-        (1..=64).contains(&name.len())
-            && name
-                .bytes()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_' || b == b'-')
+        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
+        ((1..=64).contains(&name.len()) && name.bytes().all(is_plain)) || Self::database_in(name).is_some()
+    }
+
+    /// What the own bucket of a Redis database is called. No earlier release allowed a dot in a name.
+    #[must_use]
+    pub fn name_of_database(number: u8) -> String {
+        format!("db.{number}")
+    }
+
+    /// The database whose own bucket has this name.
+    #[must_use]
+    pub fn database_in(name: &str) -> Option<u8> {
+        let number = name.strip_prefix("db.")?.parse().ok()?;
+        (DATABASES_WITH_OWN_BUCKET.contains(&number) && name == Self::name_of_database(number)).then_some(number)
     }
 }
 
@@ -135,6 +150,8 @@ pub type Databases = BTreeMap<u8, Arc<str>>;
 pub struct Catalog {
     by_id: BTreeMap<BucketId, Arc<Bucket>>,
     by_name: BTreeMap<Arc<str>, BucketId>,
+    /// They are found like the others, and not listed: see `cluster/databases.rs`.
+    unused: BTreeMap<BucketId, Arc<Bucket>>,
     databases: Databases,
 }
 
@@ -157,6 +174,25 @@ impl Catalog {
         self
     }
 
+    /// The same catalog with the databases' own buckets, of which these are not created yet.
+    #[must_use]
+    pub fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
+        for number in DATABASES_WITH_OWN_BUCKET {
+            let name = || Bucket::name_of_database(number).into();
+            self.databases.entry(number).or_insert_with(name);
+        }
+        for bucket in unused {
+            self.by_name.insert(bucket.name.clone(), bucket.id);
+            self.unused.insert(bucket.id, Arc::new(bucket));
+        }
+        self
+    }
+
+    /// The buckets that their first use will create.
+    pub fn unused(&self) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.unused.values()
+    }
+
     /// All Redis databases that have a bucket.
     #[must_use]
     pub fn databases(&self) -> &Databases {
@@ -172,16 +208,16 @@ impl Catalog {
     /// The bucket with this id.
     #[must_use]
     pub fn bucket(&self, id: BucketId) -> Option<&Arc<Bucket>> {
-        self.by_id.get(&id)
+        self.by_id.get(&id).or_else(|| self.unused.get(&id))
     }
 
     /// The bucket of this name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Arc<Bucket>> {
-        self.by_name.get(name).and_then(|id| self.by_id.get(id))
+        self.by_name.get(name).and_then(|id| self.bucket(*id))
     }
 
-    /// All buckets, by id.
+    /// All buckets that were created, by id.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Bucket>> {
         self.by_id.values()
     }

@@ -14,6 +14,7 @@ use crate::id::{NodeId, OpId, RequestId, Token};
 use crate::liveness::Liveness;
 use crate::message::Envelope;
 use crate::outcome::Outcome;
+use crate::presence::{self, Topology};
 use crate::ring::Ring;
 use crate::storage::{StoreHealth, StoreOp, StoreReply};
 
@@ -86,6 +87,12 @@ pub enum Input {
         /// The message.
         message: Bytes,
     },
+    /// Subscriptions or connections of this node's clients have changed.
+    Presence(Vec<presence::Change>),
+    /// The node is about to stop, and is to be the primary no longer.
+    Withdraw,
+    /// Somebody is about to hear that the node is ready, and must then find a primary.
+    LookAtClients,
     /// An operator wants to see the groups of consistent buckets: their nodes are asked.
     LookAtGroups,
     /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.
@@ -132,6 +139,10 @@ pub enum Effect {
         /// The message.
         message: Bytes,
     },
+    /// Subscriptions or connections at another node have changed.
+    Presence(presence::Update),
+    /// What clients are told about the cluster from now on.
+    Topology(Arc<Topology>),
     /// Something an operator should know.
     Notice(Notice),
 }

@@ -54,6 +54,9 @@ pub const REPLACED_REQUESTS_MAX: usize = 128;
 pub const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
 /// Deadline of a request that names none, in milliseconds.
 pub const TIMEOUT_MS_DEFAULT: u32 = 5_000;
+/// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so they must hear
+/// before then that it may have run. It lies above [`JOB_MS_MAX`], so that a script that is stopped gets its own error.
+pub const TIMEOUT_MS_REDIS: u32 = 4_400;
 /// Longest deadline a request may ask for: one session-token rotation, so that no write outlives the token that it carries.
 pub const TIMEOUT_MS_MAX: u32 = 60_000;
 /// Longest time to live, in seconds: ten years.
@@ -64,6 +67,8 @@ pub const PAGE_ITEMS_MAX: u32 = 1_000;
 pub const PAGE_ITEMS_DEFAULT: u32 = 100;
 /// Most payload bytes of one page.
 pub const PAGE_BYTES_MAX: usize = 1 << 20;
+/// A cursor of SCAN leaves out so many low bits of a key's hash. Keys that differ only in those are on one page.
+pub const CURSOR_DROPPED_BITS: u32 = 24;
 /// Most operations of one batch.
 pub const BATCH_ITEMS_MAX: usize = 1_000;
 /// Most bytes of one batch request.
@@ -131,6 +136,9 @@ pub const FORWARD_GAPS_MAX: usize = 1 << 14;
 pub const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
+/// The same for consistent buckets: the largest job, entry or reply fits. None is that long before all members have
+/// [`crate::features::LARGE_JOBS`].
+pub const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 /// Records of a page that one home pulls from another: the node's thread merges so many in about a millisecond.
 pub const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
@@ -157,7 +165,7 @@ pub const REPLICAS_MAX: u8 = 9;
 pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;
 /// Bytes of entries under way to one member of a Raft group: what a fast disk takes in a few syncs.
 pub const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
-/// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. Two of the largest fit.
+/// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. One entry may reach beyond.
 pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
 /// Most voters of a Raft group: nine copies, and as many that come before these go.
 pub const RAFT_VOTERS_MAX: usize = 18;

@@ -78,6 +78,8 @@ pub enum Message {
     Cluster(crate::cluster::talk::ClusterTalk),
     /// Consistent buckets, and messages for subscribers.
     Consistent(crate::consistent::Talk),
+    /// The clients of a node.
+    Presence(crate::presence::talk::Talk),
 }
 
 /// Which messages leave first where several wait.
@@ -111,9 +113,12 @@ impl Message {
             | Self::Refused(_) => Urgency::Control,
             Self::Consistent(talk) => talk.urgency(),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
-            Self::Read(_) | Self::Write(_) | Self::ReadReply(_) | Self::Forward(_) | Self::ForwardReply(_) => {
-                Urgency::Client
-            }
+            Self::Read(_)
+            | Self::Write(_)
+            | Self::ReadReply(_)
+            | Self::Forward(_)
+            | Self::ForwardReply(_)
+            | Self::Presence(_) => Urgency::Client,
             Self::Pull(_) | Self::PullReply(_) | Self::Entropy(_) | Self::Reaping(_) => Urgency::Background,
         }
     }
@@ -140,6 +145,7 @@ impl Message {
             | Self::BootReply(_)
             | Self::PullReply(_)
             | Self::Pulse
+            | Self::Presence(_)
             | Self::Gossip(_) => false,
         }
     }
@@ -165,6 +171,7 @@ impl Message {
             | Self::Reaping(_)
             | Self::Raft(..)
             | Self::Cluster(_)
+            | Self::Presence(_)
             | Self::Consistent(_) => None,
         }
     }
@@ -190,6 +197,7 @@ impl Message {
             | Self::Reaping(_)
             | Self::Raft(..)
             | Self::Cluster(_)
+            | Self::Presence(_)
             | Self::Consistent(_) => 0,
         }
     }

@@ -286,11 +286,19 @@ pub enum Mutant {
     MovesWithoutGroup,
     /// A second founding replaces the first.
     FoundedTwice,
+    /// The bucket of a database that was dropped comes back under its old id.
+    DatabaseIdReused,
+    /// A node applies a change of a peer's presence although it has missed the one before.
+    LostChangeSkipped,
+    /// Nothing shows a node that it has missed the last change of a peer's presence.
+    LastChangeUnnoticed,
+    /// A primary that is gone is named until its successor is steady.
+    DeadPrimaryNamed,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 89] = [
+    pub const ALL: [Self; 93] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -380,6 +388,10 @@ impl Mutant {
         Self::OldReadyCounts,
         Self::WritesOnOldRing,
         Self::StandInsGoFirst,
+        Self::DatabaseIdReused,
+        Self::LostChangeSkipped,
+        Self::LastChangeUnnoticed,
+        Self::DeadPrimaryNamed,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

@@ -4,6 +4,7 @@
 mod admitted;
 mod at_once;
 mod backpressure;
+mod clients;
 mod copies;
 mod liveness;
 mod messages;
@@ -36,6 +37,7 @@ use crate::map::FastMap;
 use crate::message::{self, Message, Refusal, WriteReply};
 use crate::moves::Moves;
 use crate::node::admitted::WaitingRequest;
+use crate::node::clients::Clients;
 use crate::node::copies::Giving;
 use crate::operations::Operations;
 use crate::outcome::{Cause, Failure, Outcome};
@@ -91,6 +93,8 @@ pub struct Node {
     scrub: Scrub,
     group: Group,
     consistent: Groups,
+    /// `None` until the driver says where clients find this node.
+    clients: Option<Clients>,
     pulls: BTreeMap<Token, Giving>,
     /// It is about to stop.
     is_leaving: bool,
@@ -151,6 +155,7 @@ impl Node {
             asked_before_ring: 0,
             on_other_ring: BTreeSet::new(),
             group,
+            clients: None,
             pulls: BTreeMap::new(),
             is_leaving: false,
             usage: None,
@@ -193,6 +198,9 @@ impl Node {
             Input::Leave => self.on_leave(),
             Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
             Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
+            Input::Presence(changes) => self.on_own_presence(changes),
+            Input::Withdraw => self.withdraw(),
+            Input::LookAtClients => self.look_at_clients_now(),
             Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
             Input::Tick => {
                 self.timed_at = Time(0);
@@ -214,6 +222,7 @@ impl Node {
             self.on_time();
         }
         self.gossip_to_world();
+        self.go_on_with_clients();
         self.settle(storage);
         self.let_in();
         std::mem::swap(out, &mut self.site.out);
@@ -238,6 +247,7 @@ impl Node {
             .min(self.rebuild.due())
             .min(self.moves.due)
             .min(self.group.due())
+            .min(self.clients_due())
             .min(self.consistent.due(self.site.now.time))
             .min(
                 self.postponed

@@ -143,6 +143,8 @@ pub struct KeyItem {
     pub record: Option<Arc<Record>>,
     /// String or hash (`lww`); `String` for siblings.
     pub kind: KeyKind,
+    /// When the key's head expires.
+    pub expires_at: Option<Wall>,
 }
 
 /// A page of keys. It may have fewer than were asked for, or none, before the end.
@@ -152,8 +154,8 @@ pub struct KeysPage {
     pub items: Vec<KeyItem>,
     /// `KeysStart::At` of the next page; `None` only at the end.
     pub next: Option<Bytes>,
-    /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends among the fields of one
-    /// hash, where no such cursor can stand.
+    /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends where no such cursor can
+    /// stand, as among the fields of one hash.
     pub next_hash: Option<u64>,
     /// The weakest quorum of the page's reads.
     pub answered: Answered,

@@ -12,10 +12,10 @@ use crate::answers::{Answer, CallId};
 use crate::error::{Error, Result};
 use crate::interpreter::Interpreter;
 use crate::job::Job;
-use crate::limits::{DONE_BYTES_MAX, KEY_BYTES_MAX, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::limits::{KEY_BYTES_MAX, PIPELINE_BYTES, PIPELINE_WORK};
 use crate::mutants::{Mutant, active};
 use crate::names::{self, Name};
-use crate::reply::Reply;
+use crate::reply::{Reply, TooLarge, too_large};
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
 use crate::tx::Tx;
@@ -241,11 +241,12 @@ async fn transaction(tx: &Tx, job: &Job) -> Result<()> {
 
 fn answer(tx: &Tx, job: &Job, reply: &Reply, depth: usize) -> Result<()> {
     tx.check_writes()?;
+    let limits = tx.state().moment.limits;
     let draft = &mut tx.state().draft;
-    let bytes_max = DONE_BYTES_MAX - draft.written_bytes();
+    let bytes_max = limits.replies_bytes.min(limits.done_bytes - draft.written_bytes());
     let pushed = draft.replies.push(reply, depth, bytes_max.min(job.room()));
     if draft.replies.bytes() > job.room() && job.room() < bytes_max {
         return Err(Error::NO_ROOM);
     }
-    pushed
+    pushed.map_err(|TooLarge| too_large(limits))
 }

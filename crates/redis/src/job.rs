@@ -8,14 +8,17 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::codec::{Reader, put_bytes, put_number};
-use crate::limits::{JOB_BYTES_MAX, WORDS_MAX};
+use crate::limits::{JobLimits, WORDS_MAX};
 use crate::table::{Spec, find};
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
-/// The other bits of the flags limit the replies to 2^n bytes, unless they are 0.
+/// The other bits of the flags limit the replies, unless they are 0: to 2^n bytes, or from `ROOM_STEPS_FROM` on to n - 31 steps.
 const ROOM_SHIFT: u32 = 2;
-const ROOM_BITS_MAX: u8 = 31;
+/// Release 0.2 knows no steps. They are used only above [`JobLimits::SMALL`].
+const ROOM_STEPS_FROM: u8 = 32;
+const ROOM_STEP_BYTES: usize = 4 << 20;
+const ROOM_POWER_MAX: usize = 32 << 20;
 
 /// A pipeline or a transaction, encoded.
 ///
@@ -35,7 +38,7 @@ impl Job {
 
     /// Checks a job that another node has sent.
     pub fn from_bytes(bytes: Bytes) -> Option<Self> {
-        if bytes.len() > JOB_BYTES_MAX || bytes.first()? >> ROOM_SHIFT > ROOM_BITS_MAX {
+        if bytes.len() > JobLimits::LARGE.job_bytes {
             return None;
         }
         let job = Self(bytes);
@@ -56,10 +59,14 @@ impl Job {
         self.0[0] & MAY_WRITE != 0
     }
 
-    /// Limits the replies to so many bytes, rounded down to a power of two. The command or transaction that exceeds
+    /// Limits the replies to so many bytes, rounded down: to a power of two up to 32 MiB. The command or transaction that exceeds
     /// them is taken back, and the job ends before it. So this job may end without any reply.
     pub fn set_room(&mut self, bytes: usize) {
-        let bits = (bytes.max(2).ilog2() as u8).min(ROOM_BITS_MAX);
+        let bits = if bytes < ROOM_POWER_MAX + ROOM_STEP_BYTES {
+            bytes.max(2).ilog2() as u8
+        } else {
+            ROOM_STEPS_FROM - 1 + (bytes / ROOM_STEP_BYTES).min(32) as u8
+        };
         let mut job = BytesMut::from(std::mem::take(&mut self.0));
         job[0] = job[0] & (MAY_WRITE | TRANSACTION) | bits << ROOM_SHIFT;
         self.0 = job.freeze();
@@ -69,7 +76,8 @@ impl Job {
     pub fn room(&self) -> usize {
         match self.0[0] >> ROOM_SHIFT {
             0 => usize::MAX,
-            bits => 1 << bits,
+            bits @ ..ROOM_STEPS_FROM => 1 << bits,
+            bits => usize::from(bits + 1 - ROOM_STEPS_FROM) * ROOM_STEP_BYTES,
         }
     }
 
@@ -146,7 +154,7 @@ fn skip_command(reader: &mut Reader<'_>) -> Option<()> {
     (0..count(reader)?).try_for_each(|_| reader.slice().map(drop))
 }
 
-/// Builds a job. The caller keeps it within `JOB_BYTES_MAX` and `WORDS_MAX`.
+/// Builds a job. The caller keeps it within its [`JobLimits`] and `WORDS_MAX`.
 #[derive(Clone, Debug)]
 pub struct JobBuilder {
     out: Vec<u8>,

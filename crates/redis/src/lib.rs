@@ -9,6 +9,7 @@
 
 mod answers;
 mod backup;
+mod channels;
 mod codec;
 mod collection;
 mod commands;
@@ -36,13 +37,13 @@ mod word;
 
 pub use answers::CallId;
 pub use backup::Piece;
-pub use commands::SHARD_CHANNEL_PREFIX;
+pub use channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 pub use commands::collections::streams::{pin_job, pinned};
 pub use commands::names_revision;
 pub use database::Database;
 pub use interpreter::Interpreter;
 pub use job::{Job, JobBuilder};
-pub use limits::JOB_BYTES_MAX;
+pub use limits::JobLimits;
 pub use memory::Memory;
 pub use names::Name;
 pub use page::{Page, Range};

@@ -1,7 +1,41 @@
 //! The limits of jobs and commands, each with its reason.
 
-/// A job travels to the leader in one message.
-pub const JOB_BYTES_MAX: usize = 16 << 20;
+/// How large a job may be. It travels to the leader in one message, its result is one entry of the log, and its replies are one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JobLimits {
+    /// Its commands.
+    pub job_bytes: usize,
+    /// What it may write and publish: the values that it can carry, with the records around them.
+    pub writes_bytes: usize,
+    /// Its replies.
+    pub replies_bytes: usize,
+    /// Writes and replies together.
+    pub done_bytes: usize,
+}
+
+impl JobLimits {
+    /// Every node takes these, whatever its release and its memory.
+    pub const SMALL: Self = Self {
+        job_bytes: 16 << 20,
+        writes_bytes: 20 << 20,
+        replies_bytes: 23 << 20,
+        done_bytes: 23 << 20,
+    };
+    /// For bulk work in a transaction: 32 MiB of commands and 64 MiB of replies, with room for what stands around them.
+    pub const LARGE: Self = Self {
+        job_bytes: 40 << 20,
+        writes_bytes: 80 << 20,
+        replies_bytes: 72 << 20,
+        done_bytes: 120 << 20,
+    };
+}
+
+impl Default for JobLimits {
+    fn default() -> Self {
+        Self::SMALL
+    }
+}
+
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub const WORDS_MAX: usize = 1 << 20;
 /// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
@@ -10,14 +44,10 @@ pub const WAITED_KEYS_MAX: usize = 1024;
 pub const KEY_BYTES_MAX: usize = 2048;
 /// A field of a hash and its value together. An import must carry both in one job.
 pub const FIELD_BYTES_MAX: usize = 15 << 20;
-/// What a job may write and publish. The largest value that a job can carry fits, with the records around it.
-pub const WRITES_BYTES_MAX: usize = 20 << 20;
-/// The writes and the replies of a job together. They become one entry of the log, which holds 24 MiB.
-pub const DONE_BYTES_MAX: usize = 23 << 20;
 /// What a record or an element counts beyond its bytes: about the memory that holds it.
 pub const ITEM_BYTES: usize = 40;
 /// What a command may keep in memory, its reply included.
-pub const HELD_BYTES_MAX: usize = 64 << 20;
+pub const HELD_BYTES_MAX: usize = 72 << 20;
 /// Replies within the replies of a job. One byte on the wire takes 40 when it is decoded.
 pub const REPLY_ITEMS_MAX: usize = 1 << 21;
 /// How deep replies nest. Their codecs are recursive.

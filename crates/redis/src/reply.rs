@@ -4,8 +4,8 @@
 use bytes::Bytes;
 
 use crate::codec::{Reader, put_bytes, put_number};
-use crate::error::{Error, Result};
-use crate::limits::{DONE_BYTES_MAX, REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
+use crate::error::Error;
+use crate::limits::{JobLimits, REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
 
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,8 +92,8 @@ impl Replies {
         let mut encoder = Encoder::default();
         for reply in replies {
             let before = encoder.bytes();
-            if let Err(error) = encoder.push(reply, 0, DONE_BYTES_MAX) {
-                encoder.fail_at(before, error);
+            if encoder.push(reply, 0, JobLimits::SMALL.replies_bytes).is_err() {
+                encoder.fail_at(before, too_large(JobLimits::SMALL));
             }
         }
         encoder.finish()
@@ -133,10 +133,10 @@ impl Encoder {
     }
 
     /// After an error the caller must call `fail_at`.
-    pub fn push(&mut self, reply: &Reply, depth: usize, bytes_max: usize) -> Result<()> {
+    pub fn push(&mut self, reply: &Reply, depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
         self.items += 1;
         if depth > REPLY_DEPTH_MAX || self.items > REPLY_ITEMS_MAX {
-            return Err(too_large());
+            return Err(TooLarge);
         }
         match reply {
             Reply::Nil => self.out.push(b'_'),
@@ -156,7 +156,7 @@ impl Encoder {
             Reply::Keyed(pairs) => self.pairs(b'k', pairs, depth + 1, bytes_max)?,
         }
         if self.out.len() > bytes_max {
-            Err(too_large())
+            Err(TooLarge)
         } else {
             Ok(())
         }
@@ -189,12 +189,12 @@ impl Encoder {
         put_bytes(&mut self.out, text);
     }
 
-    fn items(&mut self, tag: u8, items: &[Reply], depth: usize, bytes_max: usize) -> Result<()> {
+    fn items(&mut self, tag: u8, items: &[Reply], depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
         self.number(tag, items.len() as u64);
         items.iter().try_for_each(|item| self.push(item, depth, bytes_max))
     }
 
-    fn pairs(&mut self, tag: u8, pairs: &[(Reply, Reply)], depth: usize, bytes_max: usize) -> Result<()> {
+    fn pairs(&mut self, tag: u8, pairs: &[(Reply, Reply)], depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
         self.number(tag, pairs.len() as u64);
         for (first, second) in pairs {
             self.push(first, depth, bytes_max)?;
@@ -204,10 +204,14 @@ impl Encoder {
     }
 }
 
-fn too_large() -> Error {
+/// A reply has more bytes, elements or levels than it may.
+pub(crate) struct TooLarge;
+
+pub(crate) fn too_large(limits: JobLimits) -> Error {
     Error::new(format!(
-        "ERR the reply is too large, so nothing was written: the limits are {DONE_BYTES_MAX} bytes with the writes, \
-         {REPLY_ITEMS_MAX} elements and {REPLY_DEPTH_MAX} levels; ask for less at a time"
+        "ERR the reply is too large, so nothing was written: the limits are {} bytes, {} with the writes, \
+         {REPLY_ITEMS_MAX} elements and {REPLY_DEPTH_MAX} levels; ask for less at a time",
+        limits.replies_bytes, limits.done_bytes
     ))
 }
 

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::limits::JobLimits;
 use crate::names::Name;
 use crate::page::{Page, Range};
 use crate::reply::Replies;
@@ -19,6 +20,8 @@ pub struct Moment {
     pub revision_min: u64,
     /// The bucket's limit for a string or an element.
     pub value_bytes_max: u32,
+    /// How much the job may write and answer.
+    pub limits: JobLimits,
     /// For new keys that get no ttl from their command.
     pub default_ttl_ms: Option<u64>,
     /// Commands that add data are refused.

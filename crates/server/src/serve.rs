@@ -7,7 +7,7 @@ use anyhow::Context;
 use clap::Args;
 use serde_json::json;
 
-use crate::config::{Config, Layers, Problem, Problems, home, ignored_variables, list};
+use crate::config::{Config, Layers, Problem, Problems, RedisMode, home, ignored_variables, list};
 use crate::{logging, shell};
 
 /// When the data directory is set aside, so that its copies are rebuilt.
@@ -69,6 +69,10 @@ pub struct ServeArgs {
     #[arg(long)]
     capacity: Option<u32>,
 
+    /// What Redis database 0 is in a cluster that this node founds [default: available]
+    #[arg(long, value_enum, value_name = "MODE")]
+    redis: Option<RedisMode>,
+
     /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's copies from the
     /// other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of damaged tables
     #[arg(long, value_enum, value_name = "WHEN", num_args = 0..=1, default_missing_value = "damaged")]
@@ -96,6 +100,7 @@ impl ServeArgs {
             ("advertise", self.advertise.clone()),
             ("dc", self.dc.clone()),
             ("rack", self.rack.clone()),
+            ("redis", self.redis.map(|mode| mode.name().to_owned())),
         ];
         for (field, text) in texts {
             if let Some(text) = text {

@@ -182,7 +182,11 @@ impl Calm {
                 }
                 Effect::Reply { request, outcome } => self.replies.push_back((index, request, outcome)),
                 Effect::Notice(notice) => self.notices.push_back((index, notice)),
-                Effect::Reconnect { .. } | Effect::Published { .. } | Effect::Ring(_) => {}
+                Effect::Reconnect { .. }
+                | Effect::Published { .. }
+                | Effect::Presence(_)
+                | Effect::Topology(_)
+                | Effect::Ring(_) => {}
             }
         }
     }

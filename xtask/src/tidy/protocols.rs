@@ -16,6 +16,7 @@ const PROTOCOLS: &[&str] = &[
     "boot",
     "scrub",
     "gossip",
+    "presence",
 ];
 
 /// Parts of a protocol's folder that are none of its talk: the trees are a structure that writes keep up to date and

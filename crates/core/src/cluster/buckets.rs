@@ -2,6 +2,7 @@
 
 use crate::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
+use crate::features;
 use crate::id::{BucketId, NodeId};
 use crate::limits::{
     BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
@@ -17,6 +18,9 @@ pub enum Flaw {
     /// The name stands in paths.
     #[error("a bucket's name has 1 to 64 of a-z, 0-9, '_' and '-'")]
     Name,
+    /// A member of an older release would refuse the name.
+    #[error("the buckets db.2 to db.15 can be used once all nodes are upgraded")]
+    NotUpgraded,
     /// A setting, and the most that it can be.
     #[error("'{0}' can be 1 to {1}")]
     Range(&'static str, u64),
@@ -135,7 +139,12 @@ impl Cluster {
     /// The buckets as requests look them up.
     #[must_use]
     pub fn catalog(&self) -> Catalog {
-        Catalog::new(self.buckets().map(|(bucket, _)| bucket.clone())).with_databases(&self.databases)
+        let catalog = Catalog::new(self.buckets().map(|(bucket, _)| bucket.clone())).with_databases(&self.databases);
+        if self.has_feature(features::DATABASES) {
+            catalog.with_unused(self.unused_buckets())
+        } else {
+            catalog
+        }
     }
 
     /// The copies that a bucket wants.
@@ -194,7 +203,10 @@ impl Cluster {
     }
 
     fn check_counts(&self) -> Result<(), Flaw> {
-        if self.buckets.len() > BUCKETS_MAX {
+        let counted = self
+            .buckets()
+            .filter(|(bucket, _)| Bucket::database_in(&bucket.name).is_none());
+        if counted.count() > BUCKETS_MAX {
             Err(Flaw::TooMany)
         } else if self.placements.len() > PLACEMENTS_MAX {
             Err(Flaw::TooManyPlacements)
@@ -211,6 +223,9 @@ impl Cluster {
         homes: Vec<Copies>,
     ) -> Result<Answer, Refusal> {
         check(&bucket, &wanted)?;
+        if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
+            return Err(Flaw::NotUpgraded.into());
+        }
         if self.buckets().any(|(other, _)| other.name == bucket.name) {
             return Err(Refusal::NameTaken);
         }
@@ -222,9 +237,11 @@ impl Cluster {
             Some(id) => id,
             None => self.place(index, wanted, homes)?,
         };
-        self.last_bucket += 1;
         // Never one that was dropped: somebody may still hold its records.
-        bucket.id = BucketId(self.last_bucket);
+        bucket.id = self.take_reserved_id(&bucket.name).unwrap_or_else(|| {
+            self.last_bucket += 1;
+            BucketId(self.last_bucket)
+        });
         let id = bucket.id;
         self.buckets.insert(id, (bucket, placement));
         self.check_counts()?;
@@ -239,7 +256,12 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    pub(super) fn set_databases(&mut self, databases: Databases) -> Result<Answer, Refusal> {
+    pub(super) fn set_databases(&mut self, index: u64, databases: Databases) -> Result<Answer, Refusal> {
+        for name in databases.values() {
+            if let Some(bucket) = self.unused_named(name) {
+                self.create(index, bucket, self.wanted_by_unused(), Vec::new())?;
+            }
+        }
         for (number, name) in databases {
             if number >= DATABASES_MAX {
                 return Err(Refusal::Unsound);

@@ -9,6 +9,7 @@ mod charters;
 mod codec;
 mod command;
 mod course;
+mod databases;
 mod founding;
 mod gathering;
 pub mod group;
@@ -110,6 +111,12 @@ impl Cluster {
         self.features
     }
 
+    /// True if all members have this one of [`crate::features`].
+    #[must_use]
+    pub fn has_feature(&self, feature: u64) -> bool {
+        self.features & feature != 0
+    }
+
     /// The entry that changed anything last.
     #[must_use]
     pub fn epoch(&self) -> u64 {
@@ -175,7 +182,7 @@ impl Cluster {
             }
             Command::SetDatabases { expected, databases } => {
                 self.expect(expected)?;
-                self.set_databases(databases)
+                self.set_databases(index, databases)
             }
             Command::Plan { expected, goals } => self.plan(index, expected, goals),
             Command::CallOff { expected } => {

@@ -3,6 +3,10 @@
 //! Each limit is applied in the same way ([`Room`]). A group may grow until half of it is taken. The other half is for groups that
 //! hold next to nothing, so a few busy or stuck groups don't stop the rest. One entry, job or page may reach beyond a limit.
 
+use torc_redis::limits::JobLimits;
+
+use crate::cluster::Cluster;
+use crate::features;
 use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};
 
 /// A group that holds less than one of so many parts of a limit holds next to nothing.
@@ -29,6 +33,16 @@ impl Budget {
             log: bytes,
             backlog: bytes,
             jobs: bytes,
+        }
+    }
+
+    /// How large a job may be at this node. A large one takes several times its bytes for a moment, which a small node lacks.
+    #[must_use]
+    pub fn job_limits(&self, cluster: &Cluster) -> JobLimits {
+        if cluster.has_feature(features::LARGE_JOBS) && self.backlog >= GROUP_LOG_BYTES_MAX {
+            JobLimits::LARGE
+        } else {
+            JobLimits::SMALL
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_redis::{CallId, JOB_BYTES_MAX, Job};
+use torc_redis::{CallId, Job};
 
 use crate::command::Call;
 use crate::consistent::talk::{Answer, Ask};
@@ -21,6 +21,8 @@ use crate::time::Time;
 
 /// A call without an answer is sent again after so long, in milliseconds: a message may be lost.
 const AGAIN_MS: u64 = 500;
+/// A job waits that long once more for so many bytes of it: a long one takes time to travel and to run.
+const AGAIN_BYTES: usize = 4 << 20;
 /// Each pause is longer than the one before, up to this.
 const AGAIN_MS_MAX: u64 = 2_000;
 /// So a node that says nothing for this long has no call that it waits for.
@@ -81,11 +83,6 @@ impl Calls {
 
     /// A client asks.
     pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
-        if call.job.as_bytes().len() > JOB_BYTES_MAX {
-            // The leader would take it for a broken message.
-            let words = format!("a command in a consistent bucket may have {JOB_BYTES_MAX} bytes; split it");
-            return refuse(origin, Cause::BadRequest(words), site);
-        }
         let is_full = match call.wait_ms {
             0 => self.len() - self.blocking.len() >= CALLS_MAX,
             _ => self.blocking.len() >= WAITERS_MAX,
@@ -152,7 +149,8 @@ impl Calls {
                 self.last_number += 1;
                 pending.number = self.last_number;
             }
-            pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * pending.attempts)));
+            let steps = pending.attempts + (pending.job.as_bytes().len() / AGAIN_BYTES) as u64;
+            pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
             send(Ask {
                 call: CallId { caller, slot, number },

@@ -28,6 +28,8 @@ use crate::time::Time;
 const LOOK_MS: u64 = 50;
 /// A founding waits so long for all homes, and is proposed again after so long, in milliseconds.
 const FOUNDING_MS: u64 = 500;
+/// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it stale.
+const CREATION_MS: u64 = LOOK_MS;
 /// Calls are refused at once if most homes are away and there was no leader for so long, in milliseconds.
 const HOPELESS_MS: u64 = 3_000;
 
@@ -96,7 +98,9 @@ impl BucketGroup {
     /// Becomes a member, or stops being one, as ring and charter say.
     pub fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
-        let Some(n) = part_of(self.bucket, site).map(|part| part.homes.len() as u8) else {
+        let homes = part_of(self.bucket, site).map(|part| part.homes.len() as u8);
+        // Calls to a bucket that their use creates wait for that.
+        let Some(n) = homes.or_else(|| Some(site.catalog.bucket(self.bucket)?.n)) else {
             self.calls.end_all(site);
             return self.clear_out(site);
         };
@@ -258,6 +262,9 @@ impl BucketGroup {
 
     fn look(&mut self, site: &mut Site) {
         let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
+        if needs_leader && now >= self.propose_at {
+            self.propose_creation(site);
+        }
         let homes = part_of(self.bucket, site).into_iter().flat_map(|part| &part.homes);
         let answered = homes.filter(|home| site.is_reachable(**home)).count() as u8;
         let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
@@ -285,6 +292,13 @@ impl BucketGroup {
         } else {
             Time((now.0 / beat_us + 1) * beat_us)
         };
+    }
+
+    /// Does nothing unless the bucket is unused.
+    fn propose_creation(&mut self, site: &Site) {
+        if let Some(command) = site.places.ring().cluster().to_create_unused(self.bucket) {
+            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
+        }
     }
 
     /// Asks all nodes that may have a log what they know.

@@ -30,6 +30,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_redis::Interpreter;
+use torc_redis::limits::JobLimits;
 
 use crate::bucket::Mode;
 use crate::cluster::{self, Part};
@@ -238,13 +239,35 @@ impl Groups {
         }
     }
 
+    fn job_limits(&self, site: &Site) -> JobLimits {
+        self.settings.budget.job_limits(site.places.ring().cluster())
+    }
+
+    /// Era and term, if this node leads a bucket and serves it.
+    #[must_use]
+    pub fn reign_in(&self, bucket: BucketId) -> Option<(u64, u64)> {
+        let member = self.groups.get(&bucket)?.member.as_ref()?;
+        Some((member.journal.era, member.service.as_ref()?.term))
+    }
+
     /// A client asks.
     pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let cause = match site.catalog.bucket(call.bucket) {
+            Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
+                let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
+                Cause::NotEnoughReplicas { needed, answered, n }
+            }
             Some(bucket) if bucket.mode == Mode::Consistent => {
-                return self.with(call.bucket, site, |group, site| {
-                    group.calls.begin(origin, call, deadline, site)
-                });
+                let bytes_max = self.job_limits(site).job_bytes;
+                if call.job.as_bytes().len() <= bytes_max {
+                    return self.with(call.bucket, site, |group, site| {
+                        group.calls.begin(origin, call, deadline, site)
+                    });
+                }
+                // The leader might take it for a broken message.
+                Cause::BadRequest(format!(
+                    "a command in a consistent bucket may have {bytes_max} bytes; split it"
+                ))
             }
             Some(bucket) => Cause::WrongMode(format!(
                 "bucket '{}' is available, and this needs a consistent bucket such as 'strong'",
@@ -267,6 +290,8 @@ impl Groups {
                 self.with(bucket, site, |group, site| group.on_word(from, *word, site));
             }
             Talk::Group(..) => {}
+            // A node of an older release lets its clients publish there.
+            Talk::Published(channel, _) if torc_redis::is_sentinel_channel(&channel) => {}
             Talk::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
         }
     }

@@ -229,6 +229,7 @@ impl Service {
             seed: site.random.next_u64(),
             revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
             value_bytes_max: bucket.value_bytes_max,
+            limits: journal.share.budget.job_limits(site.places.ring().cluster()),
             default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
             is_full: site.health.room != DiskRoom::Enough,
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),

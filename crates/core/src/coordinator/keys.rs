@@ -19,7 +19,7 @@ use crate::coordinator::{Event, Meta, Progress};
 use crate::id::PartitionId;
 use crate::key::{RecordKey, after_prefix};
 use crate::keyspace::KeyKind;
-use crate::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
+use crate::limits::{CURSOR_DROPPED_BITS, PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::message::{ReadWant, Refusal};
 use crate::outcome::{Answered, Cause, Failure, KeyItem, KeysPage, Outcome};
 use crate::quorum::Home;
@@ -224,7 +224,7 @@ impl Walking {
                 continue;
             }
             let may_end = match self.command.want {
-                KeysWant::Keys(_) => name.hash64() != self.last_hash,
+                KeysWant::Keys(_) => cursor_place(name.hash64()) != cursor_place(self.last_hash),
                 KeysWant::Records(_) | KeysWant::Whole(_) => true,
             };
             if may_end && self.is_full() {
@@ -280,7 +280,13 @@ impl Walking {
     fn give(&mut self, name: &RecordKey, sort: Bytes, kind: KeyKind, record: Option<Arc<Record>>) {
         let key = Bytes::copy_from_slice(&name.partition_key());
         self.bytes += key.len() + sort.len() + 64 + record.as_ref().map_or(0, |record| record.weight());
+        let expires_at = match self.head.as_deref() {
+            Some(Record::Lww(head)) => head.expires_at(),
+            Some(Record::Siblings(head)) => head.siblings.iter().filter_map(|(_, version)| version.expires_at).max(),
+            None => None,
+        };
         self.items.push(KeyItem {
+            expires_at,
             key,
             sort,
             record,
@@ -303,8 +309,8 @@ impl Walking {
         let next_hash = match &next {
             None => Some(0),
             Some(name) => {
-                let hash = RecordKey::hash_from(self.bucket.id, name).unwrap_or(u64::MAX);
-                (hash > self.last_hash.max(1)).then(|| hash - 1)
+                let hash = cursor_place(RecordKey::hash_from(self.bucket.id, name).unwrap_or(u64::MAX));
+                (hash > self.last_hash).then(|| hash - 1)
             }
         };
         let page = KeysPage {
@@ -321,6 +327,11 @@ impl Walking {
         site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));
         Progress::Done
     }
+}
+
+/// The last place at or before a hash where a cursor of SCAN can stand.
+fn cursor_place(hash: u64) -> u64 {
+    hash >> CURSOR_DROPPED_BITS << CURSOR_DROPPED_BITS
 }
 
 /// True if a name can be one that a page of this bucket gave: a record's, or where the records of a partition begin.

@@ -21,8 +21,6 @@ use crate::seal::Seals;
 pub const PROTOCOL: u32 = 6;
 /// The oldest version that this release works with.
 const PROTOCOL_MIN: u32 = 6;
-/// What this release can do beyond its protocol, as bits. A cluster turns a bit on once all members have it.
-pub const FEATURES: u64 = 0;
 
 /// What a node says of itself.
 #[derive(Clone, PartialEq, Eq, Debug)]

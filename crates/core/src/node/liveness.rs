@@ -23,6 +23,7 @@ impl Node {
             return;
         }
         self.site.peers.set_connected(node, up);
+        self.look_at_clients_now();
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
         // Before this node introduces itself: who has answered that has heard that it lives, and has said who else does.

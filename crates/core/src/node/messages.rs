@@ -129,6 +129,7 @@ impl Node {
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             Message::Raft(..) => {}
             Message::Consistent(talk) => self.consistent.on_talk(from, talk, &mut self.site),
+            Message::Presence(talk) => self.on_presence(from, talk),
             Message::Cluster(talk) => self.group.on_talk(from, talk, &mut self.site),
             Message::Gossip(talk) => {
                 self.site.stats.gossip_messages += 1;

@@ -75,9 +75,13 @@ impl Node {
         Some(())
     }
 
-    /// When a client gives its command up.
+    /// When a client gives its command up. The first command of a batch says it for all.
     pub(super) fn deadline_of(&self, command: &Command) -> Time {
-        let asked = command.options().and_then(|options| options.timeout_ms);
+        let first = match command {
+            Command::Batch(batch) => batch.commands.first().unwrap_or(command),
+            _ => command,
+        };
+        let asked = first.options().and_then(|options| options.timeout_ms);
         let timeout_ms = asked.unwrap_or(TIMEOUT_MS_DEFAULT).min(TIMEOUT_MS_MAX);
         self.site.now.time.plus_ms(u64::from(timeout_ms))
     }

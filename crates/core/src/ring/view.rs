@@ -128,6 +128,9 @@ impl Ring {
             let layout = Arc::new(Layout { placement, rows });
             let buckets = cluster.buckets().filter(|bucket| bucket.1 == placement);
             layouts.extend(buckets.map(|(bucket, _)| (bucket.id, Arc::clone(&layout))));
+            if cluster.placement_of_unused() == Some(placement) {
+                layouts.extend(cluster.unused_buckets().map(|bucket| (bucket.id, Arc::clone(&layout))));
+            }
         }
         let present = cluster.living();
         Self {

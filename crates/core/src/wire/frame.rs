@@ -9,7 +9,7 @@ use prost::Message as _;
 
 use crate::cursor::crc32c;
 use crate::handshake::{Hello, Reply};
-use crate::limits::FRAME_BYTES_MAX;
+use crate::limits::{FRAME_BYTES_MAX, GROUP_FRAME_BYTES_MAX};
 use crate::message::Envelope;
 use crate::wire::{EncodeError, WireError, handshake, message, v1};
 
@@ -68,7 +68,7 @@ fn push_bare(body: v1::Body, out: &mut BytesMut) -> Result<(), EncodeError> {
 
 fn push_frame(packet: &v1::Packet, out: &mut BytesMut) -> Result<(), EncodeError> {
     let length = 1 + packet.encoded_len();
-    if HEADER_BYTES + length > FRAME_BYTES_MAX {
+    if HEADER_BYTES + length > bytes_max_of(packet) {
         return Err(EncodeError::TooLarge);
     }
     out.reserve(HEADER_BYTES + length);
@@ -82,6 +82,13 @@ fn push_frame(packet: &v1::Packet, out: &mut BytesMut) -> Result<(), EncodeError
     Ok(())
 }
 
+fn bytes_max_of(packet: &v1::Packet) -> usize {
+    match packet.body {
+        Some(v1::Body::Consistent(_)) => GROUP_FRAME_BYTES_MAX,
+        Some(_) | None => FRAME_BYTES_MAX,
+    }
+}
+
 /// Takes frames off the front of a buffer that a connection reads into.
 #[derive(Clone, Debug)]
 pub struct FrameDecoder {
@@ -91,13 +98,13 @@ pub struct FrameDecoder {
 impl Default for FrameDecoder {
     fn default() -> Self {
         Self {
-            bytes_max: FRAME_BYTES_MAX,
+            bytes_max: GROUP_FRAME_BYTES_MAX,
         }
     }
 }
 
 impl FrameDecoder {
-    /// Accepts frames up to `FRAME_BYTES_MAX`.
+    /// Accepts frames up to `FRAME_BYTES_MAX`, and those of consistent buckets up to `GROUP_FRAME_BYTES_MAX`.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -146,6 +153,10 @@ impl FrameDecoder {
         if version != VERSION {
             return Err(WireError::BadVersion(version));
         }
-        message::unpack(v1::Packet::decode(frame)?).map(Some)
+        let packet = v1::Packet::decode(frame)?;
+        if HEADER_BYTES + length > bytes_max_of(&packet) {
+            return Err(WireError::TooLarge(length));
+        }
+        message::unpack(packet).map(Some)
     }
 }

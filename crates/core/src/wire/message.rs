@@ -9,13 +9,13 @@ use crate::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, ReadWant, Refusal, Refused, RingEpoch, Space, WriteRecords, WriteReply, WriteResult,
 };
-use crate::packed;
 use crate::storage::{Generation, Range};
 use crate::time::{Hlc, Wall};
 use crate::wire::{
     EncodeError, Frame, WireError, cluster, command, counted, entropy, gossip, handshake, lists, outcome, raft,
     reaping, v1,
 };
+use crate::{packed, presence};
 
 const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
@@ -120,6 +120,8 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
         }
         v1::Body::Cluster(packed) => Message::Cluster(cluster::unpack(*packed)?),
         v1::Body::Consistent(bytes) => Message::Consistent(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
+        v1::Body::Presence(bytes) if bytes.len() > presence::MESSAGE_BYTES_MAX => return Err(WireError::Malformed),
+        v1::Body::Presence(bytes) => Message::Presence(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
     };
     Ok(Frame::Envelope(Box::new(Envelope {
         epoch: RingEpoch {
@@ -200,6 +202,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
         Message::Cluster(talk) => v1::Body::Cluster(Box::new(cluster::pack(talk))),
         Message::Consistent(talk) => v1::Body::Consistent(packed::to_bytes(1, talk)),
+        Message::Presence(talk) => v1::Body::Presence(packed::to_bytes(1, talk)),
     })
 }
 

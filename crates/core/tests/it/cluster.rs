@@ -453,7 +453,12 @@ impl Cluster {
                         "a request is answered once"
                     );
                 }
-                Effect::Notice(_) | Effect::Ring(_) | Effect::Reconnect { .. } | Effect::Published { .. } => {}
+                Effect::Notice(_)
+                | Effect::Ring(_)
+                | Effect::Reconnect { .. }
+                | Effect::Published { .. }
+                | Effect::Presence(_)
+                | Effect::Topology(_) => {}
             }
         }
         answers.reverse();

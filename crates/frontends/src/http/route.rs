@@ -132,7 +132,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
         Some((Endpoint::Batch, _)) => BATCH_BYTES_MAX,
         Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
             // The job holds the key and the command's name too.
-            Ok(Mode::Consistent) => torc_redis::JOB_BYTES_MAX - UNUSED_BODY_BYTES_MAX,
+            Ok(Mode::Consistent) => torc_redis::JobLimits::SMALL.job_bytes - UNUSED_BODY_BYTES_MAX,
             Ok(Mode::Available) | Err(_) => IMPORT_BYTES_MAX,
         },
         Some(_) | None => UNUSED_BODY_BYTES_MAX,

@@ -46,9 +46,9 @@ pub static ABSENT: &[Absent] = &[
         instead: "every acknowledged write on disk, torc export for copies, and SIGTERM to stop a node",
     },
     Absent {
-        what: "replication or cluster in the way of Redis",
-        names: &["asking", "cluster", "failover", "psync", "readonly", "readwrite", "replconf", "replicaof", "role", "slaveof", "sync"],
-        instead: "the ring, on which any node takes any command: clients connect as to a single Redis",
+        what: "replication in the way of Redis",
+        names: &["failover", "psync", "replconf", "replicaof", "slaveof", "sync"],
+        instead: "the ring, on which any node takes any command",
     },
     Absent {
         what: "commands that look into the server",

@@ -7,6 +7,7 @@ mod dispatch;
 mod held;
 mod jobs;
 mod listening;
+mod overflow;
 
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use torc_core::command::Command;
 use torc_core::limits::VALUE_BYTES_MAX;
 use torc_core::outcome::Outcome;
 
-use crate::resp::answer::{Answer, Next, Turn};
+use crate::resp::answer::{Answer, Next, Run, Turn};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::Plan;
 use crate::resp::channels::Channels;
@@ -30,6 +31,7 @@ use crate::resp::slots::{Order, ReplyLength, Slot, Slots, State};
 use crate::resp::writer::{Protocol, Writer};
 use backlog::{Backlog, Step};
 use jobs::Gathered;
+use overflow::Overflow;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;
@@ -37,7 +39,7 @@ const TURN_COMMANDS_MAX: usize = 64;
 const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
 /// What follows a command of this length is taken out of its buffer: a slice of it would keep all of it in memory.
 const LARGE_BYTES: usize = 256 << 10;
-/// A bulk string may be this much longer than the longest value: then it is refused by name, not by closing.
+/// A bulk string may be this much longer than the longest value: it need not be a value. A longer one is not kept.
 const BULK_SLACK_BYTES: usize = 1 << 20;
 
 /// One client connection's protocol state.
@@ -53,6 +55,10 @@ pub struct Connection {
     /// Taken for the replies of the job under way.
     reserved_bytes: usize,
     has_given_up: bool,
+    /// The last job got no answer from its bucket.
+    has_timed_out: bool,
+    overflow: Option<Overflow>,
+    unread_bytes_allowed: usize,
     has_more_messages: bool,
     backlog: Backlog,
     output: BytesMut,
@@ -89,6 +95,9 @@ impl Connection {
             job_size: ReplySize::NOTHING,
             reserved_bytes: 0,
             has_given_up: false,
+            has_timed_out: false,
+            overflow: None,
+            unread_bytes_allowed: 0,
             has_more_messages: false,
             backlog: Backlog::default(),
             output: BytesMut::new(),
@@ -110,10 +119,14 @@ impl Connection {
         self.run_backlog(host);
         self.read_commands(input, host);
         self.end_turn(host);
+        self.write_refusals();
     }
 
     fn read_commands(&mut self, input: &mut BytesMut, host: &mut dyn Host) {
         let bulk_bytes_max = self.bulk_bytes_max(host.catalog());
+        if self.is_refusing() {
+            return self.drop_commands(input, bulk_bytes_max);
+        }
         while self.backlog.is_empty() && self.wants_input() {
             let room = self.room().min(TURN_COMMANDS_MAX);
             let mut read = 0;
@@ -178,7 +191,7 @@ impl Connection {
     /// True if commands have paused or waited for the output to be sent, and [`Self::receive`] would now go on with them.
     #[must_use]
     pub fn can_go_on(&self) -> bool {
-        self.has_job_to_start() || (!self.backlog.is_empty() && self.wants_input())
+        self.has_job_to_start() || self.has_refusals_to_write() || (!self.backlog.is_empty() && self.wants_input())
     }
 
     /// Commands whose reply is not written yet.
@@ -190,7 +203,11 @@ impl Connection {
     /// The longest bulk string that is read at all.
     fn bulk_bytes_max(&mut self, catalog: &Arc<Catalog>) -> usize {
         if !self.catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, catalog)) {
-            let longest = catalog.iter().map(|bucket| bucket.value_bytes_max).max();
+            let longest = catalog
+                .iter()
+                .chain(catalog.unused())
+                .map(|bucket| bucket.value_bytes_max)
+                .max();
             self.bulk_bytes_max = longest.unwrap_or(VALUE_BYTES_MAX) as usize + BULK_SLACK_BYTES;
             self.catalog = Some(Arc::clone(catalog));
         }
@@ -236,6 +253,7 @@ impl Connection {
                 self.dispatch(owned.args(), bytes, host);
                 self.run_backlog(host);
             }
+            Some(Parsed::TooLong(too_long)) => self.refuse_too_long(too_long, host),
             Some(Parsed::Broken(words)) => {
                 self.close(format!("ERR Protocol error: {words}"));
             }
@@ -310,7 +328,10 @@ impl Connection {
                 self.answer(|writer| writer.array(transaction.commands.len()));
                 self.backlog.begin_transaction(vec![Step::Queued(transaction)]);
             }
-            Plan::Job(run) => self.push_job(run),
+            Plan::Job(run) => self.push_job(Run {
+                came_at: Some(host.now()),
+                ..run
+            }),
         }
     }
 

@@ -9,7 +9,10 @@ use torc_core::id::BucketId;
 use torc_core::outcome::Outcome;
 use torc_core::seal::Seals;
 use torc_core::time::Wall;
+use torc_redis::JobLimits;
 
+use crate::resp::answer::KeyCounts;
+use crate::resp::discovery::Discovery;
 use crate::resp::hash_cursors::HashCursors;
 use crate::resp::scope::Scope;
 
@@ -37,6 +40,26 @@ pub trait Host {
     fn hash_cursors(&self) -> Option<&HashCursors> {
         None
     }
+    /// The counts of keys that this node has given in INFO. Without them, each INFO counts.
+    fn key_counts(&self) -> Option<&KeyCounts> {
+        None
+    }
+    /// False for a consistent bucket that was never used. A call would found its group.
+    fn is_founded(&self, _bucket: BucketId) -> bool {
+        true
+    }
+    /// False while some node would not understand a short cursor of SCAN.
+    fn has_short_cursors(&self) -> bool {
+        true
+    }
+    /// How large a job may be.
+    fn job_limits(&self) -> JobLimits {
+        JobLimits::SMALL
+    }
+    /// What Sentinel and Cluster clients are told.
+    fn discovery(&self) -> Arc<Discovery> {
+        Arc::default()
+    }
     /// The buckets.
     fn catalog(&self) -> &Arc<Catalog>;
     /// What the cluster seals contexts with.
@@ -57,7 +80,7 @@ pub trait Host {
     fn on_name(&mut self, _id: u64, _name: &str) {}
 }
 
-/// What a node says about itself in INFO and CLIENT LIST.
+/// What a node says about itself in INFO, CONFIG GET and CLIENT LIST.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ServerFacts {
     /// Torc's version.
@@ -66,6 +89,12 @@ pub struct ServerFacts {
     pub node: String,
     /// Its process.
     pub process_id: u32,
+    /// The address that it binds.
+    pub host: String,
+    /// An idle client is closed after so long; 0: never.
+    pub idle_seconds_max: u64,
+    /// The system probes a silent client after so long.
+    pub keepalive_seconds: u64,
     /// The port that Redis clients use.
     pub port: u16,
     /// Since the process began to serve.

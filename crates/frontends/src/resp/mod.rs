@@ -8,6 +8,7 @@ mod call;
 mod channels;
 mod commands;
 mod connection;
+mod discovery;
 mod hash_cursors;
 mod host;
 mod inline;
@@ -15,6 +16,7 @@ mod matcher;
 mod parser;
 mod refused;
 mod reply_size;
+mod roster;
 mod scope;
 mod session;
 mod slots;
@@ -25,8 +27,11 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+pub use answer::KeyCounts;
 pub use channels::{Channels, SHORT_INBOX_BYTES};
 pub use connection::Connection;
+pub use discovery::{Discovery, RedisNode};
 pub use hash_cursors::HashCursors;
 pub use host::{Host, ServerFacts, Ticket};
+pub use roster::Roster;
 pub use scope::Scope;

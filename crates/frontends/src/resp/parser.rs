@@ -12,6 +12,8 @@ pub const ARGUMENTS_MAX: i64 = 1 << 20;
 pub const INLINE_BYTES_MAX: usize = 64 << 10;
 /// Most bytes of one command: far above one value, far below what would hurt the node.
 pub const COMMAND_BYTES_MAX: usize = 64 << 20;
+/// A longer string is a protocol error, as in Redis.
+const STRING_BYTES_MAX: usize = 512 << 20;
 /// Longest `*…` or `$…` line: a sign, twenty digits and a little.
 const HEADER_BYTES_MAX: usize = 32;
 
@@ -48,8 +50,19 @@ pub enum Parsed {
     },
     /// The command goes on beyond the input.
     Incomplete,
+    /// The command is not to be kept: [`Parser::pass_over`] drops it.
+    TooLong(TooLong),
     /// Not the protocol: answer this and close.
     Broken(Cow<'static, str>),
+}
+
+/// What is too long.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum TooLong {
+    /// A string of so many bytes.
+    String(usize),
+    /// The command as a whole.
+    Command,
 }
 
 /// How far the command at the front of the input was read.
@@ -77,7 +90,7 @@ impl Parser {
     /// Reads one command from the front of `input`, which must begin where the last whole command ended.
     pub fn next(&mut self, input: &[u8], bulk_bytes_max: usize) -> Parsed {
         if self.is_passed_over {
-            return self.drop_read(input, bulk_bytes_max);
+            return self.drop_read(input);
         }
         if self.lacking == 0 {
             match input.first() {
@@ -100,13 +113,14 @@ impl Parser {
             }
         }
         while self.lacking > 0 {
-            let Some((length, start)) = bulk(input, self.at, bulk_bytes_max) else {
+            let Some((length, start)) = bulk(input, self.at) else {
                 return why_no_bulk(input, self.at);
             };
             let end = start + length;
-            if end + 2 > COMMAND_BYTES_MAX {
-                let text = format!("a command may have {COMMAND_BYTES_MAX} bytes");
-                return Parsed::Broken(text.into());
+            if length > bulk_bytes_max {
+                return Parsed::TooLong(TooLong::String(length));
+            } else if end + 2 > COMMAND_BYTES_MAX {
+                return Parsed::TooLong(TooLong::Command);
             }
             match input.get(end..end + 2) {
                 None => return Parsed::Incomplete,
@@ -137,9 +151,15 @@ impl Parser {
         self.is_passed_over
     }
 
-    fn drop_read(&mut self, input: &[u8], bulk_bytes_max: usize) -> Parsed {
+    /// True until the end of such a command has come.
+    #[must_use]
+    pub fn is_passing_over(&self) -> bool {
+        self.is_passed_over
+    }
+
+    fn drop_read(&mut self, input: &[u8]) -> Parsed {
         while self.lacking > 0 && self.at < input.len() {
-            let Some((length, start)) = bulk(input, self.at, bulk_bytes_max) else {
+            let Some((length, start)) = bulk(input, self.at) else {
                 match why_no_bulk(input, self.at) {
                     Parsed::Incomplete => break,
                     otherwise => return otherwise,
@@ -180,12 +200,14 @@ impl Parser {
 
 /// Reads `$123\r\n` at `at`: the length and the offset after it.
 #[inline]
-fn bulk(input: &[u8], at: usize, bulk_bytes_max: usize) -> Option<(usize, usize)> {
+fn bulk(input: &[u8], at: usize) -> Option<(usize, usize)> {
     if input.get(at) != Some(&b'$') {
         return None;
     }
     match header(input, at) {
-        Header::Value(length, start) if (0..=bulk_bytes_max as i64).contains(&length) => Some((length as usize, start)),
+        Header::Value(length, start) if (0..=STRING_BYTES_MAX as i64).contains(&length) => {
+            Some((length as usize, start))
+        }
         Header::Value(..) | Header::Incomplete | Header::Invalid => None,
     }
 }
@@ -273,7 +295,7 @@ mod tests {
             match &parsed {
                 Parsed::Command { bytes, .. } | Parsed::Inline { bytes, .. } | Parsed::Nothing { bytes } => at += bytes,
                 Parsed::Incomplete => return found,
-                Parsed::Broken(_) => {
+                Parsed::Broken(_) | Parsed::TooLong(_) => {
                     found.push(parsed);
                     return found;
                 }
@@ -316,7 +338,7 @@ mod tests {
         broken(b"*1\r\nfoo\r\n", "expected '$', got 'f'");
         broken(b"*1\r\n$-1\r\n", "invalid bulk length");
         broken(b"*1\r\n$blah\r\n", "invalid bulk length");
-        broken(b"*1\r\n$101\r\n", "invalid bulk length");
+        broken(b"*1\r\n$536870913\r\n", "invalid bulk length");
         broken(b"*1\r\n$99999999999999999999999\r\n", "invalid bulk length");
         broken(b"*1\r\n$1\r\nabc", "expected CRLF after a bulk string");
         broken(b"\"x\r\n", "unbalanced quotes in request");

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use torc_core::outcome::{Cause, Certainty, Failure};
-use torc_redis::JOB_BYTES_MAX;
+use torc_redis::JobLimits;
 
 use crate::NO_ROOM;
 
@@ -44,9 +44,10 @@ impl Refused {
     }
 
     /// A command or transaction that no job can hold.
-    pub fn job_too_large(what: &str) -> Self {
+    pub fn job_too_large(what: &str, limits: JobLimits) -> Self {
         Self::of(format!(
-            "TOOLARGE a {what} in a consistent bucket may have {JOB_BYTES_MAX} bytes; split it"
+            "TOOLARGE a {what} in a consistent bucket may have {} bytes; split it",
+            limits.job_bytes
         ))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use torc_core::bucket::{Bucket, Catalog, Mode};
 use torc_core::command::{Options, Target};
 use torc_core::id::BucketId;
-use torc_core::limits::DATABASES_MAX;
+use torc_core::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
 
 use bytes::Bytes;
 
@@ -16,8 +16,8 @@ use crate::resp::refused::Refused;
 use crate::resp::watches::Watches;
 use crate::resp::writer::Protocol;
 
-/// Most bytes that MULTI queues.
-pub const TRANSACTION_BYTES_MAX: usize = 64 << 20;
+/// Most bytes that MULTI holds in memory. Short commands take three times as much there as they had on the wire.
+pub const TRANSACTION_BYTES_MAX: usize = 128 << 20;
 
 /// A connection's state between commands.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Choice {
             return Refused::of(Self::OUT_OF_RANGE);
         }
         Refused::of(format!(
-            "{}; give database {number} a bucket with `torc cluster set-database {number} BUCKET`",
+            "{}; upgrade all nodes, or give database {number} a bucket with `torc cluster set-database {number} BUCKET`",
             Self::OUT_OF_RANGE
         ))
     }
@@ -111,6 +111,8 @@ pub struct Transaction {
     pub commands: LinkedList<OwnedArgs>,
     /// What they weigh.
     pub bytes: usize,
+    /// What their words have.
+    pub words_bytes: usize,
     /// One was refused: EXEC will be.
     pub is_refused: bool,
 }
@@ -142,7 +144,10 @@ impl Session {
             library: String::new(),
             library_version: String::new(),
             protocol: Protocol::Resp2,
-            options: Options::default(),
+            options: Options {
+                timeout_ms: Some(TIMEOUT_MS_REDIS),
+                ..Options::default()
+            },
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),
@@ -206,25 +211,17 @@ impl Session {
             Ok(bucket) => &bucket.name,
             Err(refused) => return refused,
         };
-        let advice = match catalog.iter().find(|bucket| bucket.mode == Mode::Consistent) {
-            None => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
-            Some(bucket) => {
-                let (name, database) = (&bucket.name, self.database());
-                let is_second = Choice::Database(1)
-                    .bucket(catalog)
-                    .is_ok_and(|second| second.id == bucket.id);
-                let way = if is_second {
-                    "SELECT 1".to_owned()
-                } else {
-                    format!("TORC.USE {name}")
-                };
-                format!(
-                    "Use the consistent bucket '{name}': send {way}, or run `torc cluster set-database {database} {name}`"
-                )
-            }
+        let is_consistent = |bucket: &&Arc<Bucket>| bucket.mode == Mode::Consistent;
+        let mut databases = catalog.databases().iter();
+        let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));
+        let advice = match (numbered, catalog.iter().find(is_consistent)) {
+            (Some((number, bucket)), _) => format!("Use the consistent bucket '{}': send SELECT {number}", bucket.name),
+            (None, Some(bucket)) => format!("Use the consistent bucket '{0}': send TORC.USE {0}", bucket.name),
+            (None, None) => "Make a consistent one with `torc bucket create NAME --mode consistent`".to_owned(),
         };
         Refused::of(format!(
-            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}"
+            "WRONGMODE '{what}' needs agreement; bucket '{own}' is available. {advice}. In a cluster that is founded with \
+             `--redis consistent`, all databases are consistent"
         ))
     }
 

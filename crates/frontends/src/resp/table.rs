@@ -7,7 +7,7 @@ use torc_redis::{Spec, flags};
 
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::{
-    about, client, config, hashes, keys, messages, scans, server, strings, torc, transactions,
+    about, client, cluster, config, hashes, keys, messages, scans, sentinel, server, strings, torc, transactions,
 };
 use crate::resp::refused::Refused;
 
@@ -145,6 +145,12 @@ static OWN: &[CommandSpec] = &[
     spec("debug", -2, 0, NONE, "server", server::debug, "Not in Torc"),
     spec("info", -1, 0, NONE, "server", about::info, "About this node"),
     spec("time", 1, FAST, NONE, "server", server::time, "Seconds since 1970 and microseconds"),
+    spec("role", 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
+    spec("sentinel", -2, 0, NONE, "sentinel", sentinel::sentinel, "Which node to use, and which others there are"),
+    spec("cluster", -1, 0, NONE, "cluster", cluster::cluster, "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
+    spec("asking", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
+    spec("readonly", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
+    spec("readwrite", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
     spec("auth", -2, FAST, NONE, "connection", client::auth, "As a Redis without a password"),
     spec("client", -2, 0, NONE, "connection", client::client, "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),
     spec("echo", 2, FAST, NONE, "connection", server::echo, "Its word"),
@@ -161,10 +167,11 @@ static OWN: &[CommandSpec] = &[
     spec("torc.get", 2, READ, ONE, "torc", torc::get, "Context and values of a key"),
     spec("torc.put", 4, WRITE, ONE, "torc", torc::put, "Replaces what the context has seen; answers the new context"),
     spec("torc.quorum", 3, FAST, NONE, "torc", torc::quorum, "This connection's r and w"),
+    spec("torc.ready", 1, FAST, NONE, "torc", sentinel::ready, "OK, or why this node can't serve"),
     spec("torc.use", 2, FAST, NONE, "torc", torc::use_bucket, "Chooses this connection's bucket"),
     spec("publish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish, "Sends a message to the subscribers at all nodes"),
     spec("spublish", 3, FAST | IN_TURN | IN_JOB, NONE, "pubsub", messages::publish, "PUBLISH to a shard channel"),
-    spec("pubsub", -2, 0, NONE, "pubsub", messages::pubsub, "About the subscriptions at this node"),
+    spec("pubsub", -2, 0, NONE, "pubsub", messages::pubsub, "About the subscriptions at all nodes"),
     spec("subscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to channels"),
     spec("psubscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to patterns"),
     spec("ssubscribe", -2, LISTENS, NONE, "pubsub", messages::subscribe, "Listens to shard channels"),

@@ -28,6 +28,12 @@ impl Writer<'_> {
         self.line(b'+', text.as_bytes());
     }
 
+    /// An array of such lines.
+    pub fn lines(&mut self, lines: &[&str]) {
+        self.array(lines.len());
+        lines.iter().for_each(|line| self.simple(line));
+    }
+
     /// `+OK`.
     pub fn ok(&mut self) {
         self.out.extend_from_slice(b"+OK\r\n");

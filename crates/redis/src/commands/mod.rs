@@ -5,6 +5,7 @@ mod bits;
 pub mod collections;
 mod expiry;
 pub mod keys;
+mod keyspace;
 mod lcs;
 mod locks;
 mod scans;
@@ -15,7 +16,7 @@ pub mod values;
 
 use crate::table::Spec;
 
-pub use server::SHARD_CHANNEL_PREFIX;
+pub use keyspace::Expiring;
 pub use values::names_revision;
 
 pub static FILES: &[&[Spec]] = &[
@@ -34,6 +35,7 @@ pub static FILES: &[&[Spec]] = &[
     bits::SPECS,
     expiry::SPECS,
     keys::SPECS,
+    keyspace::SPECS,
     lcs::SPECS,
     locks::SPECS,
     scans::SPECS,

@@ -2,15 +2,13 @@
 
 use bytes::Bytes;
 
+use crate::channels::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, MAY_WRITE, READ, WRITE};
 use crate::reply::Reply;
 use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
 use crate::word::Word;
-
-/// SPUBLISH puts this before its channel, because shard channels are separate from the others.
-pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";
 
 #[rustfmt::skip]
 pub const SPECS: &[Spec] = &[
@@ -60,6 +58,9 @@ async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     } else {
         b""
     };
+    if is_sentinel_channel(&words[1]) {
+        return Err(Error::fixed(SENTINEL_CHANNEL_REFUSAL));
+    }
     // A copy, because a slice would keep the whole record or job that it came from.
     tx.publish([prefix, &words[1]].concat().into(), Bytes::copy_from_slice(&words[2]));
     Ok(Reply::Integer(0))

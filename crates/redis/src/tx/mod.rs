@@ -4,6 +4,7 @@
 //! writes are taken back. So commands handle neither failed reads nor the limit on writes.
 
 mod keys;
+mod last_page;
 mod state;
 mod walk;
 mod writes;
@@ -20,7 +21,7 @@ use crate::flags::GROWS;
 use crate::glob::Matching;
 use crate::head::Kind;
 use crate::interpreter::Interpreter;
-use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK, WRITES_BYTES_MAX};
+use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
 use crate::names::{Name, mixed};
 use crate::page::{Page, Range};
 use crate::reply::Reply;
@@ -28,6 +29,7 @@ use crate::step::{Given, Moment, Step};
 use crate::table::{Spec, find};
 use crate::word::Word;
 
+use last_page::LastPage;
 use state::{State, cost};
 pub use walk::Walk;
 
@@ -121,18 +123,41 @@ impl Tx {
 
     /// The record as it was before the job.
     async fn load(&self, name: Name) -> Option<Bytes> {
+        if let Some(record) = self.state().draft.last_page.get(&name) {
+            return record;
+        }
         match self.ask(Ok(Step::Get(name))).await {
             Given::Record(record) => record,
             Given::Nothing | Given::Page(_) => panic!("the driver answers a get with a record"),
         }
     }
 
+    /// A page as it was before the job.
+    async fn load_page(&self, range: Range) -> Page {
+        match self.ask(Ok(Step::Scan(range))).await {
+            Given::Page(page) => page,
+            Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),
+        }
+    }
+
+    async fn load_page_for_script(&self, range: &Range) -> Page {
+        let wanted = self.state().draft.last_page.to_read(range);
+        if let Some(wanted) = wanted {
+            let page = self.load_page(wanted.clone()).await;
+            self.state().draft.last_page = LastPage::new(&wanted, page);
+        }
+        self.state().draft.last_page.page(range)
+    }
+
     pub async fn scan(&self, range: Range) -> Page {
         if range.start >= range.end {
             return Page::default();
         }
-        let Given::Page(page) = self.ask(Ok(Step::Scan(range.clone()))).await else {
-            panic!("the driver answers a scan with a page");
+        let is_in_script = self.state().draft.depth > 1;
+        let page = if is_in_script {
+            self.load_page_for_script(&range).await
+        } else {
+            self.load_page(range.clone()).await
         };
         let mut work = 1 + page.records.len();
         let page = page.overlaid(
@@ -154,9 +179,9 @@ impl Tx {
     /// Counts about so many microseconds of work, and pauses if that is due.
     pub async fn work(&self, units: usize) {
         let is_due = {
-            let draft = &mut self.state().draft;
+            let State { draft, moment, .. } = &mut *self.state();
             draft.work += units;
-            draft.work - draft.work_at_pause >= PAUSE_WORK || draft.written_bytes() > WRITES_BYTES_MAX
+            draft.work - draft.work_at_pause >= PAUSE_WORK || draft.written_bytes() > moment.limits.writes_bytes
         };
         if is_due {
             self.pause().await;
@@ -173,11 +198,12 @@ impl Tx {
     }
 
     pub fn check_writes(&self) -> Result<()> {
-        if self.state().draft.written_bytes() <= WRITES_BYTES_MAX {
+        let limit = self.state().moment.limits.writes_bytes;
+        if self.state().draft.written_bytes() <= limit {
             return Ok(());
         }
         Err(Error::new(format!(
-            "ERR a command, transaction or script may write {WRITES_BYTES_MAX} bytes, so nothing was written; do the \
+            "ERR a command, transaction or script may write {limit} bytes, so nothing was written; do the \
              work in smaller parts"
         )))
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::commands::Expiring;
 use crate::error::Error;
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
@@ -12,6 +13,7 @@ use crate::reply::Encoder;
 use crate::root::Root;
 use crate::step::Moment;
 use crate::tidying::{Note, Progress};
+use crate::tx::last_page::LastPage;
 use crate::tx::writes::{Mark, Writes};
 use crate::watch::Deletions;
 
@@ -22,6 +24,7 @@ pub struct State {
     pub stored_root: Option<Root>,
     pub deletions: Deletions,
     pub tidying: Progress,
+    pub expiring: Option<Expiring>,
     pub moment: Moment,
     pub draft: Draft,
 }
@@ -41,6 +44,7 @@ pub struct Draft {
     pub expired: Vec<(Bytes, Traces)>,
     /// The last two heads that came from the driver. A command reads a head again when it writes it.
     pub heads: [(Name, Option<Bytes>); 2],
+    pub last_page: LastPage,
     /// Where an abort goes back to.
     pub fallback: Option<Savepoint>,
     /// The revision of the running command, once it has needed one.

@@ -76,6 +76,11 @@ impl Writes {
 
     pub fn undo(&mut self, mark: Mark) {
         (self.open, self.bytes) = (mark.outer, mark.bytes);
+        if mark.bytes == 0 {
+            // A long job that is stopped must not need seconds more for this.
+            self.replaced.truncate(mark.replaced);
+            return self.records.clear();
+        }
         for (name, old) in self.replaced.drain(mark.replaced..).rev() {
             match old {
                 Some(old) => self.records.insert(name, old),

@@ -93,7 +93,7 @@ fn a_job_beyond_a_limit_writes_nothing() {
     for (job, error) in [
         (transaction(&(copies(21) + "ping")), "may write 20971520 bytes"),
         (transaction(&(copies(18) + "mget a a a a a a")), "reply is too large"),
-        (pipeline(&format!("mget{}", " a".repeat(70))), "bytes of memory"),
+        (pipeline(&format!("mget{}", " a".repeat(80))), "bytes of memory"),
         (pipeline("lcs a a"), "too long for LCS"),
     ] {
         assert!(shown(&memory.replies(&job)).contains(error), "{error}");

@@ -175,3 +175,27 @@ fn randomkey_reaches_every_key() {
     let drawn = ask(&mut memory, &["randomkey"; 50].join("; "));
     assert!(["a", "b", "c"].iter().all(|key| drawn.contains(key)) && !drawn.contains("nil"));
 }
+
+#[test]
+fn the_keys_that_expire_are_counted_and_many_are_estimated() {
+    let mut memory = Memory::new(None);
+    tell(
+        &mut memory,
+        "torc.keyspace -> [0 0 0]
+         mset a 1 b 2 c 3; pexpire a 1000; pexpire b 3000; torc.keyspace -> OK 1 1 [3 2 2000]
+         persist b; torc.keyspace -> 1 [3 1 1000]
+         flushdb; torc.keyspace -> OK [0 0 0]",
+    );
+    for number in 0..12_000 {
+        let expiry = if number % 2 == 0 { "px 5000" } else { "" };
+        ask(&mut memory, format!("set {number} v {expiry}").trim());
+    }
+    let counted = ask(&mut memory, "torc.keyspace");
+    let expiring = counted
+        .strip_prefix("[12000 ")
+        .and_then(|rest| rest.strip_suffix(" 5000]"));
+    assert!(
+        expiring.is_some_and(|keys| ("5600".."6400").contains(&keys)),
+        "{counted}"
+    );
+}

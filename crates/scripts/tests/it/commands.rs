@@ -197,3 +197,28 @@ fn a_bucket_takes_no_more_libraries_than_it_can_list_and_flush() {
     assert_eq!(shown(&restored), "+OK");
     assert_eq!(run(&mut bucket, &["FUNCTION", "FLUSH"]), "+OK");
 }
+
+/// Each key and each short page took a trip to the store, and 200,000 keys more time than a script has.
+#[test]
+fn a_script_that_scans_and_deletes_reads_long_pages_and_no_key_twice() {
+    let sweep = "local cursor, count = '0', 0
+        repeat
+            local page = redis.call('scan', cursor, 'match', '*0')
+            for _, key in ipairs(page[2]) do count = count + redis.call('del', key) + redis.call('del', key) end
+            cursor = page[1]
+        until cursor == '0'
+        return {count, #redis.call('keys', '*'), redis.call('exists', '1', '10', 'none')}";
+    for (page_records_max, reads_max) in [(1_000, 30), (7, 2_000)] {
+        let mut bucket = bucket();
+        eval(&mut bucket, "for key = 1, 3000 do redis.call('set', key, 'v') end");
+        (bucket.page_records_max, bucket.reads) = (page_records_max, 0);
+        assert_eq!(eval(&mut bucket, sweep), "[300, 2700, 1]");
+        assert!(bucket.reads < reads_max, "{}", bucket.reads);
+    }
+}
+
+#[test]
+fn a_script_cannot_publish_to_sentinels_channels() {
+    let refused = eval(&mut bucket(), "return redis.call('publish', '+switch-master', 'x')");
+    assert!(refused.starts_with("-ERR this channel is Sentinel's"), "{refused}");
+}

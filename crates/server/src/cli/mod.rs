@@ -43,6 +43,7 @@ use torc_core::limits::TIMEOUT_MS_MAX;
 
 pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};
+pub use cluster::shared_buckets;
 use failure::{Failure, Intent};
 use nodes::Nodes;
 pub use terminal::plain_lines;

@@ -5,6 +5,8 @@ use std::io::{self, Seek};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use torc_core::bucket::Bucket;
+
 use super::Session;
 use super::export::{INCOMPLETE, file_of};
 use super::failure::Failure;
@@ -148,7 +150,8 @@ pub fn of_file(
     doubts: &mut Doubts,
     session: &mut Session,
 ) -> Result<Source, Failure> {
-    let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket) else {
+    let of_unused = || Bucket::database_in(bucket).map(|_| "consistent".to_owned());
+    let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket).or_else(of_unused) else {
         let advice = if Path::new(bucket).is_dir() {
             format!(
                 "for the directory of that name run `torc import --all {}`",

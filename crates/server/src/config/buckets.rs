@@ -102,7 +102,8 @@ impl Config {
     }
 
     fn initial_buckets(&self) -> Vec<Bucket> {
-        let mut buckets = Bucket::initial();
+        let initial = Bucket::initial().into_iter();
+        let mut buckets: Vec<Bucket> = initial.map(|bucket| self.redis.applied_to(bucket)).collect();
         for bucket in &mut buckets {
             if self.storage == Storage::Memory && bucket.mode == Mode::Available {
                 bucket.storage = StorageClass::Memory;
@@ -146,7 +147,13 @@ impl Config {
 
 fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
     let Bucket { name, n, .. } = bucket;
-    if !Bucket::is_name(name) {
+    if Bucket::database_in(name).is_some() {
+        problems.push(Problem::new(
+            format!("[[buckets]] has {name}"),
+            "the bucket of a Redis database is created by its first use",
+            format!("remove the entry, and change its settings with `torc bucket set {name}`"),
+        ));
+    } else if !Bucket::is_name(name) {
         problems.push(Problem::new(
             format!("{name:?} is no bucket name"),
             "it stands in paths",

@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 
 use torc_core::cluster::Member;
-use torc_core::handshake::{FEATURES, Hello, PROTOCOL};
+use torc_core::features;
+use torc_core::handshake::{Hello, PROTOCOL};
 
 use super::{Config, PEER_PORT, join_host, split_address};
 
@@ -22,6 +23,15 @@ impl Config {
         join_host(host, self.base_port)
     }
 
+    /// The same for clients.
+    pub fn advertised_to_clients(&self) -> String {
+        match self.client_advertise.as_str() {
+            "" => self.advertised(),
+            address if split_address(address).is_some() => address.to_owned(),
+            host => join_host(host, self.base_port),
+        }
+    }
+
     /// What this process says of itself as long as it has no cluster.
     pub fn hello(&self, process: u64) -> Hello {
         Hello {
@@ -32,7 +42,7 @@ impl Config {
                 dc: self.dc.as_str().into(),
                 rack: self.rack.as_str().into(),
                 capacity: self.capacity,
-                features: FEATURES,
+                features: features::ALL,
                 is_gone: false,
             },
             version: PROTOCOL,

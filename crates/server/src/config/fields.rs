@@ -25,6 +25,8 @@ pub enum Kind {
     Addresses,
     /// A list of host names, without ports.
     Hosts,
+    /// A list of plain words.
+    Names,
 }
 
 /// One field.
@@ -87,6 +89,12 @@ pub const FIELDS: &[Field] = &[
         Kind::Text,
         "",
         "`HOST` or `HOST:BASE_PORT` under which the other nodes find this one, if that is not `host` and `base_port`",
+    ),
+    field(
+        "client_advertise",
+        Kind::Text,
+        "",
+        "`HOST` or `HOST:BASE_PORT` that Sentinel and Cluster clients are told, if that is not `advertise`; they use BASE_PORT + 3 ([more](connect.md#nat-and-containers))",
     ),
     field(
         "base_port",
@@ -154,6 +162,24 @@ pub const FIELDS: &[Field] = &[
         Kind::Choice(&["disk", "memory"]),
         "disk",
         "Where the buckets `default` and `redis` keep their records, fixed when the cluster is founded",
+    ),
+    field(
+        "redis",
+        Kind::Choice(&["available", "consistent"]),
+        "available",
+        "With `consistent`, a cluster that this node founds has a consistent database 0, and takes values of 8 MiB in all databases ([more](redis.md#databases))",
+    ),
+    field(
+        "redis_cluster",
+        Kind::Flag,
+        "false",
+        "Answer `CLUSTER`, for clients of Redis Cluster; the same at every node ([more](connect.md#cluster))",
+    ),
+    field(
+        "sentinel_names",
+        Kind::Names,
+        "[]",
+        "The names under which the node answers as a Sentinel; without any, `mymaster` and the cluster's name",
     ),
     field(
         "secret",

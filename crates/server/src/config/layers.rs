@@ -207,7 +207,11 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             "a list of HOST:PORT, each with a node's base port + 1,",
             "[\"10.0.0.1:7001\", \"10.0.0.2:7001\"] in a file, and 10.0.0.1:7001,10.0.0.2:7001 elsewhere",
         )),
-        (Kind::Hosts, Value::Array(items)) if items.iter().all(is_host_name) => Ok(()),
+        (Kind::Hosts | Kind::Names, Value::Array(items)) if items.iter().all(is_name) => Ok(()),
+        (Kind::Names, _) => Err(kind(
+            "a list of names of letters, digits, dots, hyphens and underscores",
+            "[\"mymaster\", \"jobs\"] in a file, and mymaster,jobs elsewhere",
+        )),
         (Kind::Hosts, _) => Err(kind(
             "a list of host names, without scheme, port or wildcard,",
             "[\"torc.example.com\", \"kv.internal\"] in a file, and torc.example.com,kv.internal elsewhere",
@@ -219,11 +223,13 @@ fn is_address(value: &Value) -> bool {
     value.as_str().and_then(split_address).is_some()
 }
 
-fn is_host_name(value: &Value) -> bool {
-    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    value
-        .as_str()
-        .is_some_and(|name| !name.is_empty() && name.chars().all(is_legal))
+fn is_name(value: &Value) -> bool {
+    value.as_str().is_some_and(is_plain_name)
+}
+
+/// True for letters, digits, dots, hyphens and underscores.
+pub(super) fn is_plain_name(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
 }
 
 /// A list that is written with commas.
@@ -243,7 +249,7 @@ fn from_text(field: &Field, text: &str) -> Value {
             _ => as_text(),
         },
         Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
-        Kind::Addresses | Kind::Hosts => list(text),
+        Kind::Addresses | Kind::Hosts | Kind::Names => list(text),
     }
 }
 

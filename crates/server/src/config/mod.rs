@@ -10,6 +10,7 @@ mod layers;
 mod members;
 mod migration;
 mod problem;
+mod redis;
 mod scaling;
 mod size;
 mod validate;
@@ -34,6 +35,7 @@ pub use layers::{Layers, list};
 use members::MemberConfig;
 pub use migration::{migration_command, needs_migration};
 pub use problem::{Problem, Problems};
+pub use redis::RedisMode;
 pub use scaling::{Executor, ScalingConfig};
 pub use size::ByteSize;
 pub use torc_core::handshake::split_address;
@@ -56,6 +58,7 @@ pub struct Config {
     pub dir: PathBuf,
     pub host: String,
     pub advertise: String,
+    pub client_advertise: String,
     pub base_port: u16,
     pub http_hosts: Vec<String>,
     pub join: Vec<String>,
@@ -68,6 +71,9 @@ pub struct Config {
     pub free_space_min: ByteSize,
     pub partitions: u32,
     pub storage: Storage,
+    pub redis: RedisMode,
+    pub redis_cluster: bool,
+    sentinel_names: Vec<String>,
     pub secret: String,
     pub secret_other: String,
     pub log: LogTarget,
@@ -150,6 +156,7 @@ impl Default for Config {
             dir: "torc-data".into(),
             host: "127.0.0.1".into(),
             advertise: String::new(),
+            client_advertise: String::new(),
             base_port: 7000,
             http_hosts: Vec::new(),
             join: Vec::new(),
@@ -162,6 +169,9 @@ impl Default for Config {
             free_space_min: ByteSize(256 << 20),
             partitions: torc_core::limits::PARTITIONS_DEFAULT,
             storage: Storage::Disk,
+            redis: RedisMode::Available,
+            redis_cluster: false,
+            sentinel_names: Vec::new(),
             secret: String::new(),
             secret_other: String::new(),
             log: LogTarget::Stderr,

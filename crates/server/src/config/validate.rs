@@ -19,6 +19,13 @@ impl Config {
         self.validate_buckets(problems);
         self.scaling.validate(problems);
         self.validate_advertised(problems);
+        if !self.client_advertise.is_empty() && !is_reachable(&self.advertised_to_clients()) {
+            problems.push(Problem::new(
+                format!("`client_advertise` is {}", self.client_advertise),
+                "clients can't find this node there",
+                "write HOST or HOST:BASE_PORT; Redis clients are told BASE_PORT + 3",
+            ));
+        }
         for (field, secret) in [("secret", &self.secret), ("secret_other", &self.secret_other)] {
             if !secret.is_empty() && secret.len() < SECRET_BYTES_MIN {
                 problems.push(Problem::new(
@@ -89,10 +96,7 @@ impl Config {
             }
             return;
         }
-        let address = self.advertised();
-        let is_host = |host: &str| !is_unspecified(host) && (!host.contains(':') || host.parse::<IpAddr>().is_ok());
-        let is_sound = split_address(&address).is_some_and(|(host, port)| is_host(host) && port <= BASE_PORT_MAX);
-        if !is_sound || address.len() > MEMBER_TEXT_BYTES_MAX {
+        if !is_reachable(&self.advertised()) {
             problems.push(Problem::new(
                 format!("`advertise` is {}", self.advertise),
                 "the other nodes can't find this one there",
@@ -100,4 +104,11 @@ impl Config {
             ));
         }
     }
+}
+
+/// True for a `host:base_port` that another machine can be told.
+fn is_reachable(address: &str) -> bool {
+    let is_host = |host: &str| !is_unspecified(host) && (!host.contains(':') || host.parse::<IpAddr>().is_ok());
+    let is_sound = split_address(address).is_some_and(|(host, port)| is_host(host) && port <= BASE_PORT_MAX);
+    is_sound && address.len() <= MEMBER_TEXT_BYTES_MAX
 }

@@ -7,7 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::cluster_file::Entry;
-use crate::cli::{CallError, Client};
+use crate::cli::{CallError, Client, shared_buckets};
 
 /// A database's number and its bucket.
 pub type Database = (u8, String);
@@ -16,14 +16,25 @@ pub type Database = (u8, String);
 pub fn parse(text: &str) -> Result<Database, &'static str> {
     let parts = text.split_once('=');
     let database = parts.and_then(|(number, bucket)| Some((number.parse().ok()?, bucket.to_owned())));
-    database.ok_or("write a number, `=` and a bucket, as in 0=strong")
+    database.ok_or("write a number, `=` and a bucket, as in 2=default")
 }
 
 /// Asks a node to set them. It answers when all nodes know.
 pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
     let body = json!(BTreeMap::from_iter(databases.to_vec())).to_string();
     match Client::send(&node.http, Method::POST, "/v1/cluster/databases", body.into()).await {
-        Ok(answer) if answer.status == 204 => Ok(()),
+        Ok(answer) if answer.status == 204 => {
+            if let Ok(answer) = Client::ask(&node.http, "/v1/cluster").await {
+                let cluster = serde_json::from_slice(&answer.body).unwrap_or_default();
+                for warning in databases
+                    .iter()
+                    .filter_map(|(number, _)| shared_buckets(&cluster, *number))
+                {
+                    eprintln!("torc dev: warning: {warning}");
+                }
+            }
+            Ok(())
+        }
         Ok(answer) => bail!(
             "--database: {}",
             serde_json::from_slice::<Value>(&answer.body)?["message"]

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::config::RedisMode;
 use plan::Plan;
 use supervisor::Supervisor;
 
@@ -41,7 +42,11 @@ pub struct DevArgs {
     #[arg(long)]
     pub memory: bool,
 
-    /// The buckets of Redis databases; with 0=strong, Redis clients begin in the consistent bucket
+    /// What Redis database 0 is in a new cluster [default: available]
+    #[arg(long, value_enum, value_name = "MODE", conflicts_with = "add")]
+    pub redis: Option<RedisMode>,
+
+    /// Other buckets for Redis databases
     #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse, conflicts_with = "add")]
     pub database: Vec<databases::Database>,
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail, ensure};
 use toml::{Table, Value};
 
-use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT, migration_command, needs_migration};
+use crate::config::{HTTP_PORT, PEER_PORT, RESP_PORT, RedisMode, migration_command, needs_migration};
 use crate::shell::Departure;
 
 use super::scale::{self, Scale};
@@ -45,6 +45,7 @@ pub struct Plan {
     /// Node i has the base port that is 10·i above this.
     pub base_port: u16,
     is_in_memory: bool,
+    redis: Option<RedisMode>,
     allows_faults: bool,
     scale: Option<Scale>,
     /// Held while the cluster runs, so that no second one uses the directory.
@@ -106,6 +107,7 @@ impl Plan {
             nodes: Vec::new(),
             base_port: args.base_port,
             is_in_memory: args.memory,
+            redis: args.redis,
             allows_faults: args.allow_faults,
             scale: args.scale,
             _lock: lock,
@@ -125,6 +127,7 @@ impl Plan {
             plan.nodes.push(plan.node(number)?);
         }
         plan.keep_storage();
+        plan.keep_redis();
         plan.end_what_still_runs();
         Self::check_ports(&plan.nodes)?;
         plan.write_configs()?;
@@ -193,6 +196,23 @@ impl Plan {
             (true, true) | (false, false) => {}
         }
         self.is_in_memory = is_in_memory;
+    }
+
+    /// The same holds for the mode of a bucket.
+    fn keep_redis(&mut self) {
+        let Some(mut held) = self.held_configs().next() else {
+            return;
+        };
+        let founded = held.remove("redis").and_then(|mode| mode.try_into().ok());
+        let mode = founded.unwrap_or(RedisMode::Available);
+        if self.redis.is_some_and(|asked| asked != mode) {
+            eprintln!(
+                "torc dev: --redis is ignored: {} holds a cluster that was founded with `--redis {}`; name a new --dir",
+                self.dir.display(),
+                mode.name()
+            );
+        }
+        self.redis = founded;
     }
 
     /// The files that the nodes have already.
@@ -295,6 +315,9 @@ impl Plan {
         );
         if self.is_in_memory {
             table.insert("storage".into(), Value::String("memory".into()));
+        }
+        if let Some(mode) = self.redis {
+            table.insert("redis".into(), Value::String(mode.name().into()));
         }
         table
     }

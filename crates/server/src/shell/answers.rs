@@ -180,7 +180,12 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
         Some(reason) => format!("{why}; {reason}"),
         None => why,
     };
-    shell.engine.borrow().node().readiness().map_err(with_reason)
+    shell.engine.borrow().node().readiness().map_err(with_reason)?;
+    // The Redis port would learn of it a moment later. Whoever has waited here must find a primary there.
+    if shell.common.discovery().waits_for().is_some() {
+        shell.engine.borrow_mut().look_at_clients();
+    }
+    Ok(())
 }
 
 fn status(shell: &Shell) -> StatusView {

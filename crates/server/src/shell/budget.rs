@@ -52,6 +52,11 @@ impl Budget {
         self.pool / 2
     }
 
+    /// The subscriptions and connections at the other nodes.
+    pub fn roster(&self) -> usize {
+        self.pool / 4
+    }
+
     /// What waits to be sent to all peers together.
     pub fn peer_queues(&self) -> usize {
         if self.is_raised(|limits| limits.peer_queue_bytes_max.0) {

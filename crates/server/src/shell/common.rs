@@ -1,4 +1,4 @@
-//! What all threads of a node share. Nothing of it changes but the ring, counters, the peers' time, the list of clients, and how far
+//! What all threads of a node share. Nothing of it changes but the ring, the topology, counters, the peers' time, the list of clients, and how far
 //! the node has come in stopping.
 
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use torc_core::id::NodeId;
 use torc_core::ring::Ring;
 use torc_core::seal::Seals;
 use torc_core::time::{Now, Time, Wall};
-use torc_frontends::resp::HashCursors;
+use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 
 use super::clients::Clients;
 use super::clock::Clock;
@@ -53,6 +53,8 @@ pub struct Common {
     pub clients: Arc<Clients>,
     /// The cursors that HSCAN has given.
     pub hash_cursors: HashCursors,
+    /// The counts of keys that INFO has given.
+    pub key_counts: KeyCounts,
     /// How the node is called, if nobody but its own machine can reach it.
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
@@ -64,6 +66,7 @@ pub struct Common {
     /// If times to live are counted from the peers' clocks: what those said at `Time(0)`. Else 0.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
+    discovery: watch::Sender<Arc<Discovery>>,
     stage: watch::Sender<Stage>,
 }
 
@@ -74,7 +77,9 @@ impl Common {
         Self {
             id,
             seals: config.seals(),
-            clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits)),
+            clients: Arc::new(Clients::new(facts.connections_max, shards, &config.limits).of_node(id)),
+            discovery: watch::Sender::new(Arc::new(Discovery::new(config.sentinel_names(), config.redis_cluster))),
+            key_counts: KeyCounts::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {
                 [config.host.clone()]
@@ -123,6 +128,16 @@ impl Common {
     /// The node acts on another ring.
     pub fn set_ring(&self, ring: Arc<Ring>) {
         self.ring.send_replace(ring);
+    }
+
+    /// What Sentinel and Cluster clients are told.
+    pub fn discovery(&self) -> Arc<Discovery> {
+        Arc::clone(&self.discovery.borrow())
+    }
+
+    /// They are told something else from now on.
+    pub fn set_discovery(&self, discovery: Arc<Discovery>) {
+        self.discovery.send_replace(discovery);
     }
 
     /// The node goes on with stopping, or serves again.

@@ -16,6 +16,7 @@ use torc_core::id::{BucketId, NodeId, OpId, RequestId, Token};
 use torc_core::message::{Envelope, ForwardReply, Message};
 use torc_core::node::Node;
 use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::presence::Change;
 use torc_core::ring::Ring;
 use torc_core::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
 use torc_core::time::{Now, Time};
@@ -31,6 +32,7 @@ use super::hot_keys::HotKeys;
 use super::links::{Links, Postponed, Resumed};
 use super::measures::{Measures, Operation};
 use super::notices;
+use super::presence::Follower;
 use super::published::Published;
 use super::steering::Decisions;
 use super::waiters::{Slots, Subject, Waiter, Waiting, may_block};
@@ -53,6 +55,7 @@ pub struct Engine {
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
     pub published: Rc<Published>,
+    presence: Follower,
     out: Outbox,
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Messages that found too long a queue, for whoever waits for them.
@@ -79,6 +82,7 @@ impl Engine {
         node.set_hint_limits(budget.hints());
         links.share(budget.peer_queues());
         common.clients.channels.limit_unread(budget.unread_messages());
+        common.clients.channels.roster.limit(budget.roster());
         let mut engine = Self {
             common: Arc::clone(common),
             node,
@@ -88,6 +92,7 @@ impl Engine {
             hot_keys: HotKeys::default(),
             decisions: Decisions::default(),
             published: Rc::new(Published::new(Arc::clone(&common.clients))),
+            presence: Follower::default(),
             out,
             answered_at_once: VecDeque::new(),
             unsent: VecDeque::new(),
@@ -102,6 +107,9 @@ impl Engine {
             health: StoreHealth::default(),
         };
         engine.on_ring(common.ring());
+        engine.run_effects();
+        let address = common.config.advertised_to_clients();
+        engine.node.serve_clients(engine.now, &address, &mut engine.out);
         engine.run_effects();
         engine
     }
@@ -134,8 +142,9 @@ impl Engine {
     /// What the node holds beside the store and the clients' shared memory.
     fn held_bytes(&self) -> usize {
         let connections = self.common.clients.open() * OWN_BYTES;
+        let roster = self.common.clients.channels.roster.bytes();
         let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
-        in_core + self.links.queued_bytes() + self.published.bytes() + connections
+        in_core + self.links.queued_bytes() + self.published.bytes() + roster + connections
     }
 
     /// The clocks of this turn.
@@ -212,6 +221,24 @@ impl Engine {
     /// Passes a client's message to the other nodes.
     pub fn publish(&mut self, channel: Bytes, message: Bytes) {
         self.step(Input::Publish { channel, message });
+    }
+
+    /// Subscriptions or connections of this node's clients have changed.
+    pub fn change_presence(&mut self, changes: Vec<Change>) {
+        self.begin_turn();
+        self.step(Input::Presence(changes));
+    }
+
+    /// This node is about to stop: all nodes send clients to another one from now on.
+    pub fn withdraw(&mut self) {
+        self.begin_turn();
+        self.step(Input::Withdraw);
+    }
+
+    /// What clients are told is brought up to date.
+    pub fn look_at_clients(&mut self) {
+        self.begin_turn();
+        self.step(Input::LookAtClients);
     }
 
     /// A peer says something. Its reads wait while earlier answers to it have not left.
@@ -387,6 +414,8 @@ impl Engine {
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
                     Effect::Published { channel, message } => self.published.put(&channel, &message),
+                    Effect::Presence(update) => self.presence.on_update(update, &self.common),
+                    Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),
                     Effect::Ring(ring) => self.on_ring(ring),
                 }
             }

@@ -26,6 +26,7 @@ mod metrics;
 mod notices;
 mod outgoing;
 mod peers;
+mod presence;
 mod published;
 mod resp;
 mod salvage;
@@ -41,7 +42,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use tokio::net::TcpListener;
@@ -175,6 +176,9 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
         "the node starts"
     );
     warn_about_copies(&ring);
+    if let Some(warning) = config.redis_warning(ring.catalog()) {
+        tracing::warn!("{warning}");
+    }
     let join_warning = (ring.members().len() == 1).then(|| config.join_warning()).flatten();
     if let Some(warning) = &join_warning {
         tracing::warn!("{warning}");
@@ -206,6 +210,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
+    tokio::task::spawn_local(presence::tell_peers(Rc::clone(shell)));
     tokio::task::spawn_local(bursts::end_each(Rc::clone(shell)));
     #[cfg(target_os = "linux")]
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
@@ -229,8 +234,10 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
         () = membership.ended() => ("it is no member any more", stop::DRAIN_TIME_MAX),
     };
     tracing::info!(reason, "the node stops");
+    let began = Instant::now();
+    stop::send_clients_away(shell, time_max).await;
     accepting.abort();
-    stop::drain(shell, &shards, time_max).await;
+    stop::drain(shell, &shards, time_max.saturating_sub(began.elapsed())).await;
     let code = stop::finish(shell, &shards);
     membership
         .departure()

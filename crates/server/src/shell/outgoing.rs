@@ -36,6 +36,8 @@ enum End {
 #[derive(Debug, Default)]
 pub struct Outgoing {
     lanes: RefCell<[Lane; Urgency::COUNT]>,
+    /// The length of the frame that [`Self::push_large`] has queued, while it waits.
+    large_bytes: Cell<usize>,
     /// A buffer that was written, for the next segment.
     spare: RefCell<Option<BytesMut>>,
     written: Notify,
@@ -86,6 +88,9 @@ impl Outgoing {
                         lane.segments.pop_front();
                     }
                     None => {
+                        if segment.len() == self.large_bytes.get() {
+                            self.large_bytes.set(0);
+                        }
                         lane.bytes -= segment.len();
                         next = lane.segments.pop_front();
                     }
@@ -158,6 +163,19 @@ impl Outgoing {
         lane.bytes += frame.len();
         drop(lanes);
         self.len()
+    }
+
+    /// Queues a frame that is longer than a segment, and is counted apart from the others. One such frame waits at a time.
+    pub fn push_large(&self, frame: &[u8], urgency: Urgency) {
+        let lane = &mut self.lanes.borrow_mut()[urgency as usize];
+        lane.segments.push_back(BytesMut::from(frame));
+        lane.bytes += frame.len();
+        self.large_bytes.set(frame.len());
+    }
+
+    /// Its bytes; 0 if none waits.
+    pub fn large_bytes(&self) -> usize {
+        self.large_bytes.get()
     }
 
     /// Wakes the writer.

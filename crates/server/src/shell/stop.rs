@@ -22,6 +22,9 @@ const DRAIN_POLL: Duration = Duration::from_millis(5);
 /// urgent passes them on the way.
 const LEAVE_TIME: Duration = Duration::from_millis(100);
 
+/// Clients of Sentinel get so long to move to the next primary. Some of them don't send a command again whose connection was closed.
+const MOVE_TIME: Duration = Duration::from_millis(500);
+
 /// What can ask a node to stop.
 pub struct Stop {
     terminate: Signal,
@@ -65,6 +68,26 @@ impl Stop {
             _ = self.parent.recv() => ("the process that started it has ended", ORPHAN_DRAIN_TIME_MAX),
         }
     }
+}
+
+/// Has all nodes name another primary. If clients follow this one, it serves on until they have moved. It hands its groups over first, so
+/// that they move once, to the next leader.
+pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
+    let common = &shell.common;
+    let engine = || shell.engine.borrow_mut();
+    let is_followed = common.config.redis_cluster || common.clients.channels.roster.has_sentinel_clients();
+    let is_primary = common.discovery().primary().is_some_and(|primary| primary.is_own);
+    if !(is_followed && is_primary && engine().links.is_any_connected()) {
+        return engine().withdraw();
+    }
+    engine().leave();
+    wait_while(Instant::now() + time_max / 10, || {
+        has_a_group_to_hand_over(engine().node())
+    })
+    .await;
+    tokio::time::sleep(LEAVE_TIME.min(time_max / 20)).await;
+    engine().withdraw();
+    tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
 }
 
 /// Lets what is in flight finish, for clients and for the other nodes, and all connections end. Nothing more is read from clients

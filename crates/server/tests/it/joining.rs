@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use rustix::process::Signal;
 use torc_core::cluster::{Command, Member, Page};
-use torc_core::handshake::{FEATURES, Hello, PROTOCOL, Reply as PeerReply, Standing};
+use torc_core::features;
+use torc_core::handshake::{Hello, PROTOCOL, Reply as PeerReply, Standing};
 use torc_core::id::NodeId;
 use torc_core::seal::Seals;
 use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
@@ -387,7 +388,7 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     cluster[1].stop();
     let member = |name, port| Member {
         address: format!("127.0.0.1:{port}").into(),
-        features: FEATURES,
+        features: features::ALL,
         ..Member::named(name)
     };
     let greet = |hello: &Hello| {

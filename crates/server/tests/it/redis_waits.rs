@@ -7,12 +7,6 @@ use std::time::Duration;
 
 use crate::harness::{Cluster, Node, Reply, Resp, Settings, eventually};
 
-fn strong(node: &Node) -> Resp {
-    let mut client = node.resp();
-    assert_eq!(client.call("SELECT 1"), Reply::ok());
-    client
-}
-
 fn await_info(node: &Node, line: &str) {
     eventually(
         line,
@@ -22,7 +16,7 @@ fn await_info(node: &Node, line: &str) {
 }
 
 fn blocked(node: &Node, commands: &str) -> Resp {
-    let mut client = strong(node);
+    let mut client = node.database(1);
     client.send_raw(format!("{commands}\r\n").as_bytes()).expect("sent");
     await_info(node, "blocked_clients:1");
     client
@@ -40,7 +34,7 @@ fn stop_under_busy_workers(node: &mut Node, producer: &mut Resp) {
         let popped = std::iter::from_fn(move || worker.try_call(&[b"BRPOP", b"busy", b"0"]).ok());
         std::thread::spawn(|| popped.inspect(|reply| assert_eq!(*reply, words("busy x"))).count() as i64)
     };
-    let workers = [(); 8].map(|()| work(strong(node)));
+    let workers = [(); 8].map(|()| work(node.database(1)));
     eventually("work has begun", Duration::from_secs(20), || {
         producer.call("LLEN busy") != Reply::Integer(ELEMENTS)
     });
@@ -52,7 +46,7 @@ fn stop_under_busy_workers(node: &mut Node, producer: &mut Resp) {
 #[test]
 fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
     let mut cluster = Cluster::of_three();
-    let mut producer = strong(&cluster[2]);
+    let mut producer = cluster[2].database(1);
     assert_eq!(producer.call("LLEN jobs"), Reply::Integer(0));
     for node in [&cluster[0], &cluster[1]] {
         // Behind a PUBLISH that waits for its turn, the node reads no more.
@@ -74,7 +68,7 @@ fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
         (2, "PUBLISH news two", "two"),
         (1, "MULTI;INCR n;PUBLISH news three;EXEC", "three"),
     ] {
-        let mut speaker = strong(&cluster[node]);
+        let mut speaker = cluster[node].database(1);
         commands.split(';').for_each(|command| drop(speaker.call(command)));
         for listener in &mut listeners {
             assert_eq!(
@@ -102,7 +96,7 @@ fn waiting_is_not_idling_but_a_subscriber_must_read() {
     listener.call("SUBSCRIBE news");
     let mut worker = blocked(node, "BLPOP jobs 0");
     assert!(node.resp().reply().is_err(), "an idle client that came later is closed");
-    let mut producer = strong(node);
+    let mut producer = node.database(1);
     assert_eq!(producer.call("RPUSH jobs a"), Reply::Integer(1));
     assert_eq!(worker.reply().expect("a reply"), words("jobs a"));
 
@@ -157,7 +151,9 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     }
     let script =
         format!("for i = 1, {COUNT} do redis.call('publish', ARGV[1], '') end redis.call('publish', 'news', 'hi')");
-    let published = strong(&cluster[0]).try_call(&[b"EVAL", script.as_bytes(), b"0", &[b'a'; 1_024]]);
+    let published = cluster[0]
+        .database(1)
+        .try_call(&[b"EVAL", script.as_bytes(), b"0", &[b'a'; 1_024]]);
     assert_eq!(published.expect("a reply"), Reply::Nil);
     let news = words("message news hi");
     assert_eq!(of_channel.reply().expect("a message"), news);
@@ -215,7 +211,7 @@ fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
 #[test]
 fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() {
     let (cluster, _deaf) = with_deaf_subscribers();
-    let (mut late, mut other) = (strong(&cluster[0]), strong(&cluster[0]));
+    let (mut late, mut other) = (cluster[0].database(1), cluster[0].database(1));
     let script = "redis.call('publish', 'c', string.rep('x', 1000000)) redis.call('publish', 'late', 'first')";
     // The PUBLISH holds back the SUBSCRIBE until the script has run.
     let commands = format!("EVAL \"{script}\" 0\r\nPUBLISH none m\r\nSUBSCRIBE late\r\n");

@@ -4,6 +4,7 @@
 mod copies;
 mod fences;
 mod members;
+mod redis_port;
 mod set;
 mod slow_disks;
 
@@ -59,6 +60,13 @@ const SCENES: &[(Mutant, Scene)] = &[
     (Mutant::HintsUnbounded, slow_disks::the_stand_in_is_slow),
     (Mutant::BusyHomeLost, slow_disks::a_burst_meets_sound_disks),
     (Mutant::TakesWithoutRoom, slow_disks::a_follower_is_slow),
+    (Mutant::DatabaseIdReused, redis_port::a_database_is_used_and_dropped),
+    (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
+    (
+        Mutant::LastChangeUnnoticed,
+        redis_port::presence_changes_on_a_bad_network,
+    ),
+    (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
 ];
 
 /// The scene that fails with this bug, if there is one.

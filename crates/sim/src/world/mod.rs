@@ -1,6 +1,7 @@
 //! The simulated world: hosts with a node, a disk and clocks each, and a network between them, driven by one queue of
 //! events in virtual time. Everything that happens follows from the seed.
 
+pub mod clients;
 pub mod clock;
 pub mod disk;
 pub mod image;
@@ -29,6 +30,7 @@ use torc_core::time::Time;
 
 use crate::chance::Chance;
 use crate::scenario::Scenario;
+use crate::world::clients::Told;
 use crate::world::clock::Clock;
 use crate::world::disk::{Changed, Disk};
 use crate::world::image::{Image, Records};
@@ -51,6 +53,8 @@ pub struct Host {
     pub disk: Disk,
     /// Its clocks.
     pub clock: Clock,
+    /// What its node has told it for its clients.
+    pub told: Told,
     /// Counts starts: news for an earlier one is dropped.
     pub boot: u32,
     /// The process stands still; what comes in waits.
@@ -516,6 +520,8 @@ impl World {
                     self.happenings.push(Happening::Replied(request, outcome));
                 }
                 Effect::Published { .. } => {}
+                Effect::Presence(update) => self.hosts[host].told.on_update(update),
+                Effect::Topology(topology) => self.hosts[host].told.topology = topology,
                 Effect::Reconnect { node } => {
                     let peer = self.index_of(node);
                     self.disconnect(host, peer);
@@ -543,6 +549,7 @@ fn host(scenario: &Scenario, chance: &mut Chance) -> Host {
             origin_us: 0,
             booted_us: 0,
         },
+        told: Told::default(),
         boot: 0,
         is_paused: false,
         is_closed: false,

@@ -124,7 +124,12 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::StoreHealth(health) => 5 ^ ((health.room as u64) << 10) ^ (u64::from(health.slow) << 9),
         Input::Control { work, change } => 7 ^ ((*work as u64) << 8) ^ (u64::from(change.run_now) << 16),
         Input::Leave => 10,
-        Input::Abandon(_) | Input::Publish { .. } | Input::LookAtGroups => 30,
+        Input::Abandon(_)
+        | Input::Publish { .. }
+        | Input::LookAtGroups
+        | Input::Presence(_)
+        | Input::Withdraw
+        | Input::LookAtClients => 30,
         Input::Propose(_) => 13,
         Input::Page(page) => 12 ^ (page.cluster.epoch() << 8),
         Input::Rescue(_) => 14,
@@ -144,7 +149,7 @@ fn digest_of_effect(effect: &Effect) -> u64 {
         Effect::Reply { request, .. } => 13 ^ (request.0 << 8),
         Effect::Notice(_) => 14,
         Effect::Ring(ring) => 16 ^ (ring.epoch().number << 8),
-        Effect::Published { .. } => 31,
+        Effect::Published { .. } | Effect::Presence(_) | Effect::Topology(_) => 31,
         Effect::Reconnect { node } => 15 ^ (u64::from(node.0) << 8),
     }
 }
@@ -169,5 +174,6 @@ fn kind_of(message: &Message) -> u64 {
         Message::Raft(group, _) => 16 ^ (group.0 << 8),
         Message::Cluster(_) => 17,
         Message::Consistent(_) => 18,
+        Message::Presence(_) => 19,
     }
 }

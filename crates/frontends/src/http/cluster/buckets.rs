@@ -114,6 +114,10 @@ impl BucketChange {
                 let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
                 Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
             }
+            None if let Some(unused) = cluster.unused_named(name) => {
+                let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
+                Ok(cluster.to_create(self.settings.over(&unused)?, wanted))
+            }
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
                 let defaults = match self.settings.mode.as_deref() {

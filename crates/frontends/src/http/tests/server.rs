@@ -181,6 +181,8 @@ impl Server {
                 Effect::Send { .. }
                 | Effect::Reconnect { .. }
                 | Effect::Published { .. }
+                | Effect::Presence(_)
+                | Effect::Topology(_)
                 | Effect::Notice(_)
                 | Effect::Ring(_) => {}
             }

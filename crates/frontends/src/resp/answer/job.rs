@@ -3,10 +3,14 @@
 use bytes::Bytes;
 use torc_core::command::{Call, Options};
 use torc_core::id::BucketId;
+use torc_core::limits::TIMEOUT_MS_REDIS;
 use torc_core::time::Wall;
 use torc_redis::{Job, JobBuilder};
 
 use crate::resp::args::{Args, OwnedArgs};
+
+/// With less time than this a job is not sent, in milliseconds. Its client learns that it was not applied, instead of that it may be.
+const LEFT_MS_MIN: u64 = 200;
 
 /// A job that has not been answered yet.
 #[derive(Debug)]
@@ -17,6 +21,8 @@ pub struct Run {
     pub job: Job,
     /// How long its one command may block; 0 for all other jobs.
     pub wait_ms: u64,
+    /// When its first command came.
+    pub came_at: Option<Wall>,
     /// When it was first submitted.
     pub since: Option<Wall>,
     /// The least room that its replies need, as far as earlier attempts have shown.
@@ -36,8 +42,6 @@ pub enum Purpose {
     Watch(OwnedArgs),
     /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
     Pin(OwnedArgs),
-    /// INFO keyspace: this text, then the number of keys.
-    Keyspace(String),
 }
 
 impl Run {
@@ -47,6 +51,7 @@ impl Run {
             bucket,
             job,
             wait_ms: 0,
+            came_at: None,
             since: None,
             room_min: 0,
             purpose,
@@ -78,8 +83,11 @@ impl Run {
         self.wait_ms > 0 && self.room_min == 0
     }
 
-    /// What the core is asked.
-    pub fn call(&mut self, now: Wall) -> Call {
+    /// What the core is asked. If the job before it has timed out, its time counts from when it came: a client gives a whole pipeline
+    /// as much time as one command, and then sends all of it again.
+    pub fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
+        let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
+        let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {
             bucket: self.bucket,
@@ -89,7 +97,10 @@ impl Run {
             } else {
                 0
             },
-            options: Options::default(),
+            options: Options {
+                timeout_ms: Some(if left_ms < LEFT_MS_MIN { 0 } else { left_ms as u32 }),
+                ..Options::default()
+            },
         }
     }
 
@@ -108,7 +119,6 @@ impl Run {
             Purpose::Pipeline(_) => 0,
             Purpose::Mixed(own) => size_of_val(&own[..]) + own.iter().flatten().map(OwnedArgs::weight).sum::<usize>(),
             Purpose::Watch(words) | Purpose::Pin(words) => words.weight(),
-            Purpose::Keyspace(text) => text.len(),
         };
         self.job.as_bytes().len() + beside
     }

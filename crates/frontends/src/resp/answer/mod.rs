@@ -7,6 +7,7 @@ mod hash;
 mod hash_scan;
 mod items;
 mod job;
+mod keyspace;
 mod string;
 mod walk;
 
@@ -30,8 +31,9 @@ pub use hash::{AllFields, Fields, HashPart};
 pub use hash_scan::HashScan;
 pub use items::Items;
 pub use job::{Purpose, Run};
+pub use keyspace::{KeyCounts, Keyspace};
 pub use string::StringPart;
-pub use walk::{Keys, Scan, Walk, keyspace_line};
+pub use walk::{Keys, Scan, Walk};
 
 /// What an answer may look at while it writes.
 pub struct Turn<'a> {
@@ -121,8 +123,10 @@ pub enum Answer {
     FieldLength,
     /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN.
     AllFields(Box<AllFields>),
-    /// SCAN, KEYS, DBSIZE, RANDOMKEY, INFO keyspace.
+    /// SCAN, KEYS, DBSIZE, RANDOMKEY.
     Walk(Box<Walk>),
+    /// INFO.
+    Keyspace(Box<Keyspace>),
     /// MGET, MSET, DEL, EXISTS; HMGET; HSET and HDEL of several fields.
     Gather(Box<Gather>),
     /// TORC.GET, with the seal of the context.
@@ -175,6 +179,9 @@ impl Answer {
     fn reply_to(self, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         if let Self::Gather(gather) = self {
             return gather.on(outcome, turn);
+        }
+        if let Self::Keyspace(keyspace) = self {
+            return keyspace.on(outcome, turn);
         }
         match outcome {
             Outcome::Failed(failure) => Err(refused::of_failure(&failure)),

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use torc_core::command::{Command, KeysStart};
 use torc_core::keyspace::{KeyKind, KeyView};
-use torc_core::limits::STEP_RECORDS_MAX;
+use torc_core::limits::{CURSOR_DROPPED_BITS, STEP_RECORDS_MAX};
 use torc_core::outcome::KeysPage;
 use torc_core::time::Wall;
 
@@ -13,7 +13,10 @@ use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, TtlForm, Turn};
 use crate::resp::matcher::keep_matching;
 use crate::resp::scope::Scope;
-use crate::resp::session::Session;
+
+/// Clients keep cursors in doubles or signed integers. So a cursor is the high bits of a hash, below this bit. Any other number is a whole
+/// hash, as release 0.2 gives them. To that release so small a number is the beginning of the walk, so it misses no key either.
+const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.
 #[derive(Debug)]
@@ -26,6 +29,31 @@ pub struct Scan {
     pub kind: Option<Option<KeyKind>>,
 }
 
+impl Scan {
+    /// Where the page of a cursor begins.
+    pub fn start_of(cursor: u64) -> KeysStart {
+        let above = if cursor / SHORT_CURSOR == 1 {
+            (cursor << CURSOR_DROPPED_BITS).saturating_sub(1)
+        } else {
+            cursor
+        };
+        if above == 0 {
+            KeysStart::Beginning
+        } else {
+            KeysStart::AboveHash(above)
+        }
+    }
+
+    /// The cursor for a page's `next_hash`.
+    fn cursor_of(above: u64, is_short: bool) -> u64 {
+        match above {
+            0 => 0,
+            _ if is_short || above / SHORT_CURSOR == 1 => SHORT_CURSOR | ((above + 1) >> CURSOR_DROPPED_BITS),
+            _ => above,
+        }
+    }
+}
+
 /// What becomes of the keys of a bucket.
 #[derive(Debug)]
 pub enum Keys {
@@ -35,8 +63,6 @@ pub enum Keys {
     Matching(Bytes, Items),
     /// DBSIZE.
     Counted(u64),
-    /// INFO keyspace: this text, then their number.
-    CountedAfter(String, u64),
     /// RANDOMKEY: the first one from a place chosen by chance, or else from the beginning.
     Any {
         /// It has begun at the beginning.
@@ -62,7 +88,7 @@ impl Walk {
         let count = match &self.keys {
             Keys::Scanned(scan, _) => scan.count,
             Keys::Any { .. } => 1,
-            Keys::Matching(..) | Keys::Counted(_) | Keys::CountedAfter(..) => STEP_RECORDS_MAX,
+            Keys::Matching(..) | Keys::Counted(_) => STEP_RECORDS_MAX,
         };
         self.scope.keys(start, count)
     }
@@ -76,7 +102,7 @@ impl Walk {
     pub fn held_bytes(&self) -> usize {
         match &self.keys {
             Keys::Scanned(_, items) | Keys::Matching(_, items) => items.held_bytes(),
-            Keys::Counted(_) | Keys::CountedAfter(..) | Keys::Any { .. } => 0,
+            Keys::Counted(_) | Keys::Any { .. } => 0,
         }
     }
 
@@ -108,7 +134,7 @@ impl Walk {
                     items.add(protocol, |writer| writer.bulk(&item.key))?;
                 }
             }
-            Keys::Counted(count) | Keys::CountedAfter(_, count) => *count += page.items.len() as u64,
+            Keys::Counted(count) => *count += page.items.len() as u64,
             Keys::Any { .. } => {
                 if let Some(found) = page.items.first() {
                     turn.reply.bulk(&found.key);
@@ -126,7 +152,10 @@ impl Walk {
             (None, _) => None,
         };
         let Some(start) = start else {
-            self.finish(page.next_hash.unwrap_or_default(), turn);
+            self.finish(
+                Scan::cursor_of(page.next_hash.unwrap_or_default(), turn.host.has_short_cursors()),
+                turn,
+            );
             return Ok(Next::Done);
         };
         Ok(Next::Ask(self.page(start), Answer::Walk(self)))
@@ -143,18 +172,9 @@ impl Walk {
             }
             Keys::Matching(_, items) => items.write(false, reply),
             Keys::Counted(count) => reply.integer(count as i64),
-            Keys::CountedAfter(text, count) => reply.verbatim(&(text + &keyspace_line(turn.session, count))),
             Keys::Any { .. } => reply.nil(),
         }
     }
-}
-
-/// What INFO says of the connection's bucket, if that has so many keys.
-pub fn keyspace_line(session: &Session, count: u64) -> String {
-    if count == 0 {
-        return String::new();
-    }
-    format!("db{}:keys={count},expires=0,avg_ttl=0\r\n", session.database())
 }
 
 /// −2: no key; −1: no expiry.

@@ -12,6 +12,7 @@ use torc_redis::{SHARD_CHANNEL_PREFIX, glob};
 
 use crate::resp::matcher::MATCH_STEPS_MAX;
 use crate::resp::refused::Refused;
+use crate::resp::roster::Roster;
 pub use subscriber::Subscriber;
 use subscriber::{Content, Inbox, Message};
 
@@ -56,6 +57,8 @@ pub enum Kind {
 /// The subscriptions of all connections of a node.
 #[derive(Debug)]
 pub struct Channels {
+    /// What the other nodes know of them, and this one of theirs.
+    pub roster: Roster,
     /// Of all subscriptions.
     bytes_max: usize,
     unread_bytes_max: AtomicUsize,
@@ -80,6 +83,7 @@ impl Channels {
     #[must_use]
     pub fn new(in_flight_bytes_max: usize) -> Self {
         Self {
+            roster: Roster::new(in_flight_bytes_max / 4),
             bytes_max: in_flight_bytes_max / 4,
             unread_bytes_max: AtomicUsize::new(in_flight_bytes_max.saturating_add(UNREAD_BYTES_MAX)),
             table: Mutex::default(),
@@ -103,7 +107,18 @@ impl Channels {
         self.deliver_within(channel, text, &mut { usize::MAX })
     }
 
-    /// The same, but patterns are tried only while there are steps, which it counts off.
+    /// Gives them one of Sentinel's events. Patterns get it only in a cluster that is used through Sentinel: an application that
+    /// listens to `*` may not expect it.
+    pub(super) fn deliver_event(&self, channel: &[u8], text: &[u8]) {
+        let mut steps = if self.roster.has_sentinel_clients() {
+            usize::MAX
+        } else {
+            0
+        };
+        self.deliver_within(channel, text, &mut steps);
+    }
+
+    /// As [`Self::deliver`], but patterns are tried only while there are steps, which it counts off.
     pub fn deliver_within(&self, channel: &[u8], text: &[u8], steps: &mut usize) -> Delivered {
         let (kind, channel) = channel
             .strip_prefix(SHARD_CHANNEL_PREFIX)
@@ -172,19 +187,24 @@ impl Channels {
         self.table().patterns_weight + VISIT_STEPS * (1 + subscribers)
     }
 
-    /// The names that have subscribers.
+    /// The names that have subscribers at any node, in order.
     pub(super) fn names(&self, kind: Kind) -> Vec<Bytes> {
-        self.table().listeners[kind as usize].keys().cloned().collect()
+        let mut names: Vec<Bytes> = self.table().listeners[kind as usize].keys().cloned().collect();
+        names.extend(self.roster.names(kind));
+        names.sort();
+        names.dedup();
+        names
     }
 
-    /// How many names have subscribers.
-    pub(super) fn count(&self, kind: Kind) -> usize {
+    /// How many names have subscribers at this node.
+    pub(super) fn own_count(&self, kind: Kind) -> usize {
         self.table().listeners[kind as usize].len()
     }
 
-    /// How many subscribers a name has.
+    /// How many subscribers a name has at all nodes.
     pub(super) fn subscribers(&self, kind: Kind, name: &[u8]) -> usize {
-        self.table().listeners[kind as usize].get(name).map_or(0, BTreeMap::len)
+        let own = self.table().listeners[kind as usize].get(name).map_or(0, BTreeMap::len);
+        own + self.roster.subscribers(kind, name)
     }
 
     fn add(&self, kind: Kind, name: &Bytes, id: u64, inbox: &Arc<Inbox>) -> Result<(), Refused> {
@@ -196,16 +216,17 @@ impl Channels {
             )));
         }
         if kind == Kind::Pattern && !table.listeners[kind as usize].contains_key(name) {
-            if table.patterns_weight + weight(name) > MATCH_STEPS_MAX {
+            if table.patterns_weight + pattern_steps(name) > MATCH_STEPS_MAX {
                 return Err(Refused::of(format!(
                     "BUSY the patterns at this node may take {MATCH_STEPS_MAX} steps for a message; use fewer patterns, fewer stars, or SUBSCRIBE"
                 )));
             }
-            table.patterns_weight += weight(name);
+            table.patterns_weight += pattern_steps(name);
         }
         table.bytes += held_by(name);
         let inboxes = table.listeners[kind as usize].entry(name.clone()).or_default();
         inboxes.insert(id, Arc::clone(inbox));
+        self.roster.note_subscribers(kind, name, inboxes.len());
         Ok(())
     }
 
@@ -214,11 +235,12 @@ impl Channels {
         let names = &mut table.listeners[kind as usize];
         let Some(inboxes) = names.get_mut(name) else { return };
         inboxes.remove(&id);
+        self.roster.note_subscribers(kind, name, inboxes.len());
         table.bytes -= held_by(name);
         if inboxes.is_empty() {
             names.remove(name);
             if kind == Kind::Pattern {
-                table.patterns_weight -= weight(name);
+                table.patterns_weight -= pattern_steps(name);
             }
         }
     }
@@ -233,6 +255,6 @@ fn held_by(name: &[u8]) -> usize {
 }
 
 /// The most steps that a pattern adds to every message.
-fn weight(pattern: &[u8]) -> usize {
+pub fn pattern_steps(pattern: &[u8]) -> usize {
     VISIT_STEPS + glob::steps_max(pattern, NAME_BYTES_MAX)
 }

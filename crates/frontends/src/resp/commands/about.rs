@@ -1,8 +1,8 @@
 //! What clients ask before they work: COMMAND and INFO.
 
+use crate::resp::answer::{Answer, Keyspace};
 use crate::resp::call::{Call, Plan};
 use crate::resp::channels::Kind;
-use crate::resp::commands::scans;
 use crate::resp::refused::Refused;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
 use crate::resp::writer::Writer;
@@ -80,9 +80,17 @@ fn row(spec: &CommandSpec, reply: &mut Writer<'_>) {
         (BLOCKING, "blocking"),
         (NO_MULTI, "no_multi"),
     ];
-    let flags: Vec<_> = names.iter().filter(|flag| spec.has(flag.0)).collect();
+    let mut flags: Vec<_> = names
+        .iter()
+        .filter(|flag| spec.has(flag.0))
+        .map(|flag| flag.1)
+        .collect();
+    // Cluster clients find the keys of a command by these two.
+    let is_movable = matches!(spec.name, "xread" | "sort") || count_at(spec.name).is_some();
+    flags.extend(is_movable.then_some("movablekeys"));
+    flags.extend((spec.group == "pubsub").then_some("pubsub"));
     reply.set(flags.len());
-    for (_, name) in flags {
+    for name in flags {
         reply.simple(name);
     }
     let (first, last, step) = spec.keys;
@@ -167,8 +175,16 @@ fn count_at(name: &str) -> Option<usize> {
     }
 }
 
-/// `INFO [section …]`. The number of keys is counted only where section `keyspace` is asked for by name: it takes a walk
-/// over the bucket.
+/// What INFO and HELLO call the node.
+pub fn mode(call: &Call<'_>) -> &'static str {
+    if call.host.discovery().is_cluster {
+        "cluster"
+    } else {
+        "standalone"
+    }
+}
+
+/// `INFO [section …]`
 pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let asked: Vec<Vec<u8>> = (1..call.args.len())
         .map(|index| call.args.at(index).to_ascii_lowercase())
@@ -185,7 +201,7 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "Server",
             vec![
                 ("redis_version", REDIS_VERSION.to_owned()),
-                ("redis_mode", "standalone".to_owned()),
+                ("redis_mode", mode(call).to_owned()),
                 ("arch_bits", usize::BITS.to_string()),
                 ("torc_version", facts.version.clone()),
                 ("torc_node", facts.node.clone()),
@@ -229,11 +245,11 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 ("total_commands_processed", facts.requests.to_string()),
                 (
                     "pubsub_channels",
-                    call.session.channels.count(Kind::Channel).to_string(),
+                    call.session.channels.own_count(Kind::Channel).to_string(),
                 ),
                 (
                     "pubsub_patterns",
-                    call.session.channels.count(Kind::Pattern).to_string(),
+                    call.session.channels.own_count(Kind::Pattern).to_string(),
                 ),
             ],
         ),
@@ -241,7 +257,13 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "Replication",
             vec![("role", "master".to_owned()), ("connected_slaves", "0".to_owned())],
         ),
-        ("Cluster", vec![("cluster_enabled", "0".to_owned())]),
+        (
+            "Cluster",
+            vec![(
+                "cluster_enabled",
+                u8::from(call.host.discovery().is_cluster).to_string(),
+            )],
+        ),
     ];
     let mut text = String::new();
     for (name, lines) in sections {
@@ -254,12 +276,26 @@ pub fn info(call: &mut Call<'_>) -> Result<Plan, Refused> {
     }
     if wants("keyspace") {
         head(&mut text, "Keyspace");
-        if asked.iter().any(|name| name == b"keyspace") {
-            return scans::keyspace(call, text);
+        let is_named = asked.iter().any(|name| name == b"keyspace");
+        let keyspace = keyspace(call, text, is_named);
+        if let Some(command) = keyspace.command(call.host.now()) {
+            return Ok(Plan::Barrier(command, Answer::Keyspace(Box::new(keyspace))));
         }
+        text = keyspace.into_text();
     }
     call.reply.verbatim(&text);
     Ok(Plan::Replied)
+}
+
+/// A bucket that the connection has chosen by name is its database 0.
+fn keyspace(call: &mut Call<'_>, text: String, is_named: bool) -> Keyspace {
+    let own = call.bucket().ok().cloned();
+    let catalog = call.host.catalog();
+    let buckets = catalog.databases().iter().filter_map(|(&number, name)| {
+        let own = own.as_ref().filter(|_| call.session.database() == u64::from(number));
+        Some((number.into(), &**own.or_else(|| catalog.named(name))?))
+    });
+    Keyspace::new(text, buckets, is_named, &*call.host)
 }
 
 fn human(bytes: u64) -> String {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use torc_redis::number;
 
 use crate::resp::call::{Call, Plan};
-use crate::resp::channels::Kind;
-use crate::resp::commands::about::REDIS_VERSION;
+use crate::resp::channels::{Kind, VISIT_STEPS};
+use crate::resp::commands::about::{REDIS_VERSION, mode};
 use crate::resp::refused::Refused;
 use crate::resp::session::Choice;
 use crate::resp::writer::Protocol;
@@ -79,6 +79,7 @@ pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if let Some(name) = name {
         set_name(call, name);
     }
+    let mode = mode(call);
     let reply = &mut call.reply;
     reply.protocol = protocol;
     reply.map(7);
@@ -90,7 +91,7 @@ pub fn hello(call: &mut Call<'_>) -> Result<Plan, Refused> {
     reply.integer(if protocol == Protocol::Resp3 { 3 } else { 2 });
     reply.bulk(b"id");
     reply.integer(call.session.id as i64);
-    for (key, value) in [("mode", "standalone"), ("role", "master")] {
+    for (key, value) in [("mode", mode), ("role", "master")] {
         reply.bulk(key.as_bytes());
         reply.bulk(value.as_bytes());
     }
@@ -169,10 +170,7 @@ pub fn client(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 "CLIENT SETINFO (LIB-NAME|LIB-VER) <value>",
                 "CLIENT SETNAME <name>",
             ];
-            call.reply.array(lines.len());
-            for line in lines {
-                call.reply.simple(line);
-            }
+            call.reply.lines(&lines);
         }
     }
     Ok(Plan::Replied)
@@ -225,7 +223,7 @@ fn own_line(call: &Call<'_>) -> String {
     )
 }
 
-/// This connection in full; of others the shell knows number, address and name.
+/// This connection in full. Of the others, at this node and at its peers: number, address and name.
 fn list(call: &mut Call<'_>) -> Result<String, Refused> {
     let mut only: Option<BTreeSet<i64>> = None;
     if call.args.len() > 2 {
@@ -248,6 +246,8 @@ fn list(call: &mut Call<'_>) -> Result<String, Refused> {
     if !others.iter().any(|client| client.0 == own) {
         others.push((own, call.session.address.clone(), String::new()));
     }
+    others.extend(call.session.channels.roster.clients());
+    call.session.steps += others.len() * VISIT_STEPS;
     others.sort_unstable();
     for (id, address, name) in others {
         if !is_shown(id) {

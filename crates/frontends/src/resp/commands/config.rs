@@ -1,37 +1,12 @@
 //! CONFIG, for clients that will not do without: torc.toml is the configuration, and nothing of it changes here.
 
-use std::sync::Arc;
-
-use torc_core::bucket::{Bucket, Durability, StorageClass};
+use torc_core::bucket::{Durability, StorageClass};
+use torc_core::limits::VALUE_BYTES_MAX;
 use torc_redis::glob;
 
 use crate::resp::call::{Call, Plan};
 use crate::resp::matcher::keep_matching;
 use crate::resp::refused::Refused;
-
-/// What CONFIG GET answers: what a Redis that behaves as this node does would say.
-const PARAMETERS: &[(&str, &str)] = &[
-    (APPENDFSYNC, "always"),
-    (APPENDONLY, "yes"),
-    ("bind", ""),
-    ("cluster-enabled", "no"),
-    ("databases", "2"),
-    ("hash-max-listpack-entries", "512"),
-    ("hash-max-listpack-value", "64"),
-    ("hash-max-ziplist-entries", "512"),
-    ("hash-max-ziplist-value", "64"),
-    ("maxmemory", "0"),
-    ("maxmemory-policy", "noeviction"),
-    ("notify-keyspace-events", ""),
-    ("proto-max-bulk-len", "536870912"),
-    ("requirepass", ""),
-    ("save", ""),
-    ("tcp-keepalive", "0"),
-    ("timeout", "0"),
-];
-
-const APPENDFSYNC: &str = "appendfsync";
-const APPENDONLY: &str = "appendonly";
 
 /// No parameter has a longer name. Matching one would take long.
 const NAME_BYTES_MAX: usize = 64;
@@ -61,10 +36,7 @@ pub fn config(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 "CONFIG SET <parameter> <value>",
                 "CONFIG RESETSTAT",
             ];
-            call.reply.array(lines.len());
-            for line in lines {
-                call.reply.simple(line);
-            }
+            call.reply.lines(&lines);
         }
         b"get" | b"set" | b"resetstat" | b"rewrite" | b"help" => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),
@@ -76,8 +48,7 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
     let patterns: Vec<Vec<u8>> = (2..call.args.len())
         .map(|index| call.args.at(index).to_ascii_lowercase())
         .collect();
-    let bucket = call.bucket().ok().cloned();
-    let mut found: Vec<_> = PARAMETERS.iter().collect();
+    let mut found = parameters(call);
     keep_matching(
         &mut found,
         |parameter| parameter.0.as_bytes(),
@@ -88,24 +59,47 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
     call.reply.map(found.len());
     for parameter in found {
         call.reply.bulk(parameter.0.as_bytes());
-        call.reply.bulk(value_of(parameter, bucket.as_ref()).as_bytes());
+        call.reply.bulk(parameter.1.as_bytes());
     }
     Ok(())
 }
 
-/// The parameter's value for a connection that uses this bucket.
-fn value_of(parameter: &(&'static str, &'static str), bucket: Option<&Arc<Bucket>>) -> &'static str {
-    let Some(bucket) = bucket else { return parameter.1 };
-    match (parameter.0, bucket.storage, bucket.durability) {
-        (APPENDFSYNC | APPENDONLY, StorageClass::Memory, _) => "no",
-        (APPENDFSYNC, StorageClass::Disk, Durability::Buffered) => "everysec",
-        (APPENDFSYNC, StorageClass::Disk, Durability::Synced) => "always",
-        _ => parameter.1,
-    }
+/// What a Redis would say that behaves as this node does, in the connection's bucket. Clients act on it.
+fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
+    let (facts, bucket) = (call.facts(), call.bucket().ok().cloned());
+    let (append_only, append_sync) = match bucket.as_ref().map(|bucket| (bucket.storage, bucket.durability)) {
+        Some((StorageClass::Memory, _)) => ("no", "no"),
+        Some((StorageClass::Disk, Durability::Buffered)) => ("yes", "everysec"),
+        Some((StorageClass::Disk, Durability::Synced)) | None => ("yes", "always"),
+    };
+    let last_database = call.host.catalog().databases().keys().last().copied();
+    let value_bytes_max = bucket.map_or(VALUE_BYTES_MAX, |bucket| bucket.value_bytes_max);
+    let is_cluster = call.host.discovery().is_cluster;
+    vec![
+        ("appendfsync", append_sync.into()),
+        ("appendonly", append_only.into()),
+        ("bind", facts.host),
+        ("cluster-enabled", if is_cluster { "yes" } else { "no" }.into()),
+        ("databases", last_database.map_or(0, |last| last + 1).to_string()),
+        ("hash-max-listpack-entries", "512".into()),
+        ("hash-max-listpack-value", "64".into()),
+        ("hash-max-ziplist-entries", "512".into()),
+        ("hash-max-ziplist-value", "64".into()),
+        ("maxclients", facts.connections_max.to_string()),
+        ("maxmemory", "0".into()),
+        ("maxmemory-policy", "noeviction".into()),
+        ("notify-keyspace-events", String::new()),
+        ("port", facts.port.to_string()),
+        ("proto-max-bulk-len", value_bytes_max.to_string()),
+        ("requirepass", String::new()),
+        ("save", String::new()),
+        ("tcp-keepalive", facts.keepalive_seconds.to_string()),
+        ("timeout", facts.idle_seconds_max.to_string()),
+    ]
 }
 
 fn write(call: &mut Call<'_>) -> Result<(), Refused> {
-    let bucket = call.bucket().ok().cloned();
+    let parameters = parameters(call);
     for index in (2..call.args.len()).step_by(2) {
         let name = call.args.at(index).to_ascii_lowercase();
         let value = call.args.at(index + 1);
@@ -113,14 +107,11 @@ fn write(call: &mut Call<'_>) -> Result<(), Refused> {
             && WITHOUT_EFFECT
                 .iter()
                 .any(|pattern| glob::matches(pattern.as_bytes(), &name));
-        let known = PARAMETERS.iter().find(|parameter| parameter.0.as_bytes() == name);
+        let known = parameters.iter().find(|parameter| parameter.0.as_bytes() == name);
         let shown = call.args.shown(index);
         match known {
             _ if has_no_effect => {}
-            Some(parameter)
-                if value_of(parameter, bucket.as_ref())
-                    .as_bytes()
-                    .eq_ignore_ascii_case(value) => {}
+            Some(parameter) if parameter.1.as_bytes().eq_ignore_ascii_case(value) => {}
             Some(_) => {
                 return Err(Refused::of(format!(
                     "ERR CONFIG SET failed (possibly related to argument '{shown}') - the node is configured by torc.toml"

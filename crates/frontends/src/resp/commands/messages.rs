@@ -1,9 +1,9 @@
-//! Publish and subscribe. Channels belong to no bucket. Messages reach all nodes; counts are those of this node.
+//! Publish and subscribe. Channels belong to no bucket. Messages reach all nodes, and counts are those of all nodes.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_redis::SHARD_CHANNEL_PREFIX;
+use torc_redis::{SENTINEL_CHANNEL_REFUSAL, SHARD_CHANNEL_PREFIX, is_sentinel_channel};
 
 use crate::resp::call::{Call, Plan};
 use crate::resp::channels::{Kind, NAME_BYTES_MAX, Subscriber, VISIT_STEPS};
@@ -86,13 +86,16 @@ fn check_name(name: &[u8]) -> Result<(), Refused> {
 
 /// `PUBLISH channel message`, `SPUBLISH channel message`
 pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
-    check_name(call.args.at(1))?;
-    let prefix = if call.spec.name == "spublish" {
-        SHARD_CHANNEL_PREFIX
-    } else {
-        b""
+    let name = call.args.at(1);
+    check_name(name)?;
+    if is_sentinel_channel(name) {
+        return Err(Refused::of(SENTINEL_CHANNEL_REFUSAL));
+    }
+    let (kind, prefix) = match call.spec.name {
+        "spublish" => (Kind::Shard, SHARD_CHANNEL_PREFIX),
+        _ => (Kind::Channel, &b""[..]),
     };
-    let channel = Bytes::from([prefix, call.args.at(1)].concat());
+    let channel = Bytes::from([prefix, name].concat());
     if !call.host.publish(&channel, call.args.at(2)) {
         return Err(Refused::of(
             "BUSY messages come faster than the node passes them on; send it again in a moment",
@@ -101,7 +104,12 @@ pub fn publish(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let delivered = call.session.channels.deliver(&channel, call.args.at(2));
     call.session.steps += call.session.channels.delivery_steps(delivered.subscribers);
     call.session.lead_bytes += delivered.lead_bytes;
-    call.reply.integer(delivered.subscribers as i64);
+    let roster = &call.session.channels.roster;
+    let mut elsewhere = roster.subscribers(kind, name);
+    if kind == Kind::Channel {
+        elsewhere += roster.matching(name, &mut call.session.steps);
+    }
+    call.reply.integer((delivered.subscribers + elsewhere) as i64);
     Ok(Plan::Replied)
 }
 
@@ -131,7 +139,11 @@ pub fn pubsub(call: &mut Call<'_>) -> Result<Plan, Refused> {
                 call.reply.integer(channels.subscribers(kind, name) as i64);
             }
         }
-        (b"numpat", 2) => call.reply.integer(channels.count(Kind::Pattern) as i64),
+        (b"numpat", 2) => {
+            let count = call.session.channels.names(Kind::Pattern).len();
+            call.session.steps += count * VISIT_STEPS;
+            call.reply.integer(count as i64);
+        }
         (b"help", 2) => {
             call.reply.array(3);
             call.reply.simple("PUBSUB (CHANNELS|SHARDCHANNELS) [<pattern>]");

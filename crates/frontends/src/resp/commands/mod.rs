@@ -2,12 +2,14 @@
 
 pub mod about;
 pub mod client;
+pub mod cluster;
 pub mod config;
 pub mod expiry;
 pub mod hashes;
 pub mod keys;
 pub mod messages;
 pub mod scans;
+pub mod sentinel;
 pub mod server;
 pub mod strings;
 pub mod torc;

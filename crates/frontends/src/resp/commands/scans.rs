@@ -4,9 +4,9 @@ use bytes::Bytes;
 use torc_core::command::{Clear, Command, KeysStart};
 use torc_core::keyspace::KeyKind;
 use torc_core::limits::PAGE_ITEMS_MAX;
-use torc_redis::{Job, number};
+use torc_redis::number;
 
-use crate::resp::answer::{Answer, Items, Keys, Purpose, Run, Scan, Walk};
+use crate::resp::answer::{Answer, Items, Keys, Scan, Walk};
 use crate::resp::call::{Call, Plan};
 use crate::resp::refused::Refused;
 
@@ -75,10 +75,7 @@ fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<Plan, Refus
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
 pub fn scan(call: &mut Call<'_>) -> Result<Plan, Refused> {
     let page = Page::read(call, 1, true)?;
-    let start = match page.cursor {
-        0 => KeysStart::Beginning,
-        hash => KeysStart::AboveHash(hash),
-    };
+    let start = Scan::start_of(page.cursor);
     let scan = Scan {
         count: page.count,
         pattern: page.pattern,
@@ -103,21 +100,6 @@ pub fn randomkey(call: &mut Call<'_>) -> Result<Plan, Refused> {
 /// `DBSIZE`
 pub fn dbsize(call: &mut Call<'_>) -> Result<Plan, Refused> {
     walk(call, KeysStart::Beginning, Keys::Counted(0))
-}
-
-/// The end of INFO: how many keys the bucket has.
-///
-/// # Errors
-/// NOBUCKET.
-pub fn keyspace(call: &mut Call<'_>, text: String) -> Result<Plan, Refused> {
-    if let Some(bucket) = call.consistent_bucket() {
-        return Ok(Plan::Job(Run::new(
-            bucket,
-            Job::of(&[b"dbsize"]),
-            Purpose::Keyspace(text),
-        )));
-    }
-    walk(call, KeysStart::Beginning, Keys::CountedAfter(text, 0))
 }
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`

@@ -2,20 +2,23 @@
 //! bucket they run as a pipeline does, and other clients may read and write in between.
 
 use std::collections::LinkedList;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::bucket::{Catalog, Mode};
+use torc_core::bucket::Mode;
 use torc_core::id::BucketId;
-use torc_redis::{JOB_BYTES_MAX, Job, JobBuilder};
+use torc_redis::{Job, JobBuilder, JobLimits};
 
 use crate::resp::answer::{Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::call::{Call, Plan};
+use crate::resp::host::Host;
 use crate::resp::refused::Refused;
 use crate::resp::session::{Choice, Session, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI};
 use crate::resp::watches::{WATCHED_BYTES_MAX, Watches};
+
+/// The room that each command of a transaction takes for its reply at first. With too little, the whole transaction runs again.
+const REPLY_BYTES_EXPECTED: usize = 8;
 
 /// `MULTI`
 pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
@@ -31,7 +34,8 @@ pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
 ///
 /// # Errors
 /// The transaction can't have this command.
-pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, catalog: &Arc<Catalog>) -> Result<(), Refused> {
+pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, host: &dyn Host) -> Result<(), Refused> {
+    let catalog = host.catalog();
     let bucket = session.consistent_bucket(catalog);
     if spec.has(NO_MULTI) {
         return Err(Refused::of("ERR Command not allowed inside a transaction"));
@@ -56,8 +60,9 @@ pub fn queue(spec: &CommandSpec, args: Args<'_>, session: &mut Session, catalog:
     {
         let owned = args.to_owned();
         transaction.bytes += owned.weight();
-        if bucket.is_some() && transaction.bytes > JOB_BYTES_MAX {
-            return Err(Refused::job_too_large("transaction"));
+        transaction.words_bytes += args.words().map(<[u8]>::len).sum::<usize>();
+        if bucket.is_some() && transaction.words_bytes > host.job_limits().job_bytes {
+            return Err(Refused::job_too_large("transaction", host.job_limits()));
         }
         if transaction.bytes > TRANSACTION_BYTES_MAX {
             return Err(Refused::of(format!(
@@ -91,12 +96,17 @@ pub fn exec(call: &mut Call<'_>) -> Result<Plan, Refused> {
             call.reply.nil_array();
             Ok(Plan::Replied)
         }
-        (Some(watched), Some(bucket)) => as_job(bucket, &watched, transaction.commands),
+        (Some(watched), Some(bucket)) => as_job(bucket, &watched, transaction.commands, call.host.job_limits()),
         (Some(_), None) => Ok(Plan::Transaction(transaction)),
     }
 }
 
-fn as_job(bucket: BucketId, watched: &[(Bytes, u64)], commands: LinkedList<OwnedArgs>) -> Result<Plan, Refused> {
+fn as_job(
+    bucket: BucketId,
+    watched: &[(Bytes, u64)],
+    commands: LinkedList<OwnedArgs>,
+    limits: JobLimits,
+) -> Result<Plan, Refused> {
     let mut builder = JobBuilder::transaction(watched);
     let mut own = Vec::with_capacity(commands.len());
     for command in commands {
@@ -106,15 +116,19 @@ fn as_job(bucket: BucketId, watched: &[(Bytes, u64)], commands: LinkedList<Owned
         }
         own.push((!is_in_job).then_some(command));
     }
-    if builder.bytes() > JOB_BYTES_MAX {
-        return Err(Refused::job_too_large("transaction"));
+    if builder.bytes() > limits.job_bytes {
+        return Err(Refused::job_too_large("transaction", limits));
     }
+    let room_min = (builder.commands() * REPLY_BYTES_EXPECTED).next_power_of_two();
     let purpose = if own.iter().any(Option::is_some) {
         Purpose::Mixed(own)
     } else {
         Purpose::Pipeline(1)
     };
-    Ok(Plan::Job(Run::new(bucket, builder.finish(), purpose)))
+    Ok(Plan::Job(Run {
+        room_min,
+        ..Run::new(bucket, builder.finish(), purpose)
+    }))
 }
 
 /// `DISCARD`

@@ -114,7 +114,7 @@ mod tests {
         backlog.begin_transaction(vec![Step::Queued(Transaction {
             commands: std::iter::repeat_n(command.clone(), 100).collect(),
             bytes: 100 * command.weight(),
-            is_refused: false,
+            ..Transaction::default()
         })]);
         let mut left = 100;
         while let Some(step) = backlog.next() {

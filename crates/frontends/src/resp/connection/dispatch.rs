@@ -1,6 +1,7 @@
 //! Where a command goes: into a transaction, into a job, back to wait for its turn, or to its handler.
 
 use torc_core::bucket::Mode;
+use torc_core::limits::VALUE_BYTES_MAX;
 
 use super::Connection;
 use super::backlog::Step;
@@ -9,6 +10,7 @@ use crate::resp::args::Args;
 use crate::resp::call::Call;
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
+use crate::resp::parser::{COMMAND_BYTES_MAX, TooLong};
 use crate::resp::refused::Refused;
 use crate::resp::table::{self, AT_ONCE, CommandSpec, DATA, IN_TURN, NO_MULTI, SUBSCRIBED};
 use crate::resp::writer::Writer;
@@ -50,7 +52,7 @@ impl Connection {
             Err(refused) => return self.refuse_before_start(&refused),
         };
         if self.session.transaction.is_some() && !spec.has(AT_ONCE) {
-            return match transactions::queue(spec, args, &mut self.session, host.catalog()) {
+            return match transactions::queue(spec, args, &mut self.session, host) {
                 Ok(()) => self.answer(|writer| writer.simple("QUEUED")),
                 Err(refused) => self.refuse_before_start(&refused),
             };
@@ -58,7 +60,7 @@ impl Connection {
         if spec.has(DATA)
             && let Some(bucket) = self.session.consistent_bucket(host.catalog())
         {
-            return self.gather(bucket, spec, args, bytes);
+            return self.gather(bucket, spec, args, bytes, host);
         }
         self.seal();
         if spec.has(IN_TURN) && !self.slots.is_empty() {
@@ -127,8 +129,23 @@ impl Connection {
         }
     }
 
+    /// The command at the front of the input has a string that no bucket takes, or is too long as a whole. It is
+    /// dropped as it comes, and the connection goes on.
+    pub(super) fn refuse_too_long(&mut self, too_long: TooLong, host: &dyn Host) {
+        let words = match too_long {
+            TooLong::String(bytes) => {
+                let bucket = self.session.bucket(host.catalog());
+                let limit = bucket.map_or(VALUE_BYTES_MAX, |bucket| bucket.value_bytes_max);
+                format!("TOOLARGE the value has {bytes} bytes; the bucket allows {limit} (value_bytes_max)")
+            }
+            TooLong::Command => format!("TOOLARGE a command may have {COMMAND_BYTES_MAX} bytes; split it"),
+        };
+        self.parser.pass_over();
+        self.refuse_before_start(&Refused::of(words));
+    }
+
     /// An error before a command has begun. In a transaction, EXEC will be refused.
-    fn refuse_before_start(&mut self, refused: &Refused) {
+    pub(super) fn refuse_before_start(&mut self, refused: &Refused) {
         if let Some(transaction) = &mut self.session.transaction {
             transaction.give_up();
         }

@@ -33,7 +33,7 @@ impl Connection {
     /// How many commands more may be under way.
     pub(super) fn room(&self) -> usize {
         let expected = self.slots.awaited() * self.reply_size.bytes();
-        let under_way = self.slots.bytes() + self.gathered_bytes() + self.output.len() + expected;
+        let under_way = self.slots.bytes() + self.gathered_bytes() + self.unread_bytes() + expected;
         let bytes_left = self.held_bytes_max.min(HELD_BYTES_MAX).saturating_sub(under_way);
         let of_bytes = bytes_left.div_ceil(self.reply_size.bytes().max(1));
         let of_awaited = AWAITED_MAX.saturating_sub(self.slots.awaited());

@@ -8,12 +8,13 @@ use bytes::Bytes;
 use torc_core::command::Command;
 use torc_core::id::BucketId;
 use torc_core::outcome::{Cause, Failure, Outcome};
-use torc_redis::{JOB_BYTES_MAX, JobBuilder, Reply};
+use torc_core::time::Wall;
+use torc_redis::{JobBuilder, JobLimits, Reply};
 
 use super::Connection;
 use super::backlog::{Backlog, Step};
 use super::held::SHORT_REPLY_BYTES;
-use crate::resp::answer::{Answer, Purpose, Run, keyspace_line};
+use crate::resp::answer::{Answer, Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};
 use crate::resp::host::{Host, Ticket};
 use crate::resp::refused::{Refused, of_failure};
@@ -26,8 +27,8 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
-/// The room that a job asks for after a smaller one was not enough. The last holds any reply.
-const ROOMS: [usize; 4] = [256 << 10, 2 << 20, 8 << 20, 32 << 20];
+/// The room that a job asks for after a smaller one was not enough. The last two hold any reply of a small and of a large job.
+const ROOMS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
 const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not fit the command";
 
 /// The next job. It stands behind all slots.
@@ -35,6 +36,7 @@ const MISFIT: &str = "UNKNOWN the bucket's leader gave an answer that does not f
 pub(super) struct Gathered {
     bucket: BucketId,
     builder: JobBuilder,
+    came_at: Wall,
 }
 
 impl Connection {
@@ -52,7 +54,7 @@ impl Connection {
 
     /// True if a job has waited for the client to read, and may start now.
     pub(super) fn has_job_to_start(&self) -> bool {
-        matches!(self.front_job(), Some((State::Waiting(_), _))) && self.output.len() <= UNREAD_BYTES_MAX
+        matches!(self.front_job(), Some((State::Waiting(_), _))) && self.unread_bytes() <= UNREAD_BYTES_MAX
     }
 
     fn front_job(&self) -> Option<(&State, &Run)> {
@@ -72,12 +74,13 @@ impl Connection {
         let wanted = if run.may_wait() {
             0
         } else {
-            self.job_size.bytes().next_power_of_two().max(run.room_min)
+            let usual = self.job_size.bytes().next_power_of_two();
+            usual.max(run.room_min).min(room_max(host.job_limits()))
         };
         run.job.set_room(wanted.min(left).max(SHORT_REPLY_BYTES));
         self.reserved_bytes = run.job.room() - SHORT_REPLY_BYTES;
         slot.state = State::Running;
-        host.submit(ticket, Command::Call(run.call(host.now())));
+        host.submit(ticket, Command::Call(run.call(host.now(), self.has_timed_out)));
     }
 
     fn bytes_left(&self) -> usize {
@@ -85,9 +88,16 @@ impl Connection {
     }
 
     /// Puts a command, which came in so many bytes, into the next job. One that may block gets a job of its own.
-    pub(super) fn gather(&mut self, bucket: BucketId, spec: &CommandSpec, args: Args<'_>, bytes: usize) {
-        if bytes > JOB_BYTES_MAX {
-            return self.refuse(&Refused::job_too_large("command"));
+    pub(super) fn gather(
+        &mut self,
+        bucket: BucketId,
+        spec: &CommandSpec,
+        args: Args<'_>,
+        bytes: usize,
+        host: &dyn Host,
+    ) {
+        if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
+            return self.refuse(&Refused::job_too_large("command", host.job_limits()));
         }
         if spec.has(BLOCKING)
             && let Some(run) = Run::blocking(bucket, args)
@@ -103,6 +113,7 @@ impl Connection {
         let next = self.gathered.get_or_insert_with(|| Gathered {
             bucket,
             builder: JobBuilder::pipeline(),
+            came_at: host.now(),
         });
         next.builder.push(args.words());
     }
@@ -115,7 +126,10 @@ impl Connection {
     pub(super) fn seal(&mut self) {
         if let Some(next) = self.gathered.take() {
             let purpose = Purpose::Pipeline(next.builder.commands());
-            self.push_job(Run::new(next.bucket, next.builder.finish(), purpose));
+            self.push_job(Run {
+                came_at: Some(next.came_at),
+                ..Run::new(next.bucket, next.builder.finish(), purpose)
+            });
         }
     }
 
@@ -143,9 +157,10 @@ impl Connection {
         }
         let protocol = self.slots.slot(0).protocol;
         self.slots.hold(0, run.held_bytes(), 0);
+        self.has_timed_out = matches!(&outcome, Outcome::Failed(failure) if is_timeout(&failure.cause));
         let replies = self.replies_of(outcome, &run);
         let rest = if replies.is_empty() {
-            self.on_too_little_room(run, protocol)
+            self.on_too_little_room(run, host.job_limits(), protocol)
         } else {
             self.on_replies(run, &replies, protocol)
         };
@@ -161,8 +176,15 @@ impl Connection {
     }
 
     /// The reply to the first command did not fit, and nothing was done.
-    fn on_too_little_room(&mut self, run: Run, protocol: Protocol) -> Option<Run> {
+    fn on_too_little_room(&mut self, run: Run, limits: JobLimits, protocol: Protocol) -> Option<Run> {
         let (had, left) = (run.job.room(), self.bytes_left().saturating_sub(run.held_bytes()));
+        if had >= room_max(limits) {
+            let words = format!(
+                "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",
+                limits.replies_bytes
+            );
+            return self.on_replies(run, &[Reply::error(words)], protocol);
+        }
         if let Some(room_min) = ROOMS.into_iter().find(|room| *room > had && left / 2 >= had) {
             return Some(Run { room_min, ..run });
         }
@@ -231,10 +253,6 @@ impl Connection {
                 }
                 return next;
             }
-            (Purpose::Keyspace(text), Reply::Integer(count)) => {
-                let line = keyspace_line(&self.session, count.cast_unsigned());
-                Writer { out, protocol }.verbatim(&(text + &line));
-            }
             (Purpose::Mixed(own), Reply::Array(replies)) => self.splice(own, replies, protocol),
             (_, reply) => Writer { out, protocol }.reply(reply),
         }
@@ -254,4 +272,13 @@ impl Connection {
         let step = |command: Option<OwnedArgs>| command.map_or_else(|| Step::Reply(next_reply()), Step::Command);
         self.backlog.begin_transaction(own.into_iter().map(step).collect());
     }
+}
+
+fn room_max(limits: JobLimits) -> usize {
+    let fitting = ROOMS.into_iter().find(|room| *room >= limits.replies_bytes);
+    fitting.unwrap_or(limits.replies_bytes)
+}
+
+fn is_timeout(cause: &Cause) -> bool {
+    matches!(cause, Cause::Deadline { .. } | Cause::NotEnoughReplicas { .. })
 }

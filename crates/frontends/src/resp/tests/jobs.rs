@@ -2,7 +2,7 @@
 
 use torc_core::command::{Call, Command};
 use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use torc_redis::{JOB_BYTES_MAX, Job, Replies, Reply};
+use torc_redis::{Job, JobLimits, Replies, Reply};
 
 use super::node::{Client, command};
 use crate::resp::{Host, Ticket};
@@ -113,7 +113,7 @@ fn a_command_whose_reply_finds_no_room_is_refused_and_has_done_nothing() {
 fn the_core_refuses_a_job_above_the_limit() {
     let mut client = client();
     client.story("GET k => $-1");
-    let job = Job::of(&[b"ECHO", &vec![0; JOB_BYTES_MAX]]);
+    let job = Job::of(&[b"ECHO", &vec![0; JobLimits::SMALL.job_bytes]]);
     let call = Call {
         job,
         ..calls(&client)[0].clone()

@@ -1,5 +1,6 @@
 //! Commands against a whole node with a store in memory: what a client sends, what it gets.
 
+mod discovery;
 mod hash_scans;
 mod jobs;
 mod messages;

@@ -17,7 +17,7 @@ use torc_core::seal::Seals;
 use torc_core::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::time::{Now, Time, Wall};
 
-use crate::resp::{Connection, HashCursors, Host, Scope, ServerFacts, Ticket};
+use crate::resp::{Connection, Discovery, HashCursors, Host, Scope, ServerFacts, Ticket};
 
 /// A node by itself: n is 1, every command ends in the step that begins it or in the next.
 pub struct World {
@@ -39,6 +39,9 @@ pub struct World {
     /// Records that scans of the store have given.
     pub scanned: usize,
     pub hash_cursors: HashCursors,
+    pub discovery: Arc<Discovery>,
+    /// Some member is of release 0.2.
+    pub has_old_member: bool,
 }
 
 impl World {
@@ -72,6 +75,8 @@ impl World {
             run_in_parts: Vec::new(),
             scanned: 0,
             hash_cursors: HashCursors::default(),
+            discovery: Arc::default(),
+            has_old_member: false,
             waiting: VecDeque::new(),
             outcomes: BTreeMap::new(),
             next_request: 0,
@@ -106,6 +111,8 @@ impl World {
                     Effect::Send { .. }
                     | Effect::Reconnect { .. }
                     | Effect::Published { .. }
+                    | Effect::Presence(_)
+                    | Effect::Topology(_)
                     | Effect::Notice(_)
                     | Effect::Ring(_) => {}
                     Effect::Store { token, op } => {
@@ -234,6 +241,14 @@ impl Host for World {
         Some(&self.hash_cursors)
     }
 
+    fn has_short_cursors(&self) -> bool {
+        !self.has_old_member
+    }
+
+    fn discovery(&self) -> Arc<Discovery> {
+        Arc::clone(&self.discovery)
+    }
+
     fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
     }
@@ -251,6 +266,9 @@ impl Host for World {
             version: "0.1.0".into(),
             node: "n1".into(),
             process_id: 7,
+            host: "127.0.0.1".into(),
+            idle_seconds_max: 3_600,
+            keepalive_seconds: 60,
             port: 6379,
             uptime_seconds: 86_400,
             run_id: "0".repeat(40),
@@ -283,7 +301,7 @@ impl Host for World {
 pub struct Client {
     pub connection: Connection,
     pub world: World,
-    input: BytesMut,
+    pub input: BytesMut,
 }
 
 impl Client {

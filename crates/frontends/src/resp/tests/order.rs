@@ -116,7 +116,7 @@ fn a_transaction_is_one_barrier_and_its_commands_answer_in_order() {
          WATCH a => -ERR WATCH inside MULTI is not allowed
          INCR a => +QUEUED
          GET a => +QUEUED
-         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket 'strong': send SELECT 1, or run `torc cluster set-database 0 strong`|$1|9",
+         EXEC => *2|-WRONGMODE 'incr' needs agreement; bucket 'redis' is available. Use the consistent bucket 'strong': send SELECT 1. In a cluster that is founded with `--redis consistent`, all databases are consistent|$1|9",
     );
 }
 
@@ -278,4 +278,22 @@ fn commands_that_the_port_answers_itself_have_few_words() {
     }
     let answer = client.ask(&format!("CONFIG SET active{:01000} yes", 0));
     assert!(answer.starts_with("-ERR Unknown option"), "{answer}");
+}
+
+#[test]
+fn a_pipeline_that_is_refused_inside_a_transaction_runs_none_of_it_and_keeps_no_long_value() {
+    let mut client = Client::new();
+    client.give(b"SET before 1\r\nMULTI\r\nSET a 1\r\n");
+    client.connection.refuse_rest(1_000);
+    let long = command(&[b"SET", b"b", &[b'x'; 500_000]]);
+    client.give(&long[..400_000]);
+    assert!(client.input.is_empty());
+    client.settle();
+    assert!(!client.connection.has_refused_all());
+    client.give(&[&long[400_000..], b"EXEC\r\n"].concat());
+    let replies = client.taken();
+    let kinds: Vec<&str> = replies.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(kinds, ["+OK", "+OK", "+QUEUED", "-TOOLARGE", "-TOOLARGE"]);
+    assert!(client.connection.has_refused_all());
+    Client::of(client.world).story("KEYS * => *1|$6|before");
 }

@@ -211,18 +211,21 @@ fn after_reply(input: &[u8]) -> Option<&[u8]> {
 }
 
 #[test]
-fn a_connection_that_sends_one_endless_command_holds_what_it_sent_and_is_cut_off() {
-    let mut client = Client::new();
-    let header = b"*1048576\r\n";
-    client.give(header);
+fn a_command_above_the_limit_is_dropped_as_it_comes_and_the_connection_stays() {
+    let (mut client, words) = (Client::new(), (parser::COMMAND_BYTES_MAX >> 20) + 4);
+    client.give(format!("*{words}\r\n").as_bytes());
     let chunk = command(&[&[b'x'; 1 << 20]])[4..].to_vec();
-    let mut given = header.len();
-    while !client.connection.is_closing() {
+    for _ in 1..words {
         client.give(&chunk);
-        given += chunk.len();
-        assert!(given <= parser::COMMAND_BYTES_MAX + 2 * chunk.len(), "cut off in time");
     }
-    assert!(client.taken().starts_with("-ERR Protocol error: a command may have "));
+    assert!(client.input.is_empty());
+    client.give(&chunk);
+    let refusal = client.taken();
+    assert!(
+        refusal.starts_with("-TOOLARGE ") && refusal.contains("67108864"),
+        "{refusal}"
+    );
+    client.story("PING => +PONG");
 }
 
 #[test]
@@ -236,7 +239,7 @@ fn a_transaction_holds_its_bound_and_once_it_is_refused_nothing_more() {
         client.give(&queue);
         answers.push_str(&client.taken());
     }
-    let error = "-ERR a transaction may have 67108864 bytes\r\n";
+    let error = "-ERR a transaction may have 134217728 bytes\r\n";
     assert_eq!(answers.matches(error).count(), 1, "the bound is met once");
     assert!(client.ask("EXEC").starts_with("-EXECABORT "));
     client.ask("MULTI");
@@ -298,4 +301,50 @@ fn info_has_what_monitors_read() {
     ] {
         assert!(info.contains(&format!("\n{name}:")), "{name}");
     }
+}
+
+#[test]
+fn config_has_the_nodes_own_values() {
+    Client::new().story(
+        "CONFIG GET timeout port => *4|$4|port|$4|6379|$7|timeout|$4|3600
+         CONFIG GET maxclients => *2|$10|maxclients|$2|10
+         CONFIG GET proto-max-bulk-len => *2|$18|proto-max-bulk-len|$7|1048576",
+    );
+}
+
+#[test]
+fn info_estimates_the_keys_of_a_large_available_bucket() {
+    let mut client = Client::new();
+    for number in 0..3_000 {
+        let expiry = if number % 3 == 0 { "EX 100" } else { "" };
+        client.ask(&format!("SET key:{number} v {expiry}"));
+    }
+    client.world.scanned = 0;
+    let info = client.ask("INFO");
+    let line = info.split_once("db0:").expect("a line").1;
+    let numbers: Vec<u32> = line.split(['=', ',']).filter_map(|word| word.parse().ok()).collect();
+    assert!(
+        (2_700..3_300).contains(&numbers[0]) && (800..1_200).contains(&numbers[1]),
+        "{line}"
+    );
+    assert!(client.world.scanned < 2_000, "{}", client.world.scanned);
+}
+
+/// redis-py and go-redis send a command again after 5 s.
+#[test]
+fn every_command_ends_before_clients_give_up() {
+    let mut client = Client::new();
+    for command in [
+        "SET k v",
+        "APPEND k v",
+        "MGET k l",
+        "SELECT 1",
+        "INCR n",
+        "MULTI\r\nINCR n\r\nEXEC",
+    ] {
+        client.ask(command);
+    }
+    let commands = format!("{:?}", client.world.submitted);
+    let timeouts: Vec<&str> = commands.split("timeout_ms: ").skip(1).map(|rest| &rest[..10]).collect();
+    assert_eq!(timeouts, ["Some(4400)"; 6]);
 }

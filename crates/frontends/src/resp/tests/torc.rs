@@ -59,7 +59,7 @@ fn buckets_and_quorums_are_the_connections_own() {
     client.story(
         "TORC.USE nothing => -NOBUCKET there is no bucket 'nothing'
          SELECT 16 => -ERR DB index is out of range
-         SELECT 2 => -ERR DB index is out of range; give database 2 a bucket with `torc cluster set-database 2 BUCKET`
+         SELECT 2 => -ERR DB index is out of range; upgrade all nodes, or give database 2 a bucket with `torc cluster set-database 2 BUCKET`
          SELECT x => -ERR value is not an integer or out of range
          TORC.QUORUM one all => +OK
          TORC.QUORUM 1 1 => +OK

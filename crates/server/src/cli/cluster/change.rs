@@ -13,6 +13,7 @@ use super::{items, number};
 use crate::cli::bucket::{pair, shown};
 use crate::cli::consent::Consent;
 use crate::cli::failure::{Failure, Intent};
+use crate::cli::terminal::note;
 use crate::cli::{Session, print_line};
 
 const CHANGES: &str = "/v1/cluster/changes";
@@ -124,7 +125,30 @@ pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> R
     session.send(Intent::Change, Method::POST, "/v1/cluster/databases", &[], &body)?;
     let text = format!("Database {number} is bucket '{bucket}', also for connections that are open.");
     session.tell(&body, &text);
+    // The change is made, whether or not the node answers once more.
+    let cluster = session.json_of("/v1/cluster").unwrap_or_default();
+    if let Some(warning) = shared_buckets(&cluster, number) {
+        note(&format!("warning: {warning}"));
+    }
     Ok(())
+}
+
+/// A warning if a database has the same bucket as others, by what `/v1/cluster` says.
+pub fn shared_buckets(cluster: &Value, number: u8) -> Option<String> {
+    let (databases, own) = (cluster["databases"].as_object()?, number.to_string());
+    let bucket = databases.get(&own)?;
+    let others = databases
+        .iter()
+        .filter(|(other, name)| **other != own && *name == bucket);
+    let others: Vec<String> = others.map(|(other, _)| format!("database {other}")).collect();
+    (!others.is_empty()).then(|| {
+        format!(
+            "database {number} and {} are now one bucket: they share their keys, and FLUSHDB in one of them, such as the clearing of a \
+             cache, empties all; to keep them apart, run `torc bucket create app --mode consistent` and `torc cluster set-database \
+             {number} app`",
+            others.join(" and ")
+        )
+    })
 }
 
 pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Failure> {

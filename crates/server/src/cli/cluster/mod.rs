@@ -12,7 +12,7 @@ use super::Session;
 use super::consent::Consent;
 use super::failure::Failure;
 use change::WishArgs;
-pub use change::plan;
+pub use change::{plan, shared_buckets};
 use wait::WaitArgs;
 
 /// `torc cluster`.

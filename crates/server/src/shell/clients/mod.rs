@@ -13,6 +13,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use torc_core::id::NodeId;
 use torc_frontends::resp::Channels;
 
 pub use client::{Client, Ending, State};
@@ -23,6 +24,11 @@ pub use stream::Watched;
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
 use crate::config::LimitsConfig;
+
+/// The numbers of two nodes' clients are so far apart, since CLIENT LIST shows both.
+const IDS_PER_NODE: u64 = 1_000_000_000_000;
+/// Nodes whose ids differ by so much share their numbers, which then stay exact in a double.
+const ID_RANGES: u64 = 9_000;
 
 /// All client connections.
 #[derive(Debug)]
@@ -64,7 +70,9 @@ pub struct Admitted {
 impl Drop for Admitted {
     fn drop(&mut self) {
         self.clients.open[self.shard].fetch_sub(1, Ordering::Relaxed);
-        self.clients.names().remove(&self.id);
+        if self.clients.names().remove(&self.id).is_some() {
+            self.clients.channels.roster.forget_client(self.id);
+        }
     }
 }
 
@@ -88,6 +96,13 @@ impl Clients {
             open: (0..shards).map(|_| AtomicUsize::new(0)).collect(),
             redis: Mutex::default(),
         }
+    }
+
+    /// The same, with numbers that the clients of no other node have.
+    pub fn of_node(self, node: NodeId) -> Self {
+        let range = u64::from(node.0.saturating_sub(1)) % ID_RANGES;
+        self.next_id.store(range * IDS_PER_NODE + 1, Ordering::Relaxed);
+        self
     }
 
     /// How many there may be.
@@ -135,6 +150,7 @@ impl Clients {
 
     /// Keeps a Redis client in the list, under this name.
     pub fn add_redis(&self, id: u64, address: String, name: String) {
+        self.channels.roster.note_client(id, &address, &name);
         self.names().insert(id, (address, name));
     }
 

@@ -24,6 +24,9 @@ const POSTPONED_MS_MAX: u64 = 1_000;
 /// Outcomes of forwarded commands up to here are queued whatever waits, like acknowledgements.
 const SHORT_OUTCOME_BYTES: usize = 1 << 10;
 
+/// A message of a consistent bucket from here on is large.
+const LARGE_FRAME_BYTES: usize = 4 << 20;
+
 /// The longest buffer that is kept for encoding the next message.
 const SCRATCH_BYTES_MAX: usize = 4 << 20;
 
@@ -214,14 +217,19 @@ impl Links {
                 link.stats.unsent += 1;
                 continue;
             };
-            // One message alone is always taken, or what is larger than the bound could never be sent.
-            let queued = outgoing.len();
-            if queued > 0 && bytes_max.is_some_and(|bytes_max| queued + self.scratch.len() > bytes_max) {
+            // One message alone is always taken, or what is larger than the bound could never be sent. One large job, entry or reply
+            // is not counted at all: the queue of a busy node is never empty.
+            let queued = outgoing.len() - outgoing.large_bytes();
+            let is_large = matches!(envelope.message, Message::Consistent(_))
+                && self.scratch.len() > LARGE_FRAME_BYTES
+                && outgoing.large_bytes() == 0;
+            let added = if is_large { 0 } else { self.scratch.len() };
+            if outgoing.len() > 0 && bytes_max.is_some_and(|bytes_max| queued + added > bytes_max) {
                 link.stats.refused += 1;
                 refused.push(*node);
                 continue;
             }
-            if queued == 0 {
+            if outgoing.len() == 0 {
                 self.gathered.push(Rc::clone(outgoing));
             }
             link.stats.messages += 1;
@@ -229,7 +237,11 @@ impl Links {
             if let Some((least, most)) = self.faults.delay_ms {
                 let delay = Duration::from_millis(least + self.random.below(most.saturating_sub(least) + 1));
                 outgoing.push_after(delay, self.scratch.clone(), urgency);
-            } else if outgoing.push(&self.scratch, urgency) > self.queue_bytes_max && queued > 0 {
+            } else if is_large {
+                outgoing.push_large(&self.scratch, urgency);
+            } else if outgoing.push(&self.scratch, urgency) - outgoing.large_bytes() > self.queue_bytes_max
+                && queued > 0
+            {
                 tracing::warn!(
                     peer = node.0,
                     limit_bytes = self.queue_bytes_max,
@@ -359,6 +371,8 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
         // A call is sent again, and a published message comes at most once.
         Message::Consistent(talk) => (talk.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
+        // A peer that misses a change copies the table.
+        Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)

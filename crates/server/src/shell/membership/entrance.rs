@@ -9,7 +9,8 @@ use anyhow::{Context, bail, ensure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use torc_core::cluster::{Cluster, Page, known};
-use torc_core::handshake::{Entrance, FEATURES, Hello, Next, Reply};
+use torc_core::features;
+use torc_core::handshake::{Entrance, Hello, Next, Reply};
 use torc_core::id::{NodeId, Token};
 use torc_core::seal::Seals;
 use torc_core::storage::{LogChange, StoreOp, StoreReply};
@@ -96,7 +97,7 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
         return Ok(noted.or(Some(Departure::Removed)));
     };
     ensure!(
-        cluster.features() & !FEATURES == 0,
+        cluster.features() & !features::ALL == 0,
         "this release of Torc is older than what the cluster uses; install the release that the other members run"
     );
     if *member.dc != config.dc || *member.rack != config.rack {

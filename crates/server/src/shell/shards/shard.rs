@@ -22,7 +22,7 @@ use torc_frontends::resp::ServerFacts;
 use super::super::clients::{Client, ROUND, Turns};
 use super::super::common::Common;
 use super::super::waiters::Waiter;
-use super::super::{Shell, answers, facts};
+use super::super::{Shell, answers, facts, resp};
 use super::line::Near;
 use crate::config::RESP_PORT;
 
@@ -168,7 +168,7 @@ impl Shard {
         }
     }
 
-    /// What INFO and CLIENT LIST say.
+    /// What INFO, CONFIG GET and CLIENT LIST say.
     pub fn facts(&self) -> ServerFacts {
         if let Way::Here(shell) = &self.way {
             shell.publish();
@@ -179,6 +179,9 @@ impl Shard {
             version: env!("CARGO_PKG_VERSION").into(),
             node: common.config.name.clone(),
             process_id: std::process::id(),
+            host: common.config.host.clone(),
+            idle_seconds_max: common.config.limits.idle_seconds_max,
+            keepalive_seconds: resp::KEEPALIVE_TIME.as_secs(),
             port: common.config.base_port + RESP_PORT,
             uptime_seconds: common.started.elapsed().as_secs(),
             run_id: common.clients.run_id.clone(),

@@ -21,7 +21,7 @@ pub use dev::Dev;
 pub use http::{Answer, Http, percent};
 pub use load::Load;
 pub use node::{Node, TORC};
-pub use resp::{Reply, Resp};
+pub use resp::{Reply, Resp, command};
 pub use small_disk::{SmallDisk, quick_disk};
 pub use turn::Turn;
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::eventually;
 use super::http::{Answer, Http};
-use super::resp::Resp;
+use super::resp::{Reply, Resp};
 
 /// The program under test.
 pub const TORC: &str = env!("CARGO_BIN_EXE_torc");
@@ -108,6 +108,13 @@ impl Node {
 
     pub fn http(&self) -> Http {
         Http::connect(&self.http_address()).expect("the node takes HTTP clients")
+    }
+
+    /// A Redis client that has selected a database.
+    pub fn database(&self, number: u8) -> Resp {
+        let mut client = self.resp();
+        assert_eq!(client.call(&format!("SELECT {number}")), Reply::ok());
+        client
     }
 
     pub fn resp(&self) -> Resp {

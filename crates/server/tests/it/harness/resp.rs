@@ -27,6 +27,17 @@ impl Reply {
     pub fn bulk(bytes: impl AsRef<[u8]>) -> Self {
         Self::Bulk(bytes.as_ref().to_vec())
     }
+
+    /// All its strings and numbers, with a space between them.
+    pub fn text(&self) -> String {
+        match self {
+            Self::Simple(text) | Self::Error(text) => text.clone(),
+            Self::Integer(number) => number.to_string(),
+            Self::Bulk(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+            Self::Nil => "nil".into(),
+            Self::Array(items) => items.iter().map(Self::text).collect::<Vec<_>>().join(" "),
+        }
+    }
 }
 
 /// A connection.
@@ -39,6 +50,7 @@ impl Resp {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(ANSWER_TIME_MAX))?;
+        stream.set_write_timeout(Some(ANSWER_TIME_MAX))?;
         Ok(Self {
             stream: BufReader::new(stream),
         })
@@ -108,7 +120,8 @@ impl Resp {
     }
 }
 
-fn command(words: &[&[u8]]) -> Vec<u8> {
+/// A command as clients send it.
+pub fn command(words: &[&[u8]]) -> Vec<u8> {
     let mut bytes = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
         bytes.extend_from_slice(format!("${}\r\n", word.len()).as_bytes());

@@ -1,5 +1,8 @@
 //! Connections of Redis clients: bytes to the protocol's state machine and back, one task each.
 
+mod host;
+mod read_ahead;
+
 use std::future::Future;
 use std::pin::pin;
 use std::rc::Rc;
@@ -7,26 +10,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use torc_core::bucket::Catalog;
-use torc_core::command::{Command, Options};
-use torc_core::id::BucketId;
 use torc_core::outcome::Outcome;
-use torc_core::ring::Ring;
-use torc_core::seal::Seals;
-use torc_core::time::Wall;
-use torc_frontends::resp::{Connection, HashCursors, Host, SHORT_INBOX_BYTES, Scope, ServerFacts, Ticket};
+use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket};
 
 use super::clients::{
     Client, Ending, LEAD_BYTES_MAX, LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, PIPELINE_OPERATIONS_MIN, State, Wait,
     operations_of_messages,
 };
-use super::notices;
 use super::shards::Shard;
-use super::waiters::Waiter;
+use host::TalkHost;
+use read_ahead::ReadAhead;
 
 /// The room for one read: doubled while reads fill it, halved while they need little of it.
 const READ_BYTES_MIN: usize = 4 << 10;
@@ -40,8 +37,9 @@ const OUTCOMES_KEPT: usize = 16;
 /// The most time that a client may go on sending after its last reply.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
 /// Clients that block or subscribe have no deadline. After this silence the system asks whether their machine is still there.
+pub const KEEPALIVE_TIME: Duration = Duration::from_secs(60);
 const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
-    .with_time(Duration::from_secs(60))
+    .with_time(KEEPALIVE_TIME)
     .with_interval(Duration::from_secs(10));
 
 /// Serves a Redis client until its connection ends.
@@ -56,6 +54,7 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
         connection: Connection::among(Arc::clone(&clients.channels), id, address.to_string()),
         stream,
         input: BytesMut::new(),
+        ahead: ReadAhead::default(),
         read_bytes: READ_BYTES_MIN,
         kept_bytes: 0,
         is_stalled: false,
@@ -71,8 +70,11 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
     let ended = std::future::poll_fn(|context| client.turn(context, |context| talk.turn(context))).await;
     shard.abandon(client);
     match ended {
-        Ok(()) if talk.connection.is_closing() || talk.has_unread() => talk.linger().await,
-        Ok(()) => {}
+        Ok(()) if talk.connection.is_closing() || talk.connection.is_refusing() || talk.has_unread() => {
+            talk.linger().await
+        }
+        // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly end.
+        Ok(()) => drop(talk.stream.shutdown().await),
         Err(error) => tracing::debug!(client = id, %address, %error, "a client's connection ended"),
     }
     if talk.connection.speaks_http() {
@@ -80,9 +82,9 @@ pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, id: u64, client: &Rc<Cl
     }
 }
 
-/// Tells a client that there are too many.
+/// Tells a client that there are too many. Clients compare the whole text with Redis's.
 pub async fn turn_away(mut stream: TcpStream) {
-    let answer = b"-ERR max number of clients reached (limits.connections_max, open files)\r\n";
+    let answer = b"-ERR max number of clients reached\r\n";
     drop(stream.write_all(answer).await);
 }
 
@@ -90,6 +92,8 @@ struct Talk {
     connection: Connection,
     stream: TcpStream,
     input: BytesMut,
+    /// What follows the input, and was read while the client took no replies.
+    ahead: ReadAhead,
     read_bytes: usize,
     /// How large a buffer has grown, if that is more than a silent connection may keep.
     kept_bytes: usize,
@@ -180,8 +184,10 @@ impl Talk {
                     tracing::warn!(address = %self.client.address(), %limit, "a client is closed: too much of its answers is unsent (limits.output_bytes_max)");
                     return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
                 }
-                return Poll::Pending;
+                ready!(self.poll_read_ahead(context))?;
+                continue;
             }
+            self.connection.may_leave_unread(0);
             if self.connection.has_more_messages() {
                 continue;
             }
@@ -206,6 +212,9 @@ impl Talk {
             if must_end {
                 return Poll::Pending;
             }
+            if self.receive_ahead() {
+                continue;
+            }
             let room = self.client.may_hold().saturating_sub(self.held());
             if room == 0 {
                 if self.connection.in_flight() > 0 {
@@ -228,6 +237,7 @@ impl Talk {
                 // The client may have closed only its own direction, and still read.
                 Poll::Ready(0) => self.client.end(),
                 Poll::Ready(_) => {}
+                Poll::Pending if self.has_refused_all() => self.client.end(),
                 Poll::Pending => return Poll::Pending,
             }
         }
@@ -237,7 +247,7 @@ impl Talk {
 
     /// What the connection holds in memory.
     fn held(&self) -> usize {
-        self.input.len() + self.connection.held_bytes()
+        self.input.len() + self.ahead.bytes() + self.connection.held_bytes()
     }
 
     /// A busy connection keeps its buffers for the next turn, unless they are very large or memory is short.
@@ -299,11 +309,7 @@ impl Talk {
         }
         let mut outcomes = std::mem::take(&mut self.outcomes);
         self.client.swap_outcomes(&mut outcomes);
-        let mut host = TalkHost {
-            shard: &self.shard,
-            ring: self.shard.ring(),
-            client: &self.client,
-        };
+        let mut host = TalkHost::new(&self.shard, &self.client);
         for (ticket, outcome) in outcomes.drain(..) {
             self.connection.on_outcome(ticket, outcome, &mut host);
         }
@@ -327,6 +333,7 @@ impl Talk {
                 Poll::Ready(count) => {
                     output.advance(count);
                     self.client.has_read(count);
+                    self.ahead.on_written();
                 }
                 Poll::Pending => return Ok(Poll::Pending),
             }
@@ -401,89 +408,12 @@ impl Talk {
 
     fn receive(&mut self) {
         let before = self.input.len();
-        let mut host = TalkHost {
-            shard: &self.shard,
-            ring: self.shard.ring(),
-            client: &self.client,
-        };
+        let mut host = TalkHost::new(&self.shard, &self.client);
         self.connection.receive(&mut self.input, &mut host);
         self.is_stalled = !self.connection.wants_input();
         // A transaction is sent like one command, whose time does not begin anew with each part.
         if self.input.len() < before && self.connection.queued_bytes() <= OWN_BYTES {
             self.client.get_on();
         }
-    }
-}
-
-struct TalkHost<'a> {
-    shard: &'a Shard,
-    /// One for all commands of a turn.
-    ring: Arc<Ring>,
-    client: &'a Rc<Client>,
-}
-
-impl Host for TalkHost<'_> {
-    fn submit(&mut self, ticket: Ticket, command: Command) {
-        let waiter = Waiter::Client(Rc::clone(self.client), ticket);
-        self.shard.request(command, waiter);
-    }
-
-    fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
-        self.shard.answer_now(command)
-    }
-
-    fn show_now(
-        &mut self,
-        bucket: BucketId,
-        key: &[u8],
-        options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
-    ) -> bool {
-        self.shard.show_now(bucket, key, options, show)
-    }
-
-    fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
-        self.shard.look_ahead(bucket, keys);
-    }
-
-    fn hash_cursors(&self) -> Option<&HashCursors> {
-        Some(&self.shard.common.hash_cursors)
-    }
-
-    fn catalog(&self) -> &Arc<Catalog> {
-        self.ring.catalog()
-    }
-
-    fn seals(&self) -> &Seals {
-        &self.shard.common.seals
-    }
-
-    fn now(&self) -> Wall {
-        self.shard.common.agreed_wall(self.shard.now())
-    }
-
-    fn facts(&self) -> ServerFacts {
-        self.shard.facts()
-    }
-
-    fn has_run(&mut self, scope: &Scope) {
-        let took_ms = self.now().0.saturating_sub(scope.since.0);
-        let slow_ms = self.shard.common.config.slow_ms;
-        if slow_ms > 0 && took_ms >= slow_ms {
-            notices::slow_in_parts(scope, self.client.address(), took_ms, self.ring.catalog());
-        }
-    }
-
-    fn publish(&mut self, channel: &Bytes, message: &[u8]) -> bool {
-        self.ring.members().len() == 1 || self.shard.publish(channel.clone(), Bytes::copy_from_slice(message))
-    }
-
-    fn on_name(&mut self, id: u64, name: &str) {
-        let address = self.client.address().to_string();
-        self.shard.common.clients.add_redis(id, address, name.to_owned());
-    }
-
-    fn random(&mut self) -> u64 {
-        self.shard.random()
     }
 }

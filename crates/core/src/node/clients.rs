@@ -1,0 +1,174 @@
+//! Where presence meets the rest of the node: whether this node is ready, which group it leads, and so where clients are sent.
+
+use std::sync::Arc;
+
+use super::Node;
+use crate::bucket::Mode;
+use crate::cluster::Member;
+use crate::effect::{Effect, Outbox};
+use crate::handshake::{BASE_PORT_MAX, split_address};
+use crate::id::{BucketId, NodeId};
+use crate::limits::MEMBER_TEXT_BYTES_MAX;
+use crate::presence::talk::{Status, Talk};
+use crate::presence::{Change, Endpoint, Presence, Primary, Topology};
+use crate::time::{Now, Time};
+
+/// How often a node looks whether it is ready and whether it leads, in milliseconds.
+const LOOK_MS: u64 = 100;
+
+/// What a node keeps once it serves clients.
+#[derive(Debug)]
+pub(super) struct Clients {
+    presence: Presence,
+    primary: Primary,
+    topology: Arc<Topology>,
+    is_withdrawn: bool,
+    look_at: Time,
+}
+
+impl Node {
+    /// A step from which on the node tells its peers of its clients, who find it at this `host:base_port`.
+    pub fn serve_clients(&mut self, now: Now, address: &str, out: &mut Outbox) {
+        self.enter(now, out);
+        let status = Status {
+            address: address.into(),
+            is_ready: false,
+            leads: None,
+        };
+        self.clients = Some(Clients {
+            presence: Presence::new(status, &mut self.site),
+            primary: Primary::default(),
+            topology: Arc::default(),
+            is_withdrawn: false,
+            look_at: now.time,
+        });
+        self.leave(None, out);
+    }
+
+    /// The node is about to stop, and clients had better use another.
+    pub(super) fn withdraw(&mut self) {
+        if let Some(clients) = &mut self.clients {
+            clients.is_withdrawn = true;
+        }
+        self.look_at_clients_now();
+    }
+
+    pub(super) fn on_own_presence(&mut self, changes: Vec<Change>) {
+        if let Some(clients) = &mut self.clients {
+            clients.presence.change(changes, &mut self.site);
+        }
+    }
+
+    pub(super) fn on_presence(&mut self, from: NodeId, talk: Talk) {
+        let Some(clients) = &mut self.clients else { return };
+        let before = clients.presence.status_of(from).cloned();
+        clients.presence.on_talk(from, talk, &mut self.site);
+        if clients.presence.status_of(from) != before.as_ref() {
+            self.look_at_clients_now();
+        }
+    }
+
+    pub(super) fn look_at_clients_now(&mut self) {
+        if let Some(clients) = &mut self.clients {
+            clients.look_at = self.site.now.time;
+        }
+    }
+
+    /// When `go_on_with_clients` is due.
+    pub(super) fn clients_due(&self) -> Time {
+        self.clients.as_ref().map_or(Time::NEVER, |clients| clients.look_at)
+    }
+
+    pub(super) fn go_on_with_clients(&mut self) {
+        let now = self.site.now.time;
+        let Some(mut clients) = self.clients.take_if(|clients| clients.look_at <= now) else {
+            return;
+        };
+        clients.look_at = now.plus_ms(LOOK_MS);
+        let stops = clients.is_withdrawn.then(|| "the node is stopping".to_owned());
+        let waits_for = stops.or_else(|| self.readiness().err()).or_else(|| self.isolation());
+        let group = self.followed_group();
+        let status = Status {
+            address: Arc::clone(&clients.presence.status().address),
+            is_ready: waits_for.is_none(),
+            leads: group.and_then(|bucket| self.consistent.reign_in(bucket)),
+        };
+        clients.presence.set_status(status, &mut self.site);
+        clients.presence.go_on(&mut self.site);
+        let statuses = self.statuses(&clients.presence);
+        let endpoints = statuses.iter().map(|(id, status)| Endpoint {
+            id: *id,
+            address: Arc::clone(&status.address),
+            is_ready: status.is_ready,
+        });
+        let topology = Topology {
+            primary: clients.primary.choose(&self.rank(&statuses, group), now),
+            endpoints: endpoints.collect(),
+            waits_for,
+        };
+        if topology != *clients.topology {
+            clients.topology = Arc::new(topology);
+            self.site.out.push(Effect::Topology(Arc::clone(&clients.topology)));
+        }
+        self.clients = Some(clients);
+    }
+
+    /// The bucket whose leader is the best primary: that of the first database that is consistent, and in use if any is.
+    fn followed_group(&self) -> Option<BucketId> {
+        let catalog = &self.site.catalog;
+        let buckets = catalog.databases().values().filter_map(|name| catalog.named(name));
+        let consistent = buckets.filter(|bucket| bucket.mode == Mode::Consistent);
+        let is_unused = |id: &BucketId| self.ring().cluster().charter(*id).is_none();
+        consistent.map(|bucket| bucket.id).min_by_key(is_unused)
+    }
+
+    /// Why the commands of database 0 would fail here. Readiness counts the node's own data centre alone.
+    fn isolation(&self) -> Option<String> {
+        let catalog = &self.site.catalog;
+        let bucket = catalog.named(catalog.database(0)?)?;
+        let homes = self.homes_of_group(Some(bucket.id).filter(|_| bucket.mode == Mode::Consistent)?);
+        let members = self.site.places.members();
+        let homes_up = homes.iter().filter(|home| self.is_reachable(**home)).count();
+        let members_up = members.iter().filter(|member| self.is_reachable(member.id)).count();
+        (homes_up <= homes.len() / 2 && members_up <= members.len() / 2).then(|| {
+            format!(
+                "it reaches no majority of the nodes, nor of the homes of '{}'",
+                bucket.name
+            )
+        })
+    }
+
+    fn homes_of_group(&self, bucket: BucketId) -> &[NodeId] {
+        let cluster = self.ring().cluster();
+        let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
+        part.map_or(&[], |part| &part.homes)
+    }
+
+    /// Of this node and the peers in reach. A peer of release 0.2 says none, and would refuse ROLE and CLUSTER.
+    fn statuses(&self, presence: &Presence) -> Vec<(NodeId, Status)> {
+        let of_peer = |node| Some((node, presence.status_of(node)?));
+        let peers = self.site.peers.up().filter_map(of_peer);
+        let all = [(self.site.id, presence.status())]
+            .into_iter()
+            .chain(peers.filter(|(_, status)| is_address(&status.address)));
+        all.map(|(node, status)| (node, status.clone())).collect()
+    }
+
+    /// The ready nodes, the best first: the leader, then the group's other homes, which may lead next. Nodes that leave come last.
+    fn rank(&self, statuses: &[(NodeId, Status)], group: Option<BucketId>) -> Vec<NodeId> {
+        let cluster = self.ring().cluster();
+        let homes = group.map_or(&[][..], |bucket| self.homes_of_group(bucket));
+        let mut ready: Vec<_> = statuses.iter().filter(|(_, status)| status.is_ready).collect();
+        ready.sort_by_cached_key(|(id, status)| {
+            let place = homes.iter().take_while(|home| *home != id).count();
+            let is_leaving = cluster.member(*id).is_some_and(Member::is_leaving);
+            (is_leaving, std::cmp::Reverse(status.leads), place, *id)
+        });
+        ready.into_iter().map(|(id, _)| *id).collect()
+    }
+}
+
+/// Clients get it in lines of text.
+fn is_address(text: &str) -> bool {
+    text.len() <= MEMBER_TEXT_BYTES_MAX && split_address(text).is_some_and(|(_, port)| port <= BASE_PORT_MAX)
+}

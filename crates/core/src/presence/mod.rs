@@ -1,0 +1,256 @@
+//! Presence: what each node knows of the clients at the others. A node has a table, in which its driver lists subscriptions and
+//! connections, and a status that says where clients find it. Every peer in reach follows both.
+//!
+//! Changes are numbered. A peer that has missed one, or has just come into reach, copies the table page by page. Later changes apply
+//! meanwhile: each holds the whole value of its key. Nothing is stored, and a node that is out of reach has no clients.
+
+mod primary;
+pub mod talk;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+
+use crate::effect::Effect;
+use crate::id::NodeId;
+use crate::message::Message;
+use crate::mutants::{Mutant, active};
+pub(crate) use crate::presence::primary::Primary;
+pub use crate::presence::primary::{Endpoint, Topology};
+pub use crate::presence::talk::Change;
+use crate::presence::talk::{Page, Status, Talk, Version};
+use crate::site::Site;
+use crate::time::Time;
+
+/// A message ends with the change that makes it this long.
+const MESSAGE_BYTES: usize = 64 << 10;
+/// No message is longer, since keys and values are short.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 4 * MESSAGE_BYTES;
+/// What a change counts beside its key and value.
+const CHANGE_BYTES: usize = 64;
+/// In milliseconds.
+const HEARTBEAT_MS: u64 = 5_000;
+/// A page is asked for again after so long, in milliseconds. Each pause doubles, up to a heartbeat's: an older release never answers.
+const ASK_AGAIN_MS: u64 = 250;
+
+/// News of a peer's table, for the driver.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Update {
+    /// Whose.
+    pub node: NodeId,
+    /// All that was known of it is void.
+    pub is_reset: bool,
+    /// What holds from now on.
+    pub changes: Vec<Change>,
+}
+
+/// This node's table, and how far it has followed those of its peers.
+#[derive(Debug)]
+pub(crate) struct Presence {
+    table: BTreeMap<Bytes, Bytes>,
+    version: Version,
+    status: Status,
+    heartbeat_at: Time,
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// `None` until the first page of a copy has come.
+    version: Option<Version>,
+    status: Option<Status>,
+    asking: Option<Asking>,
+}
+
+#[derive(Debug)]
+struct Asking {
+    after: Option<Bytes>,
+    again_at: Time,
+    pause_ms: u64,
+}
+
+impl Presence {
+    pub fn new(status: Status, site: &mut Site) -> Self {
+        let run = site.random.next_u64();
+        Self {
+            table: BTreeMap::new(),
+            version: Version { run, number: 0 },
+            status,
+            heartbeat_at: site.now.time.plus_ms(HEARTBEAT_MS),
+            peers: BTreeMap::new(),
+        }
+    }
+
+    pub fn status(&self) -> &Status {
+        &self.status
+    }
+
+    /// What a peer in reach has said of itself, if anything.
+    pub fn status_of(&self, node: NodeId) -> Option<&Status> {
+        self.peers.get(&node)?.status.as_ref()
+    }
+
+    pub fn set_status(&mut self, status: Status, site: &mut Site) {
+        if status != self.status {
+            self.status = status;
+            self.send_changes(Vec::new(), site);
+        }
+    }
+
+    /// The driver changes this node's table.
+    pub fn change(&mut self, changes: Vec<Change>, site: &mut Site) {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        for (key, value) in changes {
+            let before = match &value {
+                Some(value) => self.table.insert(key.clone(), value.clone()),
+                None => self.table.remove(&key),
+            };
+            if before != value {
+                bytes += weight(&key, value.as_ref());
+                batch.push((key, value));
+            }
+            if bytes >= MESSAGE_BYTES {
+                self.send_changes(std::mem::take(&mut batch), site);
+                bytes = 0;
+            }
+        }
+        if !batch.is_empty() {
+            self.send_changes(batch, site);
+        }
+    }
+
+    fn send_changes(&mut self, changes: Vec<Change>, site: &mut Site) {
+        self.version.number += 1;
+        send_to_all(Talk::Changes(self.version, self.status.clone(), changes), site);
+    }
+
+    /// Follows the peers that are in reach now, and no others.
+    pub fn go_on(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        let gone = Vec::from_iter(self.peers.extract_if(.., |node, _| !site.peers.is_up(*node)));
+        for (node, _) in gone {
+            tell(node, true, Vec::new(), site);
+        }
+        for node in site.peers.up().collect::<Vec<_>>() {
+            let peer = self.peers.entry(node).or_default();
+            match &peer.asking {
+                None if peer.version.is_none() => peer.ask(node, None, ASK_AGAIN_MS, site),
+                Some(asking) if asking.again_at <= now => {
+                    peer.ask(node, asking.after.clone(), HEARTBEAT_MS.min(2 * asking.pause_ms), site);
+                }
+                Some(_) | None => {}
+            }
+        }
+        if now >= self.heartbeat_at && !active(Mutant::LastChangeUnnoticed) {
+            self.heartbeat_at = now.plus_ms(HEARTBEAT_MS);
+            send_to_all(Talk::Heartbeat(self.version), site);
+        }
+    }
+
+    /// A peer says something.
+    pub fn on_talk(&mut self, from: NodeId, talk: Talk, site: &mut Site) {
+        match (talk, self.peers.get_mut(&from)) {
+            (Talk::Ask(after), _) => site.send(&[from], Message::Presence(Talk::Page(self.page(after)))),
+            (_, None) => {}
+            (Talk::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
+                (peer.version, peer.status) = (Some(version), Some(status));
+                tell(from, false, changes, site);
+            }
+            (Talk::Changes(version, ..) | Talk::Heartbeat(version), Some(peer)) => {
+                if peer.has_missed(version) {
+                    peer.copy_anew(from, site);
+                }
+            }
+            (Talk::Page(page), Some(peer)) => peer.on_page(from, page, site),
+        }
+    }
+
+    fn page(&self, after: Option<Bytes>) -> Page {
+        let start = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = self.table.range::<Bytes, _>((start, Bound::Unbounded));
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        while bytes < MESSAGE_BYTES
+            && let Some((key, value)) = rest.next()
+        {
+            bytes += weight(key, Some(value));
+            entries.push((key.clone(), Some(value.clone())));
+        }
+        Page {
+            version: self.version,
+            status: self.status.clone(),
+            is_last: rest.next().is_none(),
+            after,
+            entries,
+        }
+    }
+}
+
+impl Peer {
+    fn is_next(&self, version: Version) -> bool {
+        self.version.is_some_and(|known| {
+            let step = version.number.saturating_sub(known.number);
+            known.run == version.run && (step == 1 || (step > 1 && active(Mutant::LostChangeSkipped)))
+        })
+    }
+
+    fn has_missed(&self, version: Version) -> bool {
+        self.version
+            .is_some_and(|known| known.run != version.run || known.number < version.number)
+    }
+
+    /// What is known stays in force until the first page replaces it.
+    fn copy_anew(&mut self, node: NodeId, site: &mut Site) {
+        self.version = None;
+        self.ask(node, None, ASK_AGAIN_MS, site);
+    }
+
+    fn ask(&mut self, node: NodeId, after: Option<Bytes>, pause_ms: u64, site: &mut Site) {
+        site.send(&[node], Message::Presence(Talk::Ask(after.clone())));
+        let again_at = site.now.time.plus_ms(pause_ms);
+        self.asking = Some(Asking {
+            after,
+            again_at,
+            pause_ms,
+        });
+    }
+
+    fn on_page(&mut self, from: NodeId, page: Page, site: &mut Site) {
+        if self.asking.as_ref().is_none_or(|asking| asking.after != page.after) {
+            return;
+        }
+        if self.has_missed(page.version) {
+            return self.copy_anew(from, site);
+        }
+        // Changes have overtaken it. It is asked for again.
+        if self.version.is_some_and(|known| known != page.version) {
+            return;
+        }
+        (self.version, self.status, self.asking) = (Some(page.version), Some(page.status), None);
+        if let Some((last, _)) = page.entries.last().filter(|_| !page.is_last) {
+            self.ask(from, Some(last.clone()), ASK_AGAIN_MS, site);
+        }
+        tell(from, page.after.is_none(), page.entries, site);
+    }
+}
+
+fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
+    CHANGE_BYTES + key.len() + value.map_or(0, Bytes::len)
+}
+
+fn send_to_all(talk: Talk, site: &mut Site) {
+    let peers: Vec<NodeId> = site.peers.connected().collect();
+    if !peers.is_empty() {
+        site.send(&peers, Message::Presence(talk));
+    }
+}
+
+fn tell(node: NodeId, is_reset: bool, changes: Vec<Change>, site: &mut Site) {
+    if is_reset || !changes.is_empty() {
+        site.out.push(Effect::Presence(Update {
+            node,
+            is_reset,
+            changes,
+        }));
+    }
+}

@@ -1,0 +1,93 @@
+//! The primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so two nodes that name
+//! different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, and so all come to name the same.
+
+use std::sync::Arc;
+
+use crate::id::NodeId;
+use crate::mutants::{Mutant, active};
+use crate::time::Time;
+
+/// A primary that is still ready gives way only to a node that has ranked first for so long, in milliseconds. Each switch makes
+/// clients connect anew.
+const STEADY_MS: u64 = 1_000;
+
+/// A node that clients can use.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Endpoint {
+    /// Which.
+    pub id: NodeId,
+    /// `host:base_port`, as clients are told.
+    pub address: Arc<str>,
+    /// Clients may be sent to it.
+    pub is_ready: bool,
+}
+
+/// What a node tells its clients about the cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Topology {
+    /// `None` while no node in reach is ready.
+    pub primary: Option<NodeId>,
+    /// This node, and then the others in reach.
+    pub endpoints: Vec<Endpoint>,
+    /// Why this node is not ready.
+    pub waits_for: Option<String>,
+}
+
+impl Topology {
+    /// The endpoint of the primary.
+    #[must_use]
+    pub fn primary(&self) -> Option<&Endpoint> {
+        self.endpoints.iter().find(|endpoint| Some(endpoint.id) == self.primary)
+    }
+}
+
+/// The node that is named, and the one that may replace it.
+#[derive(Debug, Default)]
+pub struct Primary {
+    named: Option<NodeId>,
+    /// It has ranked first since then.
+    successor: Option<(NodeId, Time)>,
+    /// When the first one was named. A node that has just started has not heard all peers yet, and keeps to no early choice.
+    first_at: Option<Time>,
+}
+
+impl Primary {
+    /// The primary from now on. `ready` has the best node first.
+    pub fn choose(&mut self, ready: &[NodeId], now: Time) -> Option<NodeId> {
+        let best = ready.first().copied();
+        let is_ready = |named: NodeId| ready.contains(&named) || active(Mutant::DeadPrimaryNamed);
+        self.successor = best.filter(|_| best != self.named).map(|best| match self.successor {
+            Some(known) if known.0 == best => known,
+            Some(_) | None => (best, now),
+        });
+        let is_steady = self.successor.is_some_and(|(_, since)| since.plus_ms(STEADY_MS) <= now);
+        self.first_at = self.first_at.or(best.map(|_| now));
+        let is_early = self.first_at.is_none_or(|at| now < at.plus_ms(STEADY_MS));
+        if is_steady || is_early || !self.named.is_some_and(is_ready) {
+            (self.named, self.successor) = (best, None);
+        }
+        self.named
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_primary_is_replaced_at_once_and_a_ready_one_by_a_steady_successor() {
+        let mut primary = Primary::default();
+        let mut choose = |ready: &[u32], ms| {
+            let ready: Vec<NodeId> = ready.iter().copied().map(NodeId).collect();
+            primary.choose(&ready, Time(0).plus_ms(ms)).map(|node| node.0)
+        };
+        assert_eq!(choose(&[3], 0), Some(3));
+        assert_eq!(choose(&[1, 2, 3], 5), Some(1));
+        assert_eq!(choose(&[2, 3], 2_000), Some(2));
+        assert_eq!(choose(&[3, 2], 2_100), Some(2));
+        assert_eq!(choose(&[1, 2, 3], 2_900), Some(2));
+        assert_eq!(choose(&[1, 2, 3], 3_800), Some(2));
+        assert_eq!(choose(&[1, 2, 3], 3_900), Some(1));
+        assert_eq!(choose(&[], 3_901), None);
+    }
+}

@@ -1,0 +1,241 @@
+//! The section `Keyspace` of INFO: a line for each database that has keys.
+//!
+//! Clients ask for INFO when they connect and during a failover. So a bucket that does not answer soon keeps its last count, unless
+//! the client has named the section. A consistent bucket knows its count. An available one is walked for a while. If that does not reach its end, the
+//! count follows from the share of the ring that was walked: keys lie in the order of their hashes.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::{Mutex, PoisonError};
+
+use torc_core::bucket::{Bucket, Mode};
+use torc_core::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::id::BucketId;
+use torc_core::key::RecordKey;
+use torc_core::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
+use torc_core::outcome::{KeysPage, Outcome};
+use torc_core::time::Wall;
+use torc_redis::{JobBuilder, Reply};
+
+use crate::resp::answer::{Answer, Next, Turn};
+use crate::resp::host::Host;
+use crate::resp::refused;
+
+/// How long an INFO that does not name the section waits for counts, in milliseconds.
+const TIMEOUT_MS: u32 = 500;
+/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has other homes.
+const PAGES_MAX: u32 = 20;
+/// Such an INFO uses the count of an available bucket again for so long, in milliseconds: if it took one page, or more.
+const KEPT_MS: [u64; 2] = [1_000, 5_000];
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Count {
+    keys: u64,
+    expiring: u64,
+    mean_ttl_ms: u64,
+}
+
+/// The last count of each bucket, for all connections of a node: when it was made, and for how long it is good.
+#[derive(Debug, Default)]
+pub struct KeyCounts(Mutex<BTreeMap<BucketId, (Count, Wall, u64)>>);
+
+impl KeyCounts {
+    fn find(&self, bucket: BucketId, now: Wall) -> Option<(Count, bool)> {
+        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, at, kept_ms) = counts.get(&bucket)?;
+        Some((*count, now.0.abs_diff(at.0) < *kept_ms))
+    }
+
+    fn keep(&self, bucket: BucketId, count: Count, kept_ms: u64, host: &dyn Host) {
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        counts.retain(|bucket, _| host.catalog().bucket(*bucket).is_some());
+        counts.insert(bucket, (count, host.now(), kept_ms));
+    }
+}
+
+/// An INFO that waits for counts.
+#[derive(Debug)]
+pub struct Keyspace {
+    /// All that comes before the lines.
+    text: String,
+    databases: Vec<Database>,
+    is_named: bool,
+    since: Wall,
+    pages: u32,
+}
+
+#[derive(Debug)]
+struct Database {
+    number: u64,
+    bucket: BucketId,
+    count: Count,
+    /// `None` once nothing more is asked.
+    next: Option<Question>,
+    /// What the walk has seen so far: keys, those that expire, and the sum of their ttls.
+    seen: (u64, u64, u64),
+}
+
+#[derive(Debug)]
+enum Question {
+    Leader,
+    Page(KeysStart),
+}
+
+impl Keyspace {
+    /// `is_named`: the client wants this section, so it gets fresh counts, and waits longer for them.
+    pub fn new<'a>(
+        text: String,
+        buckets: impl Iterator<Item = (u64, &'a Bucket)>,
+        is_named: bool,
+        host: &dyn Host,
+    ) -> Self {
+        let now = host.now();
+        let database = |(number, bucket): (u64, &Bucket)| {
+            let known = host.key_counts().and_then(|counts| counts.find(bucket.id, now));
+            let (count, is_good) = known.unwrap_or_default();
+            let next = match bucket.mode {
+                Mode::Consistent => host.is_founded(bucket.id).then_some(Question::Leader),
+                Mode::Available => (is_named || !is_good).then_some(Question::Page(KeysStart::Beginning)),
+            };
+            Database {
+                number,
+                bucket: bucket.id,
+                count,
+                next,
+                seen: (0, 0, 0),
+            }
+        };
+        Self {
+            text,
+            databases: buckets.map(database).collect(),
+            is_named,
+            since: now,
+            pages: 0,
+        }
+    }
+
+    /// What is still to be asked.
+    pub fn command(&self, now: Wall) -> Option<Command> {
+        let timeout_ms = if self.is_named { TIMEOUT_MS_REDIS } else { TIMEOUT_MS };
+        let left_ms = u64::from(timeout_ms).saturating_sub(now.0.abs_diff(self.since.0));
+        let options = Options {
+            timeout_ms: Some(left_ms as u32),
+            ..Options::default()
+        };
+        let commands: Vec<Command> = self.databases.iter().filter_map(|one| one.command(options)).collect();
+        (left_ms > 0 && !commands.is_empty()).then_some(Command::Batch(Batch { commands }))
+    }
+
+    /// Takes the outcome of that.
+    pub fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let mut outcomes = match outcome {
+            Outcome::Batch(outcomes) => outcomes.into_iter(),
+            failed => vec![failed].into_iter(),
+        };
+        let now = turn.host.now();
+        self.pages += 1;
+        for database in self.databases.iter_mut().filter(|database| database.next.is_some()) {
+            database.next = None;
+            let kept_ms = match outcomes.next() {
+                Some(Outcome::Replies(replies, _)) => database.on_replies(&replies.decode().unwrap_or_default()),
+                Some(Outcome::Keys(page)) => Some(database.on_page(page, self.pages, now)),
+                Some(Outcome::Failed(failure)) if self.is_named => return Err(refused::of_failure(&failure)),
+                Some(_) | None => None,
+            };
+            if let Some((counts, kept_ms)) = turn.host.key_counts().zip(kept_ms) {
+                counts.keep(database.bucket, database.count, kept_ms, &*turn.host);
+            }
+        }
+        if let Some(command) = self.command(now).filter(|_| self.is_named || self.pages < PAGES_MAX) {
+            return Ok(Next::Ask(command, Answer::Keyspace(self)));
+        }
+        turn.reply.verbatim(&self.into_text());
+        Ok(Next::Done)
+    }
+
+    /// The whole INFO, with the counts that there are.
+    pub fn into_text(mut self) -> String {
+        for Database { number, count, .. } in self.databases.iter().filter(|database| database.count.keys > 0) {
+            let Count {
+                keys,
+                expiring,
+                mean_ttl_ms,
+            } = count;
+            let _ = write!(
+                self.text,
+                "db{number}:keys={keys},expires={expiring},avg_ttl={mean_ttl_ms}\r\n"
+            );
+        }
+        self.text
+    }
+}
+
+impl Database {
+    fn command(&self, options: Options) -> Option<Command> {
+        let bucket = self.bucket;
+        Some(match self.next.as_ref()? {
+            Question::Leader => {
+                // A leader of release 0.2 knows only the first.
+                let mut job = JobBuilder::pipeline();
+                job.push(["dbsize"]);
+                job.push(["torc.keyspace"]);
+                let (job, wait_ms) = (job.finish(), 0);
+                Command::Call(Call {
+                    bucket,
+                    job,
+                    wait_ms,
+                    options,
+                })
+            }
+            Question::Page(start) => Command::Keys(Keys {
+                bucket,
+                start: start.clone(),
+                want: KeysWant::Keys(PAGE_ITEMS_MAX),
+                options,
+            }),
+        })
+    }
+
+    /// These answer for how long the count is good.
+    fn on_replies(&mut self, replies: &[Reply]) -> Option<u64> {
+        let numbers = match replies {
+            [_, Reply::Array(numbers)] => numbers,
+            others => others,
+        };
+        let number = |at: usize| match numbers.get(at) {
+            Some(Reply::Integer(number)) => u64::try_from(*number).ok(),
+            Some(_) | None => None,
+        };
+        self.count = Count {
+            keys: number(0)?,
+            expiring: number(1).unwrap_or(0),
+            mean_ttl_ms: number(2).unwrap_or(0),
+        };
+        Some(0)
+    }
+
+    fn on_page(&mut self, page: KeysPage, pages: u32, now: Wall) -> u64 {
+        let (keys, expiring, ttls_ms) = &mut self.seen;
+        *keys += page.items.len() as u64;
+        for at in page.items.iter().filter_map(|item| item.expires_at) {
+            *expiring += 1;
+            *ttls_ms = ttls_ms.saturating_add(at.0.saturating_sub(now.0));
+        }
+        let end = page
+            .next
+            .as_ref()
+            .and_then(|next| RecordKey::hash_from(self.bucket, next));
+        let walked = end.map_or(1 << u64::BITS, |hash| u128::from(hash).max(1));
+        let scaled = |seen: u64| u64::try_from((u128::from(seen) << u64::BITS) / walked).unwrap_or(seen);
+        self.count = Count {
+            keys: scaled(*keys),
+            expiring: scaled(*expiring),
+            mean_ttl_ms: *ttls_ms / (*expiring).max(1),
+        };
+        let is_cheap = pages == 1 && page.next.is_none();
+        let wants_more = *keys < PAGE_ITEMS_MAX.into();
+        self.next = page.next.filter(|_| wants_more).map(KeysStart::At).map(Question::Page);
+        KEPT_MS[usize::from(!is_cheap)]
+    }
+}

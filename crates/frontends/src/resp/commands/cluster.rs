@@ -1,0 +1,137 @@
+//! With `redis_cluster`, every node answers as a node of a Redis Cluster with one shard: the primary has all slots. So clients learn
+//! every address, and count nothing twice. A node out of reach is left out: Lettuce keeps commands for a node as long as it is listed.
+
+use std::sync::Arc;
+
+use crate::resp::call::{Call, Plan};
+use crate::resp::discovery::{Discovery, RedisNode};
+use crate::resp::refused::Refused;
+use crate::resp::writer::Writer;
+
+const SLOTS: u16 = 16_384;
+const HELP: &[&str] = &["CLUSTER (SLOTS|SHARDS|NODES|INFO|MYID)", "CLUSTER KEYSLOT <key>"];
+
+/// Some clients turn into cluster clients as soon as CLUSTER answers, and then refuse commands across slots.
+fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
+    let discovery = call.host.discovery();
+    if discovery.is_cluster {
+        return Ok(discovery);
+    }
+    Err(Refused::of(format!(
+        "ERR {} is not supported: Torc has no replication or cluster in the way of Redis, but the ring, on which any node takes any \
+         command: clients connect as to a single Redis",
+        call.spec.name.to_uppercase()
+    )))
+}
+
+/// `READONLY`, `READWRITE`, `ASKING`: any node takes any command.
+pub fn allow(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    discovery(call)?;
+    call.reply.ok();
+    Ok(Plan::Replied)
+}
+
+/// `CLUSTER SLOTS|SHARDS|NODES|INFO|MYID`, `CLUSTER KEYSLOT key`
+pub fn cluster(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    let discovery = discovery(call)?;
+    let subcommand = call.args.words().nth(1).ok_or_else(|| Refused::arity("cluster"))?;
+    let reply = &mut call.reply;
+    match (subcommand.to_ascii_lowercase().as_slice(), call.args.len()) {
+        (b"keyslot", 3) => reply.integer(slot_of(call.args.at(2)).into()),
+        (b"myid", 2) => reply.bulk_or_nil(discovery.own().map(|own| own.id.as_bytes())),
+        (b"info", 2) => reply.verbatim(&info(&discovery)),
+        (b"help", 2) => reply.lines(HELP),
+        // After an error a client asks another node.
+        (b"slots" | b"shards" | b"nodes", 2) if discovery.primary().is_none() => {
+            return Err(Refused::of("CLUSTERDOWN The cluster is down"));
+        }
+        (b"slots", 2) => write_slots(&discovery.nodes, reply),
+        (b"shards", 2) => write_shards(&discovery.nodes, reply),
+        (b"nodes", 2) => reply.verbatim(&lines_of(&discovery.nodes)),
+        (b"keyslot" | b"myid" | b"info" | b"help" | b"slots" | b"shards" | b"nodes", _) => {
+            return Err(call.subcommand_arity());
+        }
+        _ => return Err(call.unknown_subcommand()),
+    }
+    Ok(Plan::Replied)
+}
+
+fn info(discovery: &Discovery) -> String {
+    let (state, ok) = discovery.primary().map_or(("fail", 0), |_| ("ok", SLOTS));
+    format!(
+        "cluster_state:{state}\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{ok}\r\ncluster_slots_pfail:0\r\n\
+         cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:1\r\ncluster_current_epoch:1\r\ncluster_my_epoch:1\r\n",
+        SLOTS - ok,
+        discovery.nodes.len()
+    )
+}
+
+/// The primary is the first of the nodes, here and below.
+fn write_slots(nodes: &[RedisNode], reply: &mut Writer<'_>) {
+    reply.array(1);
+    reply.array(2 + nodes.len());
+    reply.integer(0);
+    reply.integer(i64::from(SLOTS - 1));
+    for node in nodes {
+        reply.array(4);
+        reply.bulk(node.host.as_bytes());
+        reply.integer(node.port.into());
+        reply.bulk(node.id.as_bytes());
+        reply.map(0);
+    }
+}
+
+fn write_shards(nodes: &[RedisNode], reply: &mut Writer<'_>) {
+    reply.array(1);
+    reply.map(2);
+    reply.bulk(b"slots");
+    reply.array(2);
+    reply.integer(0);
+    reply.integer(i64::from(SLOTS - 1));
+    reply.bulk(b"nodes");
+    reply.array(nodes.len());
+    for (at, node) in nodes.iter().enumerate() {
+        let texts = [
+            ("id", &*node.id),
+            ("ip", &node.host),
+            ("endpoint", &node.host),
+            ("role", if at == 0 { "master" } else { "replica" }),
+            ("health", if node.is_ready { "online" } else { "loading" }),
+        ];
+        let numbers = [("port", node.port), ("replication-offset", 0)];
+        reply.map(texts.len() + numbers.len());
+        for (field, text) in texts {
+            reply.bulk(field.as_bytes());
+            reply.bulk(text.as_bytes());
+        }
+        for (field, number) in numbers {
+            reply.bulk(field.as_bytes());
+            reply.integer(number.into());
+        }
+    }
+}
+
+fn lines_of(nodes: &[RedisNode]) -> String {
+    let line = |(at, node): (usize, &RedisNode)| {
+        let RedisNode { id, host, port, .. } = node;
+        let own = if node.is_own { "myself," } else { "" };
+        match at {
+            0 => format!("{id} {host}:{port}@0 {own}master - 0 0 1 connected 0-{}\n", SLOTS - 1),
+            _ => format!("{id} {host}:{port}@0 {own}slave {} 0 0 1 connected\n", nodes[0].id),
+        }
+    };
+    nodes.iter().enumerate().map(line).collect()
+}
+
+/// As the specification of Redis Cluster says: CRC-16/XMODEM of the key, or of what stands between its first braces.
+fn slot_of(key: &[u8]) -> u16 {
+    let after_brace = key.splitn(2, |byte| *byte == b'{').nth(1);
+    let tag = after_brace.and_then(|rest| Some(&rest[..rest.iter().position(|byte| *byte == b'}')?]));
+    let mut sum = 0_u16;
+    for &byte in tag.filter(|tag| !tag.is_empty()).unwrap_or(key) {
+        let mixed = (sum >> 8) ^ u16::from(byte);
+        let mixed = mixed ^ (mixed >> 4);
+        sum = (sum << 8) ^ (mixed << 12) ^ (mixed << 5) ^ mixed;
+    }
+    sum % SLOTS
+}

@@ -1,0 +1,109 @@
+//! What Sentinel and Cluster clients are told: the nodes in reach, and which of them is the primary.
+
+use std::sync::Arc;
+
+use torc_core::handshake::split_address;
+use torc_core::presence::{Endpoint, Topology};
+
+use crate::resp::channels::Channels;
+
+/// One state of the cluster, as this node tells it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Discovery {
+    /// The names under which the node answers as a Sentinel.
+    pub(super) sentinel_names: Arc<[String]>,
+    /// It answers CLUSTER.
+    pub(super) is_cluster: bool,
+    waits_for: Option<String>,
+    /// The primary comes first. Nodes behind one address are one node here.
+    pub(super) nodes: Vec<RedisNode>,
+    has_primary: bool,
+}
+
+/// A node under the address of its Redis port.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RedisNode {
+    /// Forty hexadecimal digits, the same for as long as the node is a member.
+    pub id: String,
+    /// A name, or an IP address without brackets.
+    pub host: String,
+    /// Its Redis port.
+    pub port: u16,
+    /// Clients may be sent to it.
+    pub is_ready: bool,
+    /// The node that answers has this address.
+    pub is_own: bool,
+}
+
+impl Discovery {
+    /// Of a node with these settings, before it knows any topology.
+    #[must_use]
+    pub fn new(sentinel_names: Vec<String>, is_cluster: bool) -> Self {
+        Self {
+            sentinel_names: sentinel_names.into(),
+            is_cluster,
+            ..Self::default()
+        }
+    }
+
+    /// Takes a new topology of the cluster with this id. A node's Redis port is so far above its base port.
+    pub fn follow(&mut self, topology: &Topology, cluster: u64, port_offset: u16) {
+        let own = topology.endpoints.first().map(|own| &own.address);
+        let node_of = |endpoint: &Endpoint| {
+            let (host, base_port) = split_address(&endpoint.address)?;
+            Some(RedisNode {
+                id: format!("{cluster:016x}{:024x}", endpoint.id.0),
+                host: host.to_owned(),
+                port: base_port.checked_add(port_offset)?,
+                is_ready: endpoint.is_ready,
+                is_own: Some(&endpoint.address) == own,
+            })
+        };
+        let primary = topology.primary().and_then(node_of);
+        self.has_primary = primary.is_some();
+        self.waits_for.clone_from(&topology.waits_for);
+        self.nodes = Vec::from_iter(primary);
+        for node in topology.endpoints.iter().filter_map(node_of) {
+            if !self.nodes.iter().any(|known| known.is_at(&node)) {
+                self.nodes.push(node);
+            }
+        }
+    }
+
+    /// Why this node can't serve.
+    #[must_use]
+    pub fn waits_for(&self) -> Option<&str> {
+        self.waits_for.as_deref()
+    }
+
+    /// `None` while no node in reach is ready.
+    #[must_use]
+    pub fn primary(&self) -> Option<&RedisNode> {
+        self.nodes.first().filter(|_| self.has_primary)
+    }
+
+    pub(super) fn replicas(&self) -> &[RedisNode] {
+        &self.nodes[usize::from(self.has_primary)..]
+    }
+
+    pub(super) fn own(&self) -> Option<&RedisNode> {
+        self.nodes.iter().find(|node| node.is_own)
+    }
+
+    /// Publishes `+switch-master` at this node, if the primary is at another address than the one that was named last.
+    pub fn announce(&self, before: &RedisNode, channels: &Channels) {
+        let Some(now) = self.primary().filter(|now| !now.is_at(before)) else {
+            return;
+        };
+        for name in self.sentinel_names.iter() {
+            let text = format!("{name} {} {} {} {}", before.host, before.port, now.host, now.port);
+            channels.deliver_event(b"+switch-master", text.as_bytes());
+        }
+    }
+}
+
+impl RedisNode {
+    fn is_at(&self, other: &Self) -> bool {
+        self.port == other.port && self.host == other.host
+    }
+}

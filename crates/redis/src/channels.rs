@@ -1,0 +1,31 @@
+//! The names of channels that mean something to Torc.
+
+/// SPUBLISH puts this before its channel, because shard channels are separate from the others.
+pub const SHARD_CHANNEL_PREFIX: &[u8] = b"\xffshard\xff";
+
+/// What a client hears that publishes to one of Sentinel's channels.
+pub const SENTINEL_CHANNEL_REFUSAL: &str =
+    "ERR this channel is Sentinel's: a message on it could send other clients to any address; publish to another one";
+
+/// Sentinel's events, without the `+` or `-` before them. Some clients take any of them for a reason to connect anew.
+#[rustfmt::skip]
+const SENTINEL_EVENTS: &[&str] = &[
+    "switch-master", "sdown", "odown", "slave", "sentinel", "dup-sentinel", "reboot", "reset-master", "role-change", "tilt",
+    "convert-to-slave", "fix-slave-config", "promoted-slave", "selected-slave", "elected-leader", "try-failover", "new-epoch",
+    "redirect-to-master", "config-update-from", "sentinel-address-switch", "sentinel-address-update",
+];
+/// Families of such events.
+const SENTINEL_PREFIXES: &[&str] = &["failover-end", "failover-state-", "failover-abort-", "slave-reconf-"];
+
+/// True if Sentinel's clients act on messages of this channel. Other names may begin with `+` too, such as phone numbers.
+pub fn is_sentinel_channel(channel: &[u8]) -> bool {
+    match channel {
+        [b'+' | b'-', event @ ..] => {
+            SENTINEL_EVENTS.iter().any(|known| known.as_bytes() == event)
+                || SENTINEL_PREFIXES
+                    .iter()
+                    .any(|prefix| event.starts_with(prefix.as_bytes()))
+        }
+        _ => channel == b"__sentinel__:hello",
+    }
+}

@@ -1,0 +1,60 @@
+//! The last page that a script has read, as it was before the job. Scripts walk in short steps and then read what they have found,
+//! and each trip to the store takes longer than a command.
+
+use bytes::Bytes;
+
+use crate::limits::PAGE_RECORDS_MAX;
+use crate::names::Name;
+use crate::page::{Page, Range};
+
+/// All records from `start` up to `end`.
+#[derive(Default)]
+pub struct LastPage {
+    start: Name,
+    end: Name,
+    records: Vec<(Name, Bytes)>,
+}
+
+impl LastPage {
+    pub fn new(range: &Range, page: Page) -> Self {
+        Self {
+            start: range.start.clone(),
+            end: page.next.map_or(range.end.clone(), |next| next.min(range.end.clone())),
+            records: page.records,
+        }
+    }
+
+    /// A record, or that there is none; `None`: the store knows.
+    pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+        (self.start <= *name && *name < self.end).then(|| {
+            let first = self.from(name).first().filter(|(found, _)| found == name);
+            first.map(|(_, record)| record.clone())
+        })
+    }
+
+    /// What to ask the store for, unless a full page of the range is here. A walk that goes on reads twice as far each time.
+    pub fn to_read(&self, range: &Range) -> Option<Range> {
+        let mut wanted = range.clone();
+        if self.start <= range.start && range.start <= self.end {
+            if range.end <= self.end || self.from(&range.start).len() >= range.records_max as usize {
+                return None;
+            }
+            let twice = PAGE_RECORDS_MAX.min(2 * self.records.len() as u32);
+            wanted.records_max = range.records_max.max(twice);
+        }
+        Some(wanted)
+    }
+
+    /// The first page of a range that begins here.
+    pub fn page(&self, range: &Range) -> Page {
+        let mut rest = self.from(&range.start).iter().take_while(|(name, _)| *name < range.end);
+        let records = rest.by_ref().take(range.records_max as usize).cloned().collect();
+        let beyond = (self.end < range.end).then_some(&self.end);
+        let next = rest.next().map(|(name, _)| name).or(beyond).cloned();
+        Page { records, next }
+    }
+
+    fn from(&self, start: &Name) -> &[(Name, Bytes)] {
+        &self.records[self.records.partition_point(|(name, _)| name < start)..]
+    }
+}

@@ -1,0 +1,68 @@
+//! The settings of the Redis port: what database 0 is in a new cluster, and what Sentinel and Cluster clients are told.
+
+use serde::{Deserialize, Serialize};
+use torc_core::bucket::{Bucket, Catalog, Mode};
+use torc_core::limits::VALUE_BYTES_MAX_MAX;
+
+use super::Config;
+use super::layers::is_plain_name;
+
+/// The name that most examples of Sentinel use.
+const USUAL_SENTINEL_NAME: &str = "mymaster";
+
+/// The setting `redis`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum RedisMode {
+    /// Database 0 is an available bucket with strings and hashes
+    Available,
+    /// All sixteen databases are consistent, and take values of 8 MiB: for programs that were written for Redis
+    Consistent,
+}
+
+impl RedisMode {
+    /// As it stands in a file.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Available => "available",
+            Self::Consistent => "consistent",
+        }
+    }
+
+    /// What becomes of one of the buckets that every new cluster has.
+    pub(super) fn applied_to(self, bucket: Bucket) -> Bucket {
+        match (self, &*bucket.name) {
+            (Self::Consistent, "redis" | "strong") => Bucket {
+                value_bytes_max: VALUE_BYTES_MAX_MAX,
+                ..Bucket::consistent(bucket.id, &bucket.name)
+            },
+            _ => bucket,
+        }
+    }
+}
+
+impl Config {
+    /// The names under which the node answers as a Sentinel.
+    pub fn sentinel_names(&self) -> Vec<String> {
+        let mut names = self.sentinel_names.clone();
+        if names.is_empty() {
+            names.push(USUAL_SENTINEL_NAME.to_owned());
+            // `+switch-master` is words between spaces.
+            names.extend(is_plain_name(&self.cluster).then(|| self.cluster.clone()));
+        }
+        names.dedup();
+        names
+    }
+
+    /// For a node that expects a consistent database 0, in a cluster that has none.
+    pub fn redis_warning(&self, catalog: &Catalog) -> Option<String> {
+        let bucket = catalog.named(catalog.database(0)?)?;
+        (self.redis == RedisMode::Consistent && bucket.mode == Mode::Available).then(|| {
+            format!(
+                "`redis = \"consistent\"` is ignored: it counts when a cluster is founded, and here database 0 is the available bucket \
+                 '{}'; to change that, run `torc bucket create app --mode consistent` and `torc cluster set-database 0 app`",
+                bucket.name
+            )
+        })
+    }
+}

@@ -1,0 +1,51 @@
+//! A host's side of presence: what a server keeps for its Redis port.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::effect::Outbox;
+use torc_core::id::NodeId;
+use torc_core::presence::{Topology, Update};
+
+use crate::world::World;
+
+/// A node's table of presence.
+pub type Table = BTreeMap<Bytes, Bytes>;
+
+/// What a node has said in its effects.
+#[derive(Debug, Default)]
+pub struct Told {
+    /// Where clients are sent.
+    pub topology: Arc<Topology>,
+    /// Of its peers.
+    pub tables: BTreeMap<NodeId, Table>,
+}
+
+impl Told {
+    pub(super) fn on_update(&mut self, update: Update) {
+        let table = self.tables.entry(update.node).or_default();
+        if update.is_reset {
+            table.clear();
+        }
+        for (key, value) in update.changes {
+            match value {
+                Some(value) => table.insert(key, value),
+                None => table.remove(&key),
+            };
+        }
+    }
+}
+
+impl World {
+    /// A running host begins to serve clients, as a server does when it starts.
+    pub fn serve_clients(&mut self, host: usize) {
+        let (now, mut out) = (self.hosts[host].clock.now(self.now_us), Outbox::new());
+        self.hosts[host].told = Told::default();
+        let node = self.hosts[host].node.as_mut().expect("it runs");
+        node.serve_clients(now, &format!("host{host}:7000"), &mut out);
+        let deadline = node.next_deadline();
+        self.perform(host, out);
+        self.schedule_tick(host, deadline);
+    }
+}
