@@ -44,7 +44,7 @@ enum Task {
     Bench(bench::Options),
     /// Run real nodes under load, ring changes and every kind of trouble, and check what clients were promised.
     Chaos(chaos::Options),
-    /// Let Celery, BullMQ and other frameworks work on three nodes while the leader is killed.
+    /// Let real frameworks and clients work on three nodes while these are killed.
     Frameworks(frameworks::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),

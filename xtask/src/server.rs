@@ -68,10 +68,21 @@ pub enum Kind {
     TorcDev,
     /// The same, and each node can be told to fail.
     TorcDevThatFails,
+    /// Three nodes with `--redis consistent`.
+    TorcDevAsRedis,
+    /// The same with `redis_cluster`.
+    TorcDevAsRedisCluster,
     /// Three Redises that know nothing of each other: only for trying the harness.
     ThreeRedis,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
+}
+
+impl Kind {
+    /// Settings for which `torc dev` has no flag.
+    fn variables(self) -> Option<(&'static str, &'static str)> {
+        (self == Self::TorcDevAsRedisCluster).then_some(("TORC_REDIS_CLUSTER", "true"))
+    }
 }
 
 /// A running server.
@@ -158,6 +169,11 @@ impl Server {
         client.json("PUT", &url, Some(&settings)).map(drop)
     }
 
+    /// A port that was free at its start, and that no node of `torc dev` takes.
+    pub fn spare_port(&self) -> u16 {
+        self.base_port + 9
+    }
+
     /// kill -9, then the same again on the same folder.
     pub fn kill_and_restart(&mut self) -> anyhow::Result<()> {
         for child in &mut self.children {
@@ -176,7 +192,7 @@ impl Server {
     /// Starts it again, as a person would.
     pub fn start_node(&mut self, index: usize) -> anyhow::Result<()> {
         let config = self.folder.join(format!("n{}/torc.toml", index + 1));
-        let child = children::start(&mut serve(&self.program, &config)?, "torc serve")?;
+        let child = children::start(serve(&self.program, &config)?.envs(self.kind.variables()), "torc serve")?;
         self.pids[index] = child.id();
         self.children.push(child);
         Ok(())
@@ -198,7 +214,9 @@ impl Server {
             Kind::Torc => self.launch_torc("")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("memory_max = \"{mib}MiB\""))?,
             Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
-            Kind::TorcDev | Kind::TorcDevThatFails => self.launch_torc_dev()?,
+            Kind::TorcDev | Kind::TorcDevThatFails | Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster => {
+                self.launch_torc_dev()?
+            }
         }
         for index in 0..self.addresses.len() {
             self.wait_until_it_answers(index)?;
@@ -263,7 +281,11 @@ impl Server {
             .args(["dev", "--nodes", "3", "--base-port", &self.base_port.to_string()])
             .arg("--dir")
             .arg(&self.folder)
-            .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"));
+            .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
+            .envs(self.kind.variables());
+        if matches!(self.kind, Kind::TorcDevAsRedis | Kind::TorcDevAsRedisCluster) {
+            command.args(["--redis", "consistent"]);
+        }
         let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
         let stdout = child.stdout.take().context("torc dev has a stdout")?;
         // Kept first, so that a cluster that never gets ready is ended too.

@@ -8,6 +8,7 @@ mod clients;
 mod migrate;
 mod previous;
 mod programs;
+mod scripts;
 mod steps;
 mod test_count;
 mod testing;

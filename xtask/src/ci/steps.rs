@@ -41,6 +41,7 @@ pub const PLAN: &[Round] = &[
                 step("fmt", &[], fmt),
                 step("tidy", &[], tidy_step),
                 step("clients", &[], clients::prepare),
+                step("scripts", &[], super::scripts::lint),
             ],
         ],
         is_long: false,

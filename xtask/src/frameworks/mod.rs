@@ -1,10 +1,14 @@
-//! `cargo xtask frameworks`: real frameworks do their usual work on database 1 while its leader is killed.
+//! `cargo xtask frameworks`: real frameworks and clients work on `torc dev --redis consistent` while nodes die.
 //!
 //! Each program in `xtask/frameworks` talks to the two nodes that do not lead, kills the leader in the middle of its
 //! work, and checks its own results exactly. Then the node is started again, and the next program has its turn.
+//! In `failover`, the clients' own node dies too.
+
+mod failover;
+mod subject;
+mod tools;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -12,31 +16,28 @@ use serde_json::Value;
 
 use crate::children;
 use crate::client::Client;
-use crate::packages::{self, Program};
 use crate::server::{self, Durability, Kind, Server};
+use tools::Tools;
 
 const PROGRAMS: &[&str] = &[
     "with_lock.py",
     "with_redlock.js",
     "with_flask_limiter.py",
     "with_django.py",
+    "with_channels.py",
+    "with_socket_io.js",
     "with_rq.py",
     "with_celery.py",
     "with_bullmq.js",
 ];
-const TOOLS: [(&str, &str); 4] = [
-    ("python3", "python3"),
-    ("node", "nodejs"),
-    ("npm", "npm"),
-    ("redis-cli", "redis-tools"),
-];
+const FAILOVER: &str = "failover";
 
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(300);
 const HEALING_TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Default, clap::Args)]
 pub struct Options {
-    /// Only the programs whose names contain this, such as `celery`.
+    /// Only the programs whose names contain this, such as `celery` or `failover`.
     #[arg(default_value = "", hide_default_value = true)]
     only: String,
     /// A `torc` to use in place of this tree's.
@@ -46,30 +47,34 @@ pub struct Options {
 
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let programs: Vec<_> = PROGRAMS.iter().filter(|name| name.contains(&options.only)).collect();
+    let has_failover = FAILOVER.contains(&options.only);
     ensure!(
-        !programs.is_empty(),
-        "no such program; there are {}",
+        has_failover || !programs.is_empty(),
+        "no such program; there are {}, {FAILOVER}",
         PROGRAMS.join(", ")
     );
-    let (sources, folder) = (root.join("xtask/frameworks"), root.join("target/frameworks"));
-    packages::ensure(&TOOLS.map(|(command, package)| Program { command, package }))?;
-    packages::from_pypi(
-        &folder.join("python"),
-        &std::fs::read_to_string(sources.join("pypi.txt"))?,
-    )?;
-    packages::from_npm(&folder.join("node"), &std::fs::read_to_string(sources.join("npm.txt"))?)?;
+    let tools = Tools::install(root)?;
     let torc = options.torc.clone().map_or_else(|| server::build_quickly(root), Ok)?;
+    if !programs.is_empty() {
+        kill_leaders(&programs, &tools, &torc)?;
+    }
+    if has_failover {
+        failover::run(&tools, &torc)?;
+    }
+    Ok(())
+}
 
+fn kill_leaders(programs: &[&&str], tools: &Tools, torc: &Path) -> anyhow::Result<()> {
     let mut server = Server::start(
-        Kind::TorcDev,
-        &torc,
-        &emptied(folder.join("cluster"))?,
+        Kind::TorcDevAsRedis,
+        torc,
+        &tools.emptied("cluster")?,
         Durability::Always,
     )?;
     for name in programs {
         let started = Instant::now();
-        let leader = take_turn(&mut server, &sources.join(name), &folder)
-            .with_context(|| format!("{name} failed; the logs are below {}", folder.display()))?;
+        let leader = take_turn(&mut server, name, tools)
+            .with_context(|| format!("{name} failed; the logs are below {}", tools.folder.display()))?;
         println!(
             "{name}: ok in {:.1} s; it killed n{}",
             started.elapsed().as_secs_f32(),
@@ -80,32 +85,23 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 }
 
 /// Says which node was killed.
-fn take_turn(server: &mut Server, program: &Path, folder: &Path) -> anyhow::Result<usize> {
+fn take_turn(server: &mut Server, program: &str, tools: &Tools) -> anyhow::Result<usize> {
     let mut urls: Vec<_> = server
         .addresses
         .iter()
-        .map(|address| format!("redis://{address}/1"))
+        .map(|address| format!("redis://{address}"))
         .collect();
     let flushed = children::ask("redis-cli", &["-u", &urls[0], "FLUSHDB"]);
     ensure!(flushed.as_deref() == Some("OK"), "FLUSHDB answered {flushed:?}");
     let (leader, term) = settled_leader(server)?;
     urls.remove(leader);
 
-    let is_python = program.extension().is_some_and(|extension| extension == "py");
-    let mut command = Command::new(if is_python {
-        folder.join("python/bin/python3")
-    } else {
-        "node".into()
-    });
+    let (mut command, folder) = (tools.command(program), tools.emptied("program")?);
     command
-        .arg(program)
-        .current_dir(emptied(folder.join("program"))?)
+        .current_dir(&folder)
         .env("REDIS_URLS", urls.join(" "))
-        .env("LEADER_PID", server.pids[leader].to_string())
-        .env("NODE_PATH", folder.join("node/node_modules"))
-        .env("PYTHONPATH", program.with_file_name(""))
-        .env("PYTHONDONTWRITEBYTECODE", "1");
-    children::run_aside(&mut command, &folder.join("program/output.txt"), PROGRAM_TIME_MAX)?;
+        .env("LEADER_PID", server.pids[leader].to_string());
+    children::run_aside(&mut command, &folder.join("output.txt"), PROGRAM_TIME_MAX)?;
 
     ensure!(group(server, leader).is_none(), "the leader is still alive");
     let new_term = group(server, (leader + 1) % 3).and_then(|group| group["copy"]["term"].as_u64());
@@ -135,7 +131,7 @@ fn settled_leader(server: &Server) -> anyhow::Result<(usize, u64)> {
     }
 }
 
-/// What a node says of the group behind database 1, if it answers.
+/// What a node says of the group behind database 0, if it answers.
 fn group(server: &Server, node: usize) -> Option<Value> {
     let status = Client::new()
         .json("GET", &format!("http://{}/v1/status", server.http[node]), None)
@@ -143,14 +139,6 @@ fn group(server: &Server, node: usize) -> Option<Value> {
     status["groups"]
         .as_array()?
         .iter()
-        .find(|group| group["bucket"] == "strong")
+        .find(|group| group["bucket"] == "redis")
         .cloned()
-}
-
-fn emptied(folder: PathBuf) -> anyhow::Result<PathBuf> {
-    if folder.exists() {
-        std::fs::remove_dir_all(&folder)?;
-    }
-    std::fs::create_dir_all(&folder)?;
-    Ok(folder)
 }
