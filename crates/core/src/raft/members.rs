@@ -22,6 +22,10 @@ impl Raft {
     /// Takes the next step to the goal, if the last one is done.
     pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &self.role else { return };
+        // An heir that has been told to lead would lack the entry, and lose its election.
+        if reign.heir.is_some() {
+            return;
+        }
         let (voters, wanted) = (self.log.voters(), &self.goal.voters);
         let hurry = if self.commit < reign.first {
             Mutant::ChangeBeforeOwnEntry

@@ -345,3 +345,21 @@ fn a_node_never_has_two_seats_among_three_copies() {
     });
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
+
+/// The entry for the newcomer left the heir's log short. It ended the reign and lost its election, and the others waited 1.5 s.
+#[test]
+fn a_leader_that_hands_over_changes_no_members() {
+    let mut world = World::new(4, 3);
+    world.stand(0);
+    world.talk(&ALL);
+    world.change(0, &[1, 2, 3].map(seat));
+    world.talk(&ALL);
+    world.act(0, |raft, now, out| raft.hand_over(now, seat(1), out));
+    std::mem::take(&mut world.sent)
+        .into_iter()
+        .for_each(|message| world.deliver(message));
+    // The heir's disk takes a while for its vote.
+    world.pass_ms(300, &[0, 2, 3]);
+    world.talk(&[0, 1, 2, 3]);
+    assert_eq!(world.leader(), Some(1));
+}
