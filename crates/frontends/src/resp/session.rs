@@ -174,7 +174,10 @@ impl Session {
     /// # Errors
     /// There is no such bucket.
     pub fn choose(&mut self, choice: Choice, catalog: &Catalog) -> Result<(), Refused> {
-        choice.bucket(catalog)?;
+        // A database whose bucket was dropped can be chosen. After a refusal, some clients go on in database 0.
+        if !matches!(choice, Choice::Database(number) if catalog.database(number).is_some()) {
+            choice.bucket(catalog)?;
+        }
         (self.choice, self.bucket) = (choice, None);
         Ok(())
     }

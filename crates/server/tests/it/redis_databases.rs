@@ -68,6 +68,10 @@ fn by_default_database_0_is_available_and_a_shared_bucket_is_warned_of() {
     done(&torc(&cluster, &["import", "db.5", &file.to_string_lossy()]));
     assert_eq!(cluster[0].database(5).call("GET k"), Reply::bulk("four"));
 
+    assert!(err(&torc(&cluster, &["bucket", "drop", "db.9", "--yes"])).contains("never used"));
+    done(&torc(&cluster, &["bucket", "drop", "db.5", "--yes"]));
+    assert!(cluster[0].database(5).call("FLUSHDB").text().starts_with("NOBUCKET"));
+
     let shared = torc(&cluster, &["cluster", "set-database", "0", "strong"]);
     assert!(
         shared.status.success() && err(&shared).contains("FLUSHDB"),

@@ -35,7 +35,15 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     }
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
-        Order::DropBucket(id) => change(shell, move |_, _| Ok((Command::Drop(id), ()))).await.map(done),
+        Order::DropBucket(id) => {
+            let make = move |cluster: &Cluster, _: &Survey| match cluster.to_create_unused(id) {
+                Some(_) => Err(Problem::bad_request(
+                    "this database was never used, so there is nothing to drop",
+                )),
+                None => Ok((Command::Drop(id), ())),
+            };
+            change(shell, make).await.map(done)
+        }
         Order::SetDatabases(databases) => {
             let make = move |cluster: &Cluster, _: &Survey| {
                 let (expected, databases) = (cluster.epoch(), databases.clone());
