@@ -245,7 +245,7 @@ fn one_connection_too_many_is_told_so() {
         let deadline = Instant::now() + Duration::from_secs(10);
         loop {
             let text = String::from_utf8_lossy(&throw(address, b"")).into_owned();
-            if text.contains("connections_max") {
+            if text.contains("connections_max") || text.starts_with("-ERR max") {
                 return text;
             }
             assert!(Instant::now() < deadline, "{text}");
@@ -263,6 +263,10 @@ fn one_connection_too_many_is_told_so() {
         (&error["error"], &error["outcome"]),
         (&"busy".into(), &"not_applied".into())
     );
-    assert!(told(&cluster[0].resp_address()).starts_with("-ERR max number of clients"));
+    // Clients compare the whole text with that of Redis.
+    assert_eq!(
+        told(&cluster[0].resp_address()),
+        "-ERR max number of clients reached\r\n"
+    );
     drop(held);
 }

@@ -1,6 +1,8 @@
 //! What Redis applications send without a thought: whole pipelines before the first read, bulk work in a transaction, a value too many.
 
-use crate::harness::{Cluster, Reply, Resp, Settings, command};
+use std::time::Duration;
+
+use crate::harness::{Cluster, Reply, Resp, Settings, command, eventually};
 
 fn cluster_with(nodes: u16, top: &str) -> Cluster {
     Cluster::start(&Settings {
@@ -44,11 +46,16 @@ fn a_pipeline_beyond_the_memory_ends_in_errors_that_name_the_limit() {
     assert_eq!(cluster[0].resp().call("DBSIZE"), Reply::Integer(1));
 }
 
+/// The reply to EXEC. On a busy machine so much may miss the deadline, and is then sent again.
 fn transact(client: &mut Resp, commands: &[Vec<u8>]) -> Reply {
-    let whole = [command(&[b"MULTI"]), commands.concat(), command(&[b"EXEC"])];
-    client.send_raw(&whole.concat()).expect("sent");
-    let replies = (0..commands.len() + 2).map(|_| client.reply().expect("a reply"));
-    replies.last().expect("that of EXEC")
+    let whole = [command(&[b"MULTI"]), commands.concat(), command(&[b"EXEC"])].concat();
+    let mut last = Reply::Nil;
+    eventually("the transaction ends in time", Duration::from_secs(180), || {
+        client.send_raw(&whole).expect("sent");
+        (0..commands.len() + 2).for_each(|_| last = client.reply().expect("a reply"));
+        !matches!(&last, Reply::Error(told) if told.starts_with("UNKNOWN") || told.starts_with("NOREPLICAS"))
+    });
+    last
 }
 
 #[test]
@@ -68,7 +75,6 @@ fn a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies() {
     // One of two nodes is not the leader.
     for node in &cluster.nodes[1..] {
         let mut client = node.database(1);
-        client.insist(&[b"DBSIZE"]);
         let found = transact(&mut client, &vec![command(&[b"GET", b"k31"]); 64]);
         assert!(
             found == Reply::Array(vec![Reply::bulk(&value); 64]),

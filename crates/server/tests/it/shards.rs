@@ -113,7 +113,7 @@ fn a_limit_of_connections_holds_for_all_shards_together() {
     });
     let mut late = cluster[0].resp();
     match late.reply() {
-        Ok(Reply::Error(text)) => assert!(text.contains("connections_max"), "{text}"),
+        Ok(Reply::Error(text)) => assert_eq!(text, "ERR max number of clients reached"),
         other => panic!("{other:?}"),
     }
     // Those that say nothing are closed on whichever shard they are, which makes room.

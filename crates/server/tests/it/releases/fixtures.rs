@@ -77,7 +77,11 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
             let mut client = client_of(&dev, node);
             expected.asks.iter().for_each(|question| question.ask(&mut client));
             expected.check_buckets(&mut client, &[]);
-            assert_eq!(client.get("/v1/cluster").json()["databases"], expected.databases);
+            let mut databases = client.get("/v1/cluster").json()["databases"].take();
+            // A number that had no bucket has its own now.
+            let mapped = databases.as_object_mut().expect("a map");
+            mapped.retain(|number, bucket| *bucket != format!("db.{number}"));
+            assert_eq!(databases, expected.databases);
             assert_nothing_was_mended(&mut client.http);
         }
         let mut client = client_of(&dev, 1);
