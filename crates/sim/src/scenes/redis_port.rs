@@ -7,7 +7,7 @@ use torc_core::command::{Call, Command, Options};
 use torc_core::effect::Input;
 use torc_core::features;
 use torc_core::id::{BucketId, NodeId};
-use torc_core::outcome::Outcome;
+use torc_core::outcome::{Cause, Outcome};
 use torc_redis::{Job, Reply};
 
 use super::set::{Set, id};
@@ -45,11 +45,10 @@ pub fn a_database_is_used_and_dropped(seed: u64) {
     set.pass_ms(1_000);
     let late = set.world.request(0, to_count(bucket)).expect("the host runs");
     set.until(|set| set.outcomes.contains_key(&late));
-    assert_eq!(
-        set.cluster().buckets().count(),
-        1,
-        "a dropped bucket has come back under its id"
-    );
+    let outcome = &set.outcomes[&late];
+    let is_gone = matches!(outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSuchBucket);
+    assert!(is_gone, "a dropped bucket is served under its id: {outcome:?}");
+    assert_eq!(set.cluster().buckets().count(), 1);
 }
 
 /// Tables of several pages change while messages are lost, repeated and late, and while a host restarts.
