@@ -1,6 +1,8 @@
 //! Retries with a request id: answered as the first time, applied once, at any node and after a restart.
 
-use crate::harness::{Cluster, Settings};
+use std::time::Duration;
+
+use crate::harness::{Cluster, Settings, eventually};
 
 const ID: (&str, &str) = ("torc-request-id", "order-1");
 
@@ -68,6 +70,10 @@ fn the_log_says_whose_slow_request_it_was_and_of_which_key() {
         cluster[0].faults(r#"{"fsync":"slow","fsync_ms":100}"#);
         cluster[0].ask("PUT", "/v1/kv/default/order", &[ID], b"tea").expect(204);
         cluster[0].resp().call("MSET first 1 second 2");
+        // Another thread writes the log, so a line may come after its answer.
+        eventually("both are logged", Duration::from_secs(10), || {
+            cluster[0].log().contains("key=\"first\"")
+        });
         let log = cluster[0].log();
         let lines: Vec<&str> = log.lines().filter(|line| line.contains("slow request")).collect();
         let has = |words: &[&str]| lines.iter().any(|line| words.iter().all(|word| line.contains(word)));
