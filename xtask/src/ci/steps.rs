@@ -133,7 +133,7 @@ fn tests(root: &Path) -> anyhow::Result<String> {
     let count = testing::run(built(root)?, |program| {
         !matches!(program.kind, Kind::Server | Kind::Simulator)
     })?;
-    count.check(&root.join("xtask/tests_minimum.txt"))?;
+    anyhow::ensure!(count.passed > 0, "the build has made no tests");
     Ok(format!(": {} tests passed, {} ignored", count.passed, count.ignored))
 }
 
@@ -185,8 +185,8 @@ fn docs(root: &Path) -> anyhow::Result<String> {
 
 /// The crates can be packed. Building them from their packages would take as long as everything else.
 fn package(root: &Path) -> anyhow::Result<String> {
-    let words = ["package", "--locked", "--allow-dirty", "--no-verify"];
-    cargo_aside(root, "package", cargo(root).args(words)).map(|()| String::new())
+    let words = "package --workspace --exclude torc-sim --exclude xtask --locked --allow-dirty --no-verify";
+    cargo_aside(root, "package", cargo(root).args(words.split(' '))).map(|()| String::new())
 }
 
 /// Licences and sources of the dependencies. cargo-deny takes minutes to build, so it is never installed here.

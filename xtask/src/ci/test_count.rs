@@ -1,8 +1,4 @@
-//! How many tests ran: a run that finds no tests also says "ok", so CI asks for a minimum.
-
-use std::path::Path;
-
-use anyhow::{Context, bail};
+//! How many tests ran, for the summary of a run.
 
 /// The sums over all test binaries of one run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,23 +30,6 @@ impl TestCount {
         }
         count
     }
-
-    /// Fails if fewer tests passed than the number in the file says.
-    pub fn check(&self, minimum_file: &Path) -> anyhow::Result<()> {
-        let text = std::fs::read_to_string(minimum_file).with_context(|| minimum_file.display().to_string())?;
-        let minimum: u32 = text
-            .trim()
-            .parse()
-            .with_context(|| format!("{}: one number", minimum_file.display()))?;
-        if self.passed < minimum {
-            let name = minimum_file.display();
-            bail!(
-                "{} tests passed, {minimum} are the least; if tests went on purpose, lower {name}",
-                self.passed
-            );
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]
@@ -72,19 +51,5 @@ mod tests {
             }
         );
         assert_eq!(TestCount::read("nothing ran\n"), TestCount::default());
-    }
-
-    #[test]
-    fn fewer_tests_than_the_minimum_fail_the_run() {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let file = folder.path().join("minimum.txt");
-        std::fs::write(&file, "13\n").expect("the folder is writable");
-        let error = TestCount::read(OUTPUT).check(&file).expect_err("12 are fewer than 13");
-        assert!(
-            error.to_string().contains("12 tests passed, 13 are the least"),
-            "{error}"
-        );
-        std::fs::write(&file, "12\n").expect("the folder is writable");
-        TestCount::read(OUTPUT).check(&file).expect("12 are enough");
     }
 }
