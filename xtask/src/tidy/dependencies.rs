@@ -4,20 +4,15 @@ use crate::tidy::{Source, Violation};
 
 /// A workspace crate and the workspace crates that it may depend on.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("torc-features", &[]),
-    ("torc-redis", &["torc-features"]),
-    ("torc-scripts", &["torc-features", "torc-redis"]),
-    ("torc-core", &["torc-features", "torc-redis"]),
-    ("torc-store", &["torc-features", "torc-core"]),
-    ("torc-frontends", &["torc-features", "torc-redis", "torc-core"]),
-    (
-        "torc-sim",
-        &["torc-features", "torc-redis", "torc-core", "torc-frontends"],
-    ),
+    ("torc-redis", &[]),
+    ("torc-scripts", &["torc-redis"]),
+    ("torc-core", &["torc-redis"]),
+    ("torc-store", &["torc-core"]),
+    ("torc-frontends", &["torc-redis", "torc-core"]),
+    ("torc-sim", &["torc-redis", "torc-core", "torc-frontends"]),
     (
         "torc",
         &[
-            "torc-features",
             "torc-redis",
             "torc-core",
             "torc-scripts",
@@ -25,11 +20,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-frontends",
         ],
     ),
-    (
-        "torc-fuzz",
-        &["torc-features", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
-    ),
-    ("xtask", &["torc-features", "torc-redis", "torc-core", "torc-sim"]),
+    ("torc-fuzz", &["torc-redis", "torc-core", "torc-frontends", "torc-sim"]),
+    ("xtask", &["torc-redis", "torc-core", "torc-sim"]),
     ("torc-migrate", &["torc-core", "torc-store"]),
     ("torc-judge", &[]),
 ];
