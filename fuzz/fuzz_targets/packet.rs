@@ -3,7 +3,7 @@
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
-use torc_core::wire::{decode, encode};
+use torc_core::protocol::wire::{decode, encode};
 
 fuzz_target!(|data: &[u8]| {
     let Ok(envelope) = decode(Bytes::copy_from_slice(data)) else { return };

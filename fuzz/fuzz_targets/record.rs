@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use torc_core::causality::codec::{decode, encode};
+use torc_core::model::causality::codec::{decode, encode};
 
 fuzz_target!(|data: &[u8]| {
     let mut stored = data.to_vec();

@@ -2,8 +2,8 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use torc_core::causality::token::{encode, peek};
-use torc_core::seal::Seals;
+use torc_core::model::causality::token::{encode, peek};
+use torc_core::model::seal::Seals;
 
 fuzz_target!(|data: &[u8]| {
     if let Ok(context) = peek(data) {

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torc_core::bucket::{Bucket, Mode};
+use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::cluster::{Cluster, Copies, Member, Page};
-use torc_core::id::{BucketId, NodeId};
+use torc_core::base::id::{BucketId, NodeId};
 use torc_core::raft::{Position, Seat, Start};
-use torc_core::ring::Wanted;
-use torc_core::storage::LogChange;
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::storage::LogChange;
 use twox_hash::XxHash3_64;
 
 use crate::old::{self, Identity, Layout};

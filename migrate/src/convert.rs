@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::{Record, codec};
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::{Record, codec};
 use torc_core::cluster;
-use torc_core::id::{BucketId, Life, PartitionId};
-use torc_core::key::RecordKey;
-use torc_core::ring::Ring;
-use torc_core::storage::{CleanMarker, HintMemory, Holding, Meta, Range, StoreOp, StoreReply, Write};
-use torc_core::time::Hlc;
+use torc_core::base::id::{BucketId, Life, PartitionId};
+use torc_core::model::key::RecordKey;
+use torc_core::cluster::ring::Ring;
+use torc_core::model::storage::{CleanMarker, HintMemory, Holding, Meta, Range, StoreOp, StoreReply, Write};
+use torc_core::base::time::Hlc;
 
 use crate::cluster::Derived;
 use crate::new_store::NewStore;

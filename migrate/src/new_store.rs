@@ -6,8 +6,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use torc_core::id::Token;
-use torc_core::storage::{BootState, CleanMarker, DiskRoom, StoreHealth, StoreOp, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::storage::{BootState, CleanMarker, DiskRoom, StoreHealth, StoreOp, StoreReply};
 use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::old::Identity;
@@ -104,10 +104,10 @@ impl NewStore {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::bucket::StorageClass;
-    use torc_core::id::BucketId;
-    use torc_core::key::RecordKey;
-    use torc_core::storage::Range;
+    use torc_core::model::bucket::StorageClass;
+    use torc_core::base::id::BucketId;
+    use torc_core::model::key::RecordKey;
+    use torc_core::model::storage::Range;
 
     use super::*;
 

@@ -40,7 +40,7 @@ enum Task {
 /// What tells whether this program opens a directory, and which nodes it serves with.
 fn version() -> &'static str {
     let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("TORC_BUILT_FROM"));
-    let (format, protocol) = (torc_store::FORMAT, torc_core::handshake::PROTOCOL);
+    let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);
     format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
 

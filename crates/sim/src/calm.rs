@@ -4,21 +4,21 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torc_core::bucket::{Bucket, Catalog};
-use torc_core::causality::Record;
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::base::map::FastMap;
+use torc_core::base::time::{Now, Time, Wall};
+use torc_core::cluster::places::Places;
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{self, Cluster, Member};
-use torc_core::command::{Command, Request};
-use torc_core::effect::{Effect, Input, Notice, Outbox};
-use torc_core::id::{NodeId, RequestId};
-use torc_core::key::RecordKey;
-use torc_core::map::FastMap;
-use torc_core::message::Envelope;
+use torc_core::model::bucket::{Bucket, Catalog};
+use torc_core::model::causality::Record;
+use torc_core::model::command::{Command, Request};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::storage::{BootState, Holding, Range, ScanPage, Scrubbed, StoreOp, StoreReply};
 use torc_core::node::Node;
-use torc_core::outcome::Outcome;
-use torc_core::places::Places;
-use torc_core::ring::Ring;
-use torc_core::storage::{BootState, Holding, Range, ScanPage, Scrubbed, StoreOp, StoreReply};
-use torc_core::time::{Now, Time, Wall};
+use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
+use torc_core::protocol::message::Envelope;
 
 /// How many nodes clients speak to. Most often there are no others.
 pub const NODES: usize = 3;

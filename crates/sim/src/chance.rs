@@ -1,7 +1,7 @@
 //! Where a run's choices come from: one seed, cut into streams, so that what one part of the world draws does not shift
 //! what another gets.
 
-use torc_core::random::Random;
+use torc_core::base::random::Random;
 
 /// A stream of choices.
 #[derive(Clone, Debug)]

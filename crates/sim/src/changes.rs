@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
-use torc_core::causality::ContextLimits;
-use torc_core::id::BucketId;
-use torc_core::limits::RUNNING_MAX_DEFAULT;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::RUNNING_MAX_DEFAULT;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::model::causality::ContextLimits;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::scenario::{FaultKind, Scenario, draw_network};

@@ -9,15 +9,15 @@ use std::panic::catch_unwind;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::bucket::Catalog;
-use torc_core::causality::token;
-use torc_core::command::{Command, Options};
-use torc_core::effect::Notice;
-use torc_core::id::{BucketId, RequestId};
-use torc_core::limits::CLOCK_AHEAD_MS_MAX;
-use torc_core::outcome::Outcome;
-use torc_core::seal::{Seal, Seals};
-use torc_core::time::Wall;
+use torc_core::base::id::{BucketId, RequestId};
+use torc_core::base::limits::CLOCK_AHEAD_MS_MAX;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::causality::token;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::seal::{Seal, Seals};
+use torc_core::protocol::effect::Notice;
 use torc_frontends::http::{HttpReply, NodeRequest, Route, inspect_context, parse_raw, percent_encode_into, route};
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
 

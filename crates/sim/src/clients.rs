@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::causality::Value;
-use torc_core::command::{
+use torc_core::base::id::{ClientRequestId, RequestId};
+use torc_core::model::causality::Value;
+use torc_core::model::command::{
     self, Batch, Command, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
 };
-use torc_core::id::{ClientRequestId, RequestId};
-use torc_core::outcome::{Certainty, Failure, Found, Listed, Outcome};
-use torc_core::quorum::QuorumSize;
+use torc_core::model::outcome::{Certainty, Failure, Found, Listed, Outcome};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::checkers::quorums::StrictRead;
@@ -40,7 +40,7 @@ const TTL_LONG_MS: u64 = 315_360_000_000;
 /// A context and what its owner was shown.
 #[derive(Clone, Debug)]
 struct Token {
-    context: torc_core::causality::ClientContext,
+    context: torc_core::model::causality::ClientContext,
     saw: Vec<PutId>,
 }
 

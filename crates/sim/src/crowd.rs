@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use torc_core::command::{Command, Options, Target, UpdateKey, ViewKey};
-use torc_core::id::{ActorId, BucketId, RequestId};
-use torc_core::key::RecordKey;
-use torc_core::keyspace::{KeyView, Position, Update, UpdateReply, Want};
-use torc_core::outcome::{Certainty, Outcome};
+use torc_core::base::id::{ActorId, BucketId, RequestId};
+use torc_core::model::command::{Command, Options, Target, UpdateKey, ViewKey};
+use torc_core::model::key::RecordKey;
+use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};

@@ -2,7 +2,7 @@
 //! last one must reach every node, and all must know the same cluster. No node forgets what it has shown: it may have acted on it.
 
 use torc_core::cluster::{Cluster, Command, Member};
-use torc_core::effect::Input;
+use torc_core::protocol::effect::Input;
 
 use crate::checkers::Violation;
 use crate::run::Run;

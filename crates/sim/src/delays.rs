@@ -2,10 +2,10 @@
 
 use std::ops::Range;
 
-use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::ContextLimits;
-use torc_core::limits::RUNNING_MAX_DEFAULT;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::limits::RUNNING_MAX_DEFAULT;
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::ContextLimits;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::changes::{CALM_SEEDS_FROM, Deed, MOVING_SEEDS_FROM, REAPING_SEEDS, RingPlan};

@@ -5,7 +5,7 @@
 //! another's lives: that a life has ended is told by peers that remember it),
 //! and the last disk that knows the newest ring is not wiped.
 
-use torc_core::storage::{DiskRoom, StoreError};
+use torc_core::model::storage::{DiskRoom, StoreError};
 
 use crate::chance::Chance;
 use crate::history::History;

@@ -4,9 +4,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Bytes, BytesMut};
-use torc_core::message::Envelope;
-use torc_core::seal::{SEAL_BYTES, Seal};
-use torc_core::wire::{decode, encode};
+use torc_core::model::seal::{SEAL_BYTES, Seal};
+use torc_core::protocol::message::Envelope;
+use torc_core::protocol::wire::{decode, encode};
 
 /// Most changes of one thing.
 const CHANGES_MAX: usize = 3;

@@ -6,15 +6,16 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 use bytes::BytesMut;
+use torc_core::base::id::NodeId;
+use torc_core::base::time::{Hlc, Time, Wall};
+use torc_core::cluster::ring::RingEpoch;
+use torc_core::gossip::liveness::Liveness;
 use torc_core::gossip::member::Load;
 use torc_core::gossip::talk::Talk;
 use torc_core::gossip::watch::Reason;
 use torc_core::gossip::{Gossip, Output};
-use torc_core::id::NodeId;
-use torc_core::liveness::Liveness;
-use torc_core::message::{Envelope, Message, RingEpoch};
-use torc_core::time::{Hlc, Time, Wall};
-use torc_core::wire::encode_frame;
+use torc_core::protocol::message::{Envelope, Message};
+use torc_core::protocol::wire::encode_frame;
 
 use crate::chance::Chance;
 

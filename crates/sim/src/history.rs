@@ -5,14 +5,14 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torc_core::bucket::{Bucket, StorageClass};
-use torc_core::causality::{ClientContext, Context, Dot, Payload, Record, Stamp};
-use torc_core::command::Target;
-use torc_core::id::ActorId;
-use torc_core::key::RecordKey;
-use torc_core::quorum::QuorumSize;
-use torc_core::ring::placement_hash;
-use torc_core::time::Hlc;
+use torc_core::base::id::ActorId;
+use torc_core::base::time::Hlc;
+use torc_core::cluster::ring::placement_hash;
+use torc_core::model::bucket::{Bucket, StorageClass};
+use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, Stamp};
+use torc_core::model::command::Target;
+use torc_core::model::key::RecordKey;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::keys::Key;
 use crate::lookup::Lookup;

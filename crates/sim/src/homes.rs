@@ -1,6 +1,6 @@
 //! Homes by time: the history follows the world's ring.
 
-use torc_core::quorum::QuorumSize;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::history::{History, KeyId, answers_of};
 use crate::keys::Key;

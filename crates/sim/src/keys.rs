@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
-use torc_core::causality::Record;
-use torc_core::command::Target;
-use torc_core::id::ActorId;
-use torc_core::key::RecordKey;
+use torc_core::base::id::ActorId;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::model::causality::Record;
+use torc_core::model::command::Target;
+use torc_core::model::key::RecordKey;
 
 use crate::history::PutId;
 use crate::lookup::Lookup;

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use torc_core::command::{Command, Get, Keys, KeysStart, KeysWant, List, Options};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
+use torc_core::model::command::{Command, Get, Keys, KeysStart, KeysWant, List, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::checkers::Violation;
 use crate::checkers::listing::{self, Listed};

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::causality::{ClientContext, Value};
-use torc_core::command::{self, Command, Options, PutAction, PutContext, Ttl};
-use torc_core::id::{ClientRequestId, RequestId};
-use torc_core::outcome::{Certainty, Outcome};
+use torc_core::base::id::{ClientRequestId, RequestId};
+use torc_core::model::causality::{ClientContext, Value};
+use torc_core::model::command::{self, Command, Options, PutAction, PutContext, Ttl};
+use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};

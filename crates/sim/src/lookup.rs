@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torc_core::causality::Dot;
-use torc_core::time::Hlc;
+use torc_core::base::time::Hlc;
+use torc_core::model::causality::Dot;
 
 use crate::history::{Fate, History, PutId};
 

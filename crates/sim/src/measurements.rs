@@ -1,7 +1,7 @@
 //! What is measured of gossip: how long until all know of a death, how often the living are called dead at a fifth of all
 //! messages lost, and the bytes that it takes.
 
-use torc_core::liveness::Liveness;
+use torc_core::gossip::liveness::Liveness;
 
 use crate::gossip::{Village, Weather};
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use torc_core::mutants::{Mutant, plant};
+use torc_core::base::mutants::{Mutant, plant};
 use torc_redis::mutants as commands;
 
 use crate::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};

@@ -1,12 +1,12 @@
 //! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it removes lost
 //! nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many get lost.
 
+use torc_core::base::id::NodeId;
+use torc_core::base::time::Time;
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, Steward};
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::quorum::QuorumSize;
-use torc_core::ring::Wanted;
-use torc_core::time::Time;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
 
 use crate::chance::Chance;
 use crate::changes::{Deed, RingPlan};

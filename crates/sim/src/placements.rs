@@ -1,9 +1,9 @@
 //! Clusters of which it is measured what a plan costs.
 
-use torc_core::bucket::{Bucket, Conflict};
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Conditions, Member, Plan};
-use torc_core::id::{BucketId, NodeId};
-use torc_core::ring::Wanted;
+use torc_core::model::bucket::{Bucket, Conflict};
 
 /// What is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,7 +1,7 @@
 //! Data centres: which host stands in which, and how many copies of each a quorum asks for. By the words of its name alone: no
 //! code of the core's.
 
-use torc_core::quorum::QuorumSize;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::history::answers_of;
 

@@ -2,10 +2,10 @@
 //! who checks.
 
 use bytes::Bytes;
-use torc_core::causality::Value;
-use torc_core::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
-use torc_core::id::{BucketId, RequestId};
-use torc_core::outcome::Outcome;
+use torc_core::base::id::{BucketId, RequestId};
+use torc_core::model::causality::Value;
+use torc_core::model::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::outcome::Outcome;
 
 use crate::calm::{Calm, NODES};
 use crate::chance::Chance;

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::command::{Clear, Command, Options, Target, UpdateKey, ViewKey};
-use torc_core::id::{BucketId, RequestId};
-use torc_core::key::RecordKey;
-use torc_core::keyspace::redis_key::RedisKey;
-use torc_core::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Update, UpdateReply, Want};
-use torc_core::outcome::{Cause, Certainty, Outcome};
-use torc_core::time::Wall;
+use torc_core::base::id::{BucketId, RequestId};
+use torc_core::base::time::Wall;
+use torc_core::model::command::{Clear, Command, Options, Target, UpdateKey, ViewKey};
+use torc_core::model::key::RecordKey;
+use torc_core::model::keyspace::redis_key::RedisKey;
+use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};

@@ -4,13 +4,13 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use torc_core::background::Work;
-use torc_core::causality::Record;
-use torc_core::effect::Notice;
-use torc_core::id::RequestId;
-use torc_core::key::RecordKey;
+use torc_core::base::id::RequestId;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
 use torc_core::node::Node;
-use torc_core::outcome::Outcome;
+use torc_core::protocol::effect::Notice;
+use torc_core::protocol::work::Work;
 
 use crate::chance::Chance;
 use crate::checkers::dots::Dots;

@@ -1,11 +1,11 @@
 //! What one seed is about: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and
 //! what the clients do. Drawn once, before the run begins.
 
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
-use torc_core::causality::ContextLimits;
-use torc_core::id::BucketId;
-use torc_core::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::model::causality::ContextLimits;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
 use crate::changes::{REAPING_SEEDS, RingPlan};

@@ -2,14 +2,14 @@
 //! bucket may be left on any disk. What the requests are answered is not judged.
 
 use bytes::Bytes;
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::causality::Value;
+use torc_core::base::id::BucketId;
 use torc_core::cluster;
-use torc_core::command::{
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::Value;
+use torc_core::model::command::{
     Clear, Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl,
 };
-use torc_core::id::BucketId;
-use torc_core::ring::Wanted;
 
 use crate::chance::Chance;
 use crate::world::World;

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use torc_core::causality::ClientContext;
-use torc_core::outcome::Found;
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
+use torc_core::model::causality::ClientContext;
+use torc_core::model::outcome::Found;
 
 use crate::history::PutId;
 

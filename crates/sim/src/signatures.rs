@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use torc_core::causality::{Dot, Record, SiblingsRecord};
+use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 
 use crate::history::{Fate, History, KeyId, PutId, PutStory, covers};
 use crate::world::World;

@@ -1,7 +1,7 @@
 //! What must hold of gossip whatever befalls a few nodes: small plays, each with the rule that it shows. Planted bugs in
 //! gossip are hunted with them.
 
-use torc_core::liveness::Liveness;
+use torc_core::gossip::liveness::Liveness;
 
 use crate::chance::Chance;
 use crate::checkers::Violation;

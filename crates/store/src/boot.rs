@@ -4,7 +4,7 @@
 use std::io;
 use std::path::Path;
 
-use torc_core::storage::{BootState, StoreError};
+use torc_core::model::storage::{BootState, StoreError};
 
 use crate::error::OpenError;
 use crate::groups::Groups;

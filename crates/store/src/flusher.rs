@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use torc_core::storage::StoreReply;
+use torc_core::model::storage::StoreReply;
 
 use crate::garbage::Collector;
 use crate::groups::FLUSHED;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use itertools::Itertools;
+use torc_core::base::id::{GroupId, Token};
 use torc_core::consistent::applied_in;
-use torc_core::id::{GroupId, Token};
+use torc_core::model::storage::{GroupLog, LogChange, StoreError, StoreReply, one_batch};
 use torc_core::raft::Entry;
-use torc_core::storage::{GroupLog, LogChange, StoreError, StoreReply, one_batch};
 
 use crate::log::{Batch, SEGMENT_BYTES, Segment, Spot};
 use crate::meta::without_sum;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use smallvec::SmallVec;
-use torc_core::causality::{Record, codec};
-use torc_core::id::Token;
-use torc_core::key::RecordKey;
-use torc_core::map::FastMap;
-use torc_core::storage::StoreError;
+use torc_core::base::id::Token;
+use torc_core::base::map::FastMap;
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::StoreError;
 
 use crate::shared::{Shared, lock};
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::causality::Record;
-use torc_core::key::RecordKey;
-use torc_core::storage::{Range, ScanPage};
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Range, ScanPage};
 
 use crate::cache::{copy_record, weight_of};
 use crate::scan::{is_before_end, within_bucket};

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use torc_core::causality::codec;
-use torc_core::id::{self, BucketId, Epoch, Life, NodeId, PartitionId};
-use torc_core::key::RecordKey;
-use torc_core::storage::Holding::{Clearing, Complete, Copying, Rebuilding};
-use torc_core::storage::{
-    BootState, CleanMarker, Generation, HintMemory, Holding, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
+use torc_core::base::id::{self, BucketId, Epoch, Life, NodeId, PartitionId};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::codec;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::Holding::{self, Clearing, Complete, Copying, Rebuilding};
+use torc_core::model::storage::{
+    BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
 };
-use torc_core::time::{Hlc, Wall};
 
 use crate::log::Batch;
 

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
 
-use torc_core::id::Token;
-use torc_core::storage::{StoreError, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::shared::{Shared, lock};
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use torc_core::causality::{Record, codec};
-use torc_core::storage::BootState;
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::storage::BootState;
 
 use crate::directory::{lock, next_aside, tables_dir};
 use crate::error::OpenError;

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use itertools::Itertools;
-use torc_core::causality::codec;
-use torc_core::key::{RecordKey, after_prefix};
-use torc_core::storage::{Range, ScanPage, StoreError};
+use torc_core::model::causality::codec;
+use torc_core::model::key::{RecordKey, after_prefix};
+use torc_core::model::storage::{Range, ScanPage, StoreError};
 
 use crate::names::Name;
 use crate::shared::{Shared, lock};
@@ -109,8 +109,8 @@ pub(crate) fn is_before_end(name: &[u8], range: &Range) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::causality::{LwwRecord, Payload, Record, Value};
-    use torc_core::id::BucketId;
+    use torc_core::base::id::BucketId;
+    use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
 
     use super::*;
     use crate::shared::tests::new_log;

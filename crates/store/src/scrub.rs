@@ -12,9 +12,9 @@ use std::fmt::Display;
 use std::io::{self, BufRead};
 
 use bytes::Bytes;
-use torc_core::causality::codec;
-use torc_core::key::{RecordKey, after_prefix};
-use torc_core::storage::{Scrubbed, Spoiled, StoreError};
+use torc_core::model::causality::codec;
+use torc_core::model::key::{RecordKey, after_prefix};
+use torc_core::model::storage::{Scrubbed, Spoiled, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::disk::DiskReader;

@@ -79,8 +79,8 @@ pub(crate) mod tests {
     use std::time::Duration;
 
     use tempfile::TempDir;
-    use torc_core::id::Token;
-    use torc_core::storage::{StoreHealth, StoreReply};
+    use torc_core::base::id::Token;
+    use torc_core::model::storage::{StoreHealth, StoreReply};
 
     use super::*;
     use crate::log::{Writer, recover};

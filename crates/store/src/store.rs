@@ -7,11 +7,11 @@ use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
-use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::{Record, codec};
-use torc_core::id::Token;
-use torc_core::key::RecordKey;
-use torc_core::storage::{
+use torc_core::base::id::Token;
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{
     AtHand, BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
 };
 

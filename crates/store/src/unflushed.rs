@@ -9,7 +9,7 @@ use std::sync::mpsc::Sender;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use torc_core::storage::StoreError;
+use torc_core::model::storage::StoreError;
 
 use crate::log::{Segment, Spot};
 use crate::names::{Name, Names};

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskRoom, StoreHealth};
 
 use crate::options::{Budget, StoreOptions};
 use crate::shared::{Shared, lock};

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::Deserialize;
-use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
-use torc_core::id::BucketId;
-use torc_core::quorum::QuorumSize;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::base::id::BucketId;
+use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 
 /// The id of the first entry of `[[buckets]]` if it names none. The others follow.

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow, ensure};
 use bytes::Bytes;
 use fjall::{Database, KeyspaceCreateOptions, LsmError};
-use torc_core::causality::{Record, codec};
+use torc_core::model::causality::{Record, codec};
 
 use super::{Fact, Name, damaged, facts, journal};
 

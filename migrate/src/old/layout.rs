@@ -8,7 +8,7 @@
 //! ```
 
 use anyhow::{Context, ensure};
-use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use twox_hash::XxHash3_64;
 
 use super::{Config, Identity, Member};

@@ -4,9 +4,9 @@
 //! | partition u16 BE | bucket u32 BE | placement hash u64 BE | partition key, escaped | 00 01 | sort key |
 //! ```
 
-use torc_core::id::{BucketId, PartitionId};
-use torc_core::key::RecordKey;
-use torc_core::ring::Partitions;
+use torc_core::base::id::{BucketId, PartitionId};
+use torc_core::model::key::RecordKey;
+use torc_core::cluster::ring::Partitions;
 
 /// A name, taken apart as far as it changes.
 #[derive(Clone, PartialEq, Eq, Debug)]

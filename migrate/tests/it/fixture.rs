@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tempfile::TempDir;
-use torc_core::id::Token;
-use torc_core::storage::{BootState, StoreHealth, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::storage::{BootState, StoreHealth, StoreReply};
 use torc_store::{Completions, Store, StoreOptions};
 
 use crate::node::{Client, Process};

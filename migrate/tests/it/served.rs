@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use torc_core::cluster;
-use torc_core::id::BucketId;
-use torc_core::key::RecordKey;
-use torc_core::ring::{Ring, placement_hash};
-use torc_core::storage::{AtHand, Holding};
+use torc_core::base::id::BucketId;
+use torc_core::model::key::RecordKey;
+use torc_core::cluster::ring::{Ring, placement_hash};
+use torc_core::model::storage::{AtHand, Holding};
 
 use crate::fixture::{Fixture, run};
 use crate::node::{Process, until};
@@ -89,7 +89,7 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
         let key = RecordKey::new(BucketId(1), placement_hash("default", b"paid"), b"paid", b"");
         let mut marks = None;
         until("the record is at hand", || {
-            let found = store.at_hand(&key, torc_core::bucket::StorageClass::Disk);
+            let found = store.at_hand(&key, torc_core::model::bucket::StorageClass::Disk);
             marks = found.map(|record| record.map(|record| record.marks().as_slice().to_vec()));
             marks.is_some()
         });

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use torc_core::causality::token::peek;
+use torc_core::model::causality::token::peek;
 
 use crate::fixture::{Fixture, WRITTEN_BASE_PORT, archive, run};
 use crate::node::{Client, Process, until};

@@ -7,8 +7,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::id::BucketId;
 use crate::cluster::Cluster;
-use crate::id::BucketId;
 
 /// Bounds what a node keeps when buckets come and go for years.
 const NAMES_MAX: usize = 10_000;
@@ -98,10 +98,10 @@ impl BucketHistory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bucket::{Bucket, Conflict};
+    use crate::base::random::Random;
+    use crate::cluster::ring::Wanted;
     use crate::cluster::{Answer, Command, Member};
-    use crate::random::Random;
-    use crate::ring::Wanted;
+    use crate::model::bucket::{Bucket, Conflict};
 
     fn founded() -> Cluster {
         let mut buckets = Bucket::initial();

@@ -1,16 +1,16 @@
 //! Buckets come, go, and change their settings and their number of copies.
 
-use crate::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
-use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
-use crate::features;
-use crate::id::{BucketId, NodeId};
-use crate::limits::{
+use crate::base::features;
+use crate::base::id::{BucketId, NodeId};
+use crate::base::limits::{
     BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
     VALUE_BYTES_MAX_MAX,
 };
-use crate::mutants::{Mutant, active};
-use crate::quorum::{DcId, Home, QuorumSize};
-use crate::ring::Wanted;
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::Wanted;
+use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
+use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
+use crate::model::quorum::{DcId, Home, QuorumSize};
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

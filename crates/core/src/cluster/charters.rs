@@ -1,12 +1,12 @@
 //! Charters: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
 
-use crate::bucket::Mode;
+use crate::base::id::BucketId;
+use crate::base::limits::REPLICAS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, PartId, Refusal};
-use crate::id::BucketId;
-use crate::limits::REPLICAS_MAX;
-use crate::mutants::{Mutant, active};
+use crate::model::bucket::Mode;
 use crate::raft::Seat;
-use crate::ring::{Partitions, placement_hash};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]

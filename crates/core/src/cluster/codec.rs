@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use crate::base::cursor::{Cursor, Malformed, push_bytes};
+use crate::base::id::{BucketId, NodeId, PartitionId};
+use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
+use crate::cluster::ring::Wanted;
 use crate::cluster::{
     Change, Charter, Cluster, Command, Copies, Course, Member, Obstacle, Part, PartId, Phase, Placement, PlacementId,
     Stage, Step,
 };
-use crate::cursor::{Cursor, Malformed, push_bytes};
-use crate::id::{BucketId, NodeId, PartitionId};
-use crate::packed::{Packed, enums, from_bytes, structs, to_bytes};
-use crate::quorum::QuorumSize;
+use crate::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use crate::model::quorum::QuorumSize;
 use crate::raft::Seat;
-use crate::ring::Wanted;
 
 const COMMAND_VERSION: u8 = 1;
 const CLUSTER_VERSION: u8 = 2;

@@ -1,10 +1,10 @@
 //! What may be asked of the cluster group, and what it answers.
 
-use crate::bucket::{Bucket, Databases};
+use crate::base::id::{BucketId, NodeId};
+use crate::cluster::ring::Wanted;
 use crate::cluster::{Flaw, Homes, Member, Obstacle, PartId};
-use crate::id::{BucketId, NodeId};
+use crate::model::bucket::{Bucket, Databases};
 use crate::raft::Seat;
-use crate::ring::Wanted;
 
 /// One entry of the cluster group's log. Whoever does not hear what came of a command may say it again, however late: ids are
 /// never given twice, and where that is not enough, the command names the epoch on which it was decided (`expected`).

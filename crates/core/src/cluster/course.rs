@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::NodeId;
 use crate::cluster::{Answer, Cluster, Member, Obstacle, Part, Refusal};
-use crate::id::NodeId;
 
 /// See the module. A wish is any change of the members, of their capacities, or of a bucket's copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -4,13 +4,13 @@
 //!
 //! Creating it gives the database a mapping, and mappings are never removed. So the reserved id serves one bucket at most.
 
-use crate::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET};
+use crate::base::features;
+use crate::base::id::BucketId;
+use crate::base::limits::VALUE_BYTES_MAX_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Command, PlacementId};
-use crate::features;
-use crate::id::BucketId;
-use crate::limits::VALUE_BYTES_MAX_MAX;
-use crate::mutants::{Mutant, active};
-use crate::ring::Wanted;
+use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET};
 
 /// Database n reserves this id plus n. All other ids lie below it.
 const RESERVED_IDS: u32 = 1 << 31;
@@ -75,9 +75,9 @@ impl Cluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bucket::Conflict;
+    use crate::base::limits::BUCKETS_MAX;
     use crate::cluster::{Answer, Flaw, Member, Refusal};
-    use crate::limits::BUCKETS_MAX;
+    use crate::model::bucket::Conflict;
 
     fn founded(features: u64, buckets: Vec<Bucket>) -> Cluster {
         let member = Member {

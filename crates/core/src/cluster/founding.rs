@@ -1,8 +1,8 @@
 //! The cluster as it is founded: its first members and buckets, all placed at once.
 
-use crate::bucket::Bucket;
+use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Copies, Member, Part, Placement, PlacementId};
-use crate::ring::Wanted;
+use crate::model::bucket::Bucket;
 
 impl Cluster {
     /// A new cluster. `id` is drawn at random. The members get the ids from 1 on, in order; the buckets keep theirs.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::base::id::NodeId;
+use crate::base::limits::{CLUSTER_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Answer, Cluster, Command, Refusal};
-use crate::id::NodeId;
-use crate::limits::{CLUSTER_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX};
-use crate::mutants::{Mutant, active};
-use crate::quorum::DcId;
+use crate::model::quorum::DcId;
 
 /// What becomes of a node that comes with an empty directory.
 #[derive(Clone, PartialEq, Eq, Debug)]

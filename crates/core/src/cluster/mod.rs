@@ -11,20 +11,22 @@ mod command;
 mod course;
 mod databases;
 mod founding;
-mod gathering;
-pub mod group;
-mod ledger;
+pub mod group_view;
+pub mod handshake;
 mod members;
-mod page;
+pub(crate) mod page;
 mod pairs;
 mod part;
 mod placements;
+pub mod places;
 mod plan;
 mod progress;
-mod rescue;
+pub(crate) mod rescue;
+pub mod ring;
+pub(crate) mod role;
+pub mod scaling;
 mod steward;
 mod survey;
-pub mod talk;
 #[cfg(test)]
 pub(crate) mod tests;
 mod voters;
@@ -33,14 +35,13 @@ mod wish;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bucket::{Bucket, Databases};
+use crate::base::id::{BucketId, NodeId};
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::charters::Charter;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 use crate::cluster::course::Course;
 pub use crate::cluster::course::Phase;
-pub use crate::cluster::group::known;
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::page::Page;
 pub use crate::cluster::pairs::Move;
@@ -53,7 +54,7 @@ pub use crate::cluster::steward::{Chore, Steward};
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
 pub use crate::cluster::wish::{Loss, Objection, Preview, Wish};
-use crate::id::{BucketId, NodeId};
+use crate::model::bucket::{Bucket, Databases};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -111,7 +112,7 @@ impl Cluster {
         self.features
     }
 
-    /// True if all members have this one of [`crate::features`].
+    /// True if all members have this one of [`crate::base::features`].
     #[must_use]
     pub fn has_feature(&self, feature: u64) -> bool {
         self.features & feature != 0

@@ -3,13 +3,12 @@
 
 use bytes::Bytes;
 
-use crate::cluster::ledger::beginning;
+use crate::base::cursor::{Cursor, push_bytes};
+use crate::base::id::{CLUSTER_GROUP, NodeId};
+use crate::base::limits::{CLUSTER_MEMBERS_MAX, PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX};
 use crate::cluster::{Cluster, Part};
-use crate::cursor::{Cursor, push_bytes};
-use crate::id::NodeId;
-use crate::limits::{CLUSTER_MEMBERS_MAX, PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX};
-use crate::raft::{Position, Seat, Start};
-use crate::storage::LogChange;
+use crate::model::storage::LogChange;
+use crate::raft::{Ballot, Head, Position, Seat, Start};
 
 /// No honest log comes this far, and sums of such numbers don't overflow.
 const INDEX_MAX: u64 = 1 << 49;
@@ -100,4 +99,31 @@ impl Cluster {
             && are_members(&part.stand_ins)
             && sides.iter().all(|homes| !homes.is_empty() && are_members(homes))
     }
+}
+
+/// What the disk is to hold of a log that begins with a page.
+pub(crate) fn beginning(seat: Seat, Page { start, cluster }: &Page) -> LogChange {
+    let index = start.at.index;
+    // Terms never fall in a log.
+    let (term, vote) = (start.at.term, None);
+    let ballot = Ballot { term, vote };
+    LogChange {
+        group: CLUSTER_GROUP,
+        head: Head {
+            seat,
+            ballot,
+            committed: index,
+            start: start.clone(),
+        }
+        .to_bytes(),
+        page: Some(stored(index, cluster)),
+        start: index,
+        after: index,
+        entries: Vec::new(),
+    }
+}
+
+/// The entry that a page shows, and the cluster.
+pub(crate) fn stored(applied: u64, cluster: &Cluster) -> Bytes {
+    [&applied.to_le_bytes()[..], &cluster.to_bytes()].concat().into()
 }

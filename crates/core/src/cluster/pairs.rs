@@ -1,7 +1,7 @@
 //! Which home hands over to whom, if several of a partition change.
 
+use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Homes, PartId};
-use crate::id::NodeId;
 
 /// One home that is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

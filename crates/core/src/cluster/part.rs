@@ -9,9 +9,9 @@
 
 use smallvec::SmallVec;
 
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Copies, Refusal, Step};
-use crate::id::NodeId;
-use crate::mutants::{Mutant, active};
 
 /// Distinct nodes, in order.
 pub type Homes = SmallVec<[NodeId; 3]>;

@@ -1,10 +1,10 @@
 //! Placements: for one number of copies, who has each partition. Buckets with as many copies share one.
 
+use crate::base::id::{NodeId, PartitionId};
+use crate::base::limits::REPLICAS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Copies, Part, Phase, Refusal, Step};
-use crate::id::{NodeId, PartitionId};
-use crate::limits::REPLICAS_MAX;
-use crate::mutants::{Mutant, active};
-use crate::ring::Wanted;
 
 /// A placement, never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::base::id::{NodeId, PartitionId};
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::{self, Before, Wanted};
 use crate::cluster::{Cluster, Copies, Homes, Move, Part, PartId, Placement, PlacementId};
-use crate::id::{NodeId, PartitionId};
-use crate::mutants::{Mutant, active};
-use crate::ring;
-use crate::ring::{Before, Wanted};
 
 /// What the nodes say of themselves, and no log does.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

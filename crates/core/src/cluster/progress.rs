@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::{Cluster, Homes, Part, PartId, Stage, Survey};
-use crate::id::{NodeId, PartitionId};
 
 /// What a node has and is to have, in copies of partitions. Each placement counts by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

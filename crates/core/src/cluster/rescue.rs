@@ -4,8 +4,8 @@
 //! ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log begins a new *era*:
 //! its entries have higher numbers than any that the old group could have written.
 
+use crate::base::id::NodeId;
 use crate::cluster::Cluster;
-use crate::id::NodeId;
 
 /// The low bits of an entry's number count within its era.
 const ERA_SHIFT: u32 = 32;
@@ -26,13 +26,13 @@ pub enum NoRescue {
 }
 
 /// The era of an entry.
-pub(super) fn era_of(index: u64) -> u64 {
+pub(crate) fn era_of(index: u64) -> u64 {
     index >> ERA_SHIFT
 }
 
 impl Cluster {
     /// The cluster after `rescuer` has rescued it without the `lost`.
-    pub(super) fn rescued(&self, rescuer: NodeId, lost: &[NodeId]) -> Self {
+    pub(crate) fn rescued(&self, rescuer: NodeId, lost: &[NodeId]) -> Self {
         // Survivors that rescue at the same moment begin different eras, and all follow the highest.
         let rank = self.members.keys().filter(|id| **id <= rescuer).count() as u64;
         let index = (era_of(self.epoch) + rank) << ERA_SHIFT;

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::base::id::NodeId;
+use crate::base::time::Time;
 use crate::cluster::{Cluster, Command, Conditions, Obstacle, Part, Phase, Plan, Survey};
-use crate::id::NodeId;
-use crate::time::Time;
 
 /// A plan waits so long after a join, in milliseconds: nodes that are started together move less under one goal.
 const QUIET_MS: u64 = 5_000;

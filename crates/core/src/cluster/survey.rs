@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bucket::{Bucket, Mode};
+use crate::base::id::NodeId;
+use crate::cluster::group_view::GroupView;
+use crate::cluster::ring::Ring;
 use crate::cluster::{Cluster, Conditions};
-use crate::consistent::GroupView;
 use crate::gossip::member::Usage;
-use crate::id::NodeId;
-use crate::quorum::{Home, Need, QuorumSize};
-use crate::ring::Ring;
+use crate::model::bucket::{Bucket, Mode};
+use crate::model::quorum::{Home, Need, QuorumSize};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

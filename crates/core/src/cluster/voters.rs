@@ -1,7 +1,7 @@
 //! Which members vote in the cluster group: few, so that a thousand nodes cost it what five do, and as far apart as they are.
 
+use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member};
-use crate::id::NodeId;
 
 /// With so many members there are so many voters. An even number would bear no more losses than the odd one below it.
 #[must_use]

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::bucket::Mode;
+use crate::base::id::NodeId;
+use crate::base::limits::CLUSTER_MEMBERS_MAX;
 use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Phase, Plan, Refusal, Survey};
-use crate::id::NodeId;
-use crate::limits::CLUSTER_MEMBERS_MAX;
+use crate::model::bucket::Mode;
 
 /// See the module. An empty wish asks for a plan of what is left to do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

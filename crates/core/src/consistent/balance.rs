@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::{BucketId, NodeId};
+use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::group::BucketGroup;
-use crate::id::{BucketId, NodeId};
 use crate::raft::BEAT_MS;
 use crate::site::Site;
-use crate::time::Time;
 
 /// A node hands over so many groups in one beat: each costs all its members a few syncs.
 const STEP_GROUPS_MAX: usize = 4;

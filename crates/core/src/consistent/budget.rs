@@ -5,9 +5,9 @@
 
 use torc_redis::limits::JobLimits;
 
+use crate::base::features;
+use crate::base::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};
 use crate::cluster::Cluster;
-use crate::features;
-use crate::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};
 
 /// A group that holds less than one of so many parts of a limit holds next to nothing.
 const LITTLE_PARTS: u64 = 64;

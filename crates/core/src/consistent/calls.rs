@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 
 use torc_redis::{CallId, Job};
 
-use crate::command::Call;
-use crate::consistent::talk::{Answer, Ask};
-use crate::coordinator::Origin;
-use crate::effect::Effect;
-use crate::id::{NodeId, RequestId};
-use crate::limits::{CALLS_MAX, WAITERS_MAX};
-use crate::mutants::{Mutant, active};
-use crate::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use crate::base::id::{NodeId, RequestId};
+use crate::base::limits::{CALLS_MAX, WAITERS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::command::Call;
+use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use crate::protocol::consistent::{Answer, Ask};
+use crate::protocol::effect::Effect;
 use crate::site::Site;
-use crate::time::Time;
+use crate::site::local::Origin;
 
 /// A call without an answer is sent again after so long, in milliseconds: a message may be lost.
 const AGAIN_MS: u64 = 500;

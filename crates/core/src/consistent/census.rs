@@ -3,14 +3,14 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::{BucketId, NodeId};
+use crate::base::time::Time;
 use crate::cluster::{self, Homes, Part};
 use crate::consistent::calls::Leader;
 use crate::consistent::part_of;
-use crate::consistent::talk::Status;
-use crate::id::{BucketId, NodeId};
+use crate::protocol::consistent::Status;
 use crate::raft::Seat;
 use crate::site::Site;
-use crate::time::Time;
 
 /// A founding rests on no older word than this, in milliseconds.
 const FRESH_MS: u64 = 2_000;

@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 
+use crate::base::id::{BucketId, GroupId, Token};
+use crate::base::limits::STEP_RECORDS_MAX;
 use crate::consistent::records;
-use crate::id::{BucketId, GroupId, Token};
-use crate::limits::STEP_RECORDS_MAX;
+use crate::model::storage::{LogChange, StoreOp, StoreReply};
 use crate::site::Site;
-use crate::storage::{LogChange, StoreOp, StoreReply};
 
 /// The head meanwhile.
 pub const CLEARING: &[u8] = &[0];

@@ -8,17 +8,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::background::Work;
+use crate::base::id::{NodeId, Token};
+use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::consistent::journal::Journal;
-use crate::consistent::talk::{Pull, Pulled, Word};
 use crate::consistent::{records, say};
-use crate::id::{NodeId, Token};
-use crate::key::RecordKey;
-use crate::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
-use crate::mutants::{Mutant, active};
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskRoom, ScanPage, StoreReply};
+use crate::protocol::consistent::{Pull, Pulled, Word};
+use crate::protocol::work::Work;
 use crate::site::Site;
-use crate::storage::{DiskRoom, ScanPage, StoreReply};
-use crate::time::Time;
 
 /// A page that has not come after so long is asked of another member, in milliseconds.
 const LOST_MS: u64 = 2_000;

@@ -3,7 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::{BucketId, NodeId, RequestId, Token};
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::cluster;
+use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
 use crate::consistent::calls::{Calls, Leader};
 use crate::consistent::census::{Census, holders};
@@ -11,18 +16,13 @@ use crate::consistent::clearing::Clearing;
 use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
-use crate::consistent::talk::{Status, Word};
 use crate::consistent::{Settings, part_of, publish, say};
-use crate::effect::Effect;
-use crate::id::{BucketId, NodeId, RequestId, Token};
-use crate::limits::RAFT_APPEND_BYTES_MAX;
-use crate::moves::{Role, role_of};
-use crate::mutants::{Mutant, active};
-use crate::outcome::Answered;
+use crate::model::outcome::Answered;
+use crate::model::storage::{GroupLog, StoreReply};
+use crate::protocol::consistent::{Status, Word};
+use crate::protocol::effect::Effect;
 use crate::raft::BEAT_MS;
 use crate::site::Site;
-use crate::storage::{GroupLog, StoreReply};
-use crate::time::Time;
 
 /// How often a node looks after a group for which calls wait, in milliseconds.
 const LOOK_MS: u64 = 50;

@@ -1,11 +1,11 @@
 //! Reads entries back from the disk, for a member that lacks some whose data the leader has dropped from its memory.
 
+use crate::base::id::{GroupId, Token};
+use crate::base::time::Time;
 use crate::consistent::journal::Journal;
-use crate::id::{GroupId, Token};
+use crate::model::storage::{StoreOp, StoreReply};
 use crate::raft::{BEAT_MS, Entry};
 use crate::site::Site;
-use crate::storage::{StoreOp, StoreReply};
-use crate::time::Time;
 
 /// See the module.
 #[derive(Debug, Default)]

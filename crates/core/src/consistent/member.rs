@@ -6,6 +6,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use torc_redis::Database;
 
+use crate::base::id::{NodeId, Token};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
 use crate::consistent::calls::SILENT_MS;
 use crate::consistent::copies::Copies;
@@ -13,16 +17,12 @@ use crate::consistent::journal::Journal;
 use crate::consistent::loader::Loader;
 use crate::consistent::service::Service;
 use crate::consistent::succession::Succession;
-use crate::consistent::talk::{Header, Status, Word};
 use crate::consistent::{Settings, part_of, say};
-use crate::id::{NodeId, Token};
-use crate::liveness::Liveness;
-use crate::moves::{Role, role_of};
-use crate::mutants::{Mutant, active};
+use crate::gossip::liveness::Liveness;
+use crate::model::storage::{DiskRoom, StoreReply};
+use crate::protocol::consistent::{Header, Status, Word};
 use crate::raft::{self, Effect, Goal, Seat};
 use crate::site::Site;
-use crate::storage::{DiskRoom, StoreReply};
-use crate::time::Time;
 
 /// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
 const ELECTION_MS: u64 = 1_000;

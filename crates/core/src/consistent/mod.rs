@@ -21,7 +21,6 @@ mod queue;
 pub mod records;
 mod service;
 mod succession;
-pub mod talk;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -32,29 +31,27 @@ use bytes::Bytes;
 use torc_redis::Interpreter;
 use torc_redis::limits::JobLimits;
 
-use crate::bucket::Mode;
+use crate::base::id::{BucketId, NodeId, Place, RequestId, Token};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::ring::Ring;
+use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Part};
-use crate::command::Call;
 use crate::consistent::balance::Balance;
 pub use crate::consistent::budget::Budget;
 use crate::consistent::budget::{Held, Share};
 pub use crate::consistent::census::{NoRescue, Rescue};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
-pub use crate::consistent::talk::Talk;
-use crate::consistent::talk::Word;
-pub use crate::consistent::view::{CopyView, GroupView};
-use crate::coordinator::Origin;
-use crate::effect::Effect;
-use crate::id::{BucketId, NodeId, Place, RequestId, Token};
-use crate::message::Message;
-use crate::moves::{Role, role_of};
-use crate::mutants::{Mutant, active};
-use crate::outcome::Cause;
-use crate::ring::Ring;
+use crate::model::bucket::Mode;
+use crate::model::command::Call;
+use crate::model::outcome::Cause;
+use crate::model::storage::{GroupLog, StoreReply};
+use crate::protocol::consistent::{Talk, Word};
+use crate::protocol::effect::Effect;
+use crate::protocol::message::Message;
 use crate::site::Site;
-use crate::storage::{GroupLog, StoreReply};
-use crate::time::Time;
+use crate::site::local::Origin;
 
 /// What the node tells all its groups.
 pub struct Settings {
@@ -122,7 +119,7 @@ pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
 /// The logs of consistent buckets that a disk still has.
 fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
     logs.iter()
-        .filter(|log| log.group != cluster::group::CLUSTER_GROUP && !log.head.is_empty())
+        .filter(|log| log.group != crate::base::id::CLUSTER_GROUP && !log.head.is_empty())
 }
 
 /// False if the log of a consistent bucket is not as this release writes it. Then the node must not start. It would give up its

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use torc_redis::{CallId, Job};
 
+use crate::base::id::NodeId;
+use crate::base::map::FastMap;
+use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::calls::WAIT_MS_MAX;
-use crate::consistent::talk::Ask;
-use crate::id::NodeId;
-use crate::map::FastMap;
+use crate::protocol::consistent::Ask;
 use crate::site::Site;
-use crate::time::Time;
 
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
 const OVERHEAD_BYTES: usize = 256;

@@ -11,15 +11,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_redis::Name;
 
-use crate::bucket::{Durability, StorageClass};
-use crate::causality::{LwwRecord, Payload, Record, Value};
-use crate::cursor::{Cursor, Malformed};
-use crate::id::{BucketId, Token};
-use crate::key::RecordKey;
-use crate::limits::PULL_BYTES_MAX;
-use crate::packed::Packed;
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::{BucketId, Token};
+use crate::base::limits::PULL_BYTES_MAX;
+use crate::base::packed::Packed;
+use crate::model::bucket::{Durability, StorageClass};
+use crate::model::causality::{LwwRecord, Payload, Record, Value};
+use crate::model::key::RecordKey;
+use crate::model::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
-use crate::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 
 const PARTITION_KEY: &[u8] = b"r";
 const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;

@@ -9,19 +9,19 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Range, Step};
 
+use crate::base::id::{BucketId, NodeId, Token};
+use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::journal::Journal;
 use crate::consistent::latest::Latest;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
-use crate::consistent::talk::{Answer, Ask};
-use crate::id::{BucketId, NodeId, Token};
-use crate::key::RecordKey;
-use crate::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
-use crate::mutants::{Mutant, active};
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskRoom, StoreError, StoreReply};
+use crate::protocol::consistent::{Answer, Ask};
 use crate::site::Site;
-use crate::storage::{DiskRoom, StoreError, StoreReply};
-use crate::time::Time;
 
 /// So many rounds may be under way. Meanwhile the next one gathers.
 const ROUNDS_MAX: usize = 2;

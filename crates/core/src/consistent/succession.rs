@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::id::NodeId;
+use crate::base::time::Time;
 use crate::consistent::journal::Journal;
-use crate::id::NodeId;
+use crate::model::storage::DiskRoom;
 use crate::raft::{Seat, Timing};
 use crate::site::Site;
-use crate::storage::DiskRoom;
-use crate::time::Time;
 
 /// For the sake of balance a group goes only to a member that has been fit for so long, in milliseconds: not to one that crashes
 /// soon after each start.

@@ -1,77 +1,12 @@
 //! What a node shows of its consistent buckets.
 
-use crate::bucket::Mode;
+use crate::base::id::{BucketId, NodeId};
+use crate::cluster::group_view::{CopyView, GroupView};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
 use crate::consistent::{Groups, part_of};
-use crate::id::{BucketId, NodeId};
+use crate::model::bucket::Mode;
 use crate::site::Site;
-
-/// The group of one bucket.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct GroupView {
-    /// Whose.
-    pub bucket: BucketId,
-    /// False until the bucket is used.
-    pub is_founded: bool,
-    /// The nodes that are to vote.
-    pub homes: Vec<NodeId>,
-    /// The leader, if this node knows one that it can reach and that has all records.
-    pub leader: Option<NodeId>,
-    /// The nodes that vote. One that has lost its disk may be named twice.
-    pub voters: Vec<NodeId>,
-    /// What this node holds.
-    pub copy: Option<CopyView>,
-    /// Calls of this node's clients that have no answer yet.
-    pub calls: usize,
-    /// At the leader: jobs that wait for an element.
-    pub waiters: usize,
-    /// At the leader: entries that it has proposed in this reign.
-    pub proposals: u64,
-}
-
-/// A member's log and records.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CopyView {
-    /// The entry of the cluster group that founded the group last.
-    pub era: u64,
-    /// The highest term that it knows.
-    pub term: u64,
-    /// Its last entry.
-    pub last: u64,
-    /// The last one of which it knows that it is committed.
-    pub committed: u64,
-    /// The records show no later one, unless they are being copied.
-    pub applied: u64,
-    /// The records show all up to this one.
-    pub stored: u64,
-    /// It lacks no records.
-    pub is_whole: bool,
-    /// Its seat has a vote.
-    pub is_voter: bool,
-    /// It leads.
-    pub is_leading: bool,
-    /// Entries in memory.
-    pub log_bytes: u64,
-}
-
-impl GroupView {
-    /// The voters, or the homes while this node knows no voters.
-    #[must_use]
-    pub fn electorate(&self) -> &[NodeId] {
-        if self.voters.is_empty() {
-            &self.homes
-        } else {
-            &self.voters
-        }
-    }
-
-    /// True if this node has all records and a vote.
-    #[must_use]
-    pub fn is_sound_here(&self) -> bool {
-        self.copy.is_some_and(|copy| copy.is_whole && copy.is_voter)
-    }
-}
 
 impl Groups {
     /// All consistent buckets.

@@ -1,7 +1,7 @@
 //! What gossip says of a member, and which of two sayings is the newer: the incarnation decides, then a death, then the
 //! heartbeat. A death is final for its incarnation; only the member itself makes another, by refuting it or by starting.
 
-use crate::id::NodeId;
+use crate::base::id::NodeId;
 
 /// One stretch of a member's life in gossip: its boot, and how often it has refuted its death since.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

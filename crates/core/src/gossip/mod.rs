@@ -4,6 +4,7 @@
 //! the word spreads. Steers routing alone: nothing irreversible follows from it, and it never says who owns what.
 
 pub mod health;
+pub mod liveness;
 pub mod member;
 pub mod phi;
 pub mod probes;
@@ -18,18 +19,18 @@ use std::collections::VecDeque;
 
 use smallvec::SmallVec;
 
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
+use crate::base::time::Time;
 use crate::gossip::health::LocalHealth;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, MemberState, Witnesses};
 use crate::gossip::phi::Phi;
 use crate::gossip::probes::{ProbeReason, Probes};
 use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
 use crate::gossip::talk::Talk;
 use crate::gossip::watch::{FAILED_PROBES_MIN, Reason, Watch};
-use crate::id::NodeId;
-use crate::liveness::Liveness;
-use crate::mutants::{Mutant, active};
-use crate::random::Random;
-use crate::time::Time;
 
 /// How often a node raises its heartbeat, in milliseconds.
 pub const PERIOD_MS: u64 = 1_000;

@@ -67,7 +67,7 @@ fn bounded(variance: f64, mean_ms: f64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::Random;
+    use crate::base::random::Random;
 
     /// The silence after which φ reaches 8.
     fn patience_ms(phi: &Phi) -> u64 {

@@ -1,8 +1,8 @@
 //! Questions of one node to another whether it is there, each with its number and the time by which it must be answered;
 //! for itself, or for a third that asked.
 
-use crate::id::NodeId;
-use crate::time::Time;
+use crate::base::id::NodeId;
+use crate::base::time::Time;
 
 /// Questions that are open at once.
 const PROBES_MAX: usize = 256;

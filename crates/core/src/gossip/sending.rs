@@ -1,12 +1,12 @@
 //! Whom gossip speaks to: digests to members drawn at random, probes to those that are late, questions about suspects.
 
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Freshness;
 use crate::gossip::probes::{Probe, ProbeReason};
 use crate::gossip::talk::Talk;
 use crate::gossip::{Gossip, PERIOD_MS, PROBE_MS_MAX, fanout};
-use crate::id::NodeId;
-use crate::liveness::Liveness;
-use crate::time::Time;
 
 /// Probes of late members and suspects in a period.
 const PROBES_A_PERIOD: usize = 32;

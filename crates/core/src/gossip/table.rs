@@ -1,10 +1,10 @@
 //! What this node has heard of every member, itself included: merged entry by entry, the newer saying wins, so that any
 //! order and any repetition of messages ends in the same table. The members are those of the ring; nobody joins by gossip.
 
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Witnesses};
-use crate::id::NodeId;
-use crate::mutants::{Mutant, active};
-use crate::random::Random;
 
 /// Members of one digest.
 pub const DIGEST_MEMBERS_MAX: usize = 64;

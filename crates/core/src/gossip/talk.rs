@@ -1,7 +1,7 @@
 //! What nodes say to one another about who is there.
 
+use crate::base::id::NodeId;
 use crate::gossip::member::{Freshness, MemberState};
-use crate::id::NodeId;
 
 /// The messages of gossip. All may be lost, repeated or late.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,12 +1,12 @@
 //! One node's gossip, told by hand what the others say.
 
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Incarnation, Load, MemberState, Witnesses};
 use crate::gossip::talk::Talk;
 use crate::gossip::watch::Reason;
 use crate::gossip::{Gossip, Output, PERIOD_MS};
-use crate::id::NodeId;
-use crate::liveness::Liveness;
-use crate::time::Time;
 
 const OWN: NodeId = NodeId(1);
 const HELPER: NodeId = NodeId(2);

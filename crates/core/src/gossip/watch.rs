@@ -7,11 +7,11 @@
 //!     └──── heard again, and steadily ──────┘  └──── heard of in a new incarnation ──────┘
 //! ```
 
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Witnesses;
 use crate::gossip::phi::Phi;
-use crate::id::NodeId;
-use crate::liveness::Liveness;
-use crate::time::Time;
 
 /// Evidence at which a member is suspected: one in 10⁸ that it is alive.
 const SUSPECT_EVIDENCE: f64 = 8.0;

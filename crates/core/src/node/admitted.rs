@@ -2,12 +2,12 @@
 //! no part of this: gossip, boots and acknowledgements never wait behind client work.
 
 use super::Node;
-use crate::admission::AdmissionLimits;
-use crate::command::{Command, Request};
-use crate::coordinator::{Origin, RunsAt};
-use crate::id::RequestId;
-use crate::outcome::{Cause, Failure, Outcome};
-use crate::time::Time;
+use crate::base::id::RequestId;
+use crate::base::time::Time;
+use crate::model::command::{Command, Request};
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::site::admission::AdmissionLimits;
+use crate::site::local::{Origin, RunsAt};
 
 /// A request that waits to begin.
 #[derive(Debug)]

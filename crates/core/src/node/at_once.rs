@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::bucket::{Bucket, Conflict, Mode};
-use crate::causality::{Record, Value};
-use crate::command::{Command, Get, Options, Target, ViewKey};
-use crate::coordinator::found::{Shown, found, shown};
-use crate::coordinator::put_alone::ALONE;
-use crate::id::BucketId;
-use crate::key::RecordKey;
-use crate::keyspace::{Gathered, Want, records_wanted, view};
-use crate::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use crate::message::ReadWant;
+use crate::available::coordinator::found::{Shown, found, shown};
+use crate::available::coordinator::put_alone::ALONE;
+use crate::available::replica::Replica;
+use crate::base::id::BucketId;
+use crate::base::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use crate::base::time::Now;
+use crate::model::bucket::{Bucket, Conflict, Mode};
+use crate::model::causality::{Record, Value};
+use crate::model::command::{Command, Get, Options, Target, ViewKey};
+use crate::model::key::RecordKey;
+use crate::model::keyspace::{Gathered, Want, records_wanted, view};
+use crate::model::outcome::Outcome;
+use crate::model::quorum::QuorumSize;
+use crate::model::read::ReadWant;
+use crate::model::storage::AtHand;
 use crate::node::Node;
-use crate::outcome::Outcome;
-use crate::quorum::QuorumSize;
-use crate::replica::Replica;
 use crate::site::Site;
-use crate::storage::AtHand;
-use crate::time::Now;
 
 impl Node {
     /// Answers a read that takes no step: this node alone holds what it asks for, and `storage` has it at hand. `None`: make

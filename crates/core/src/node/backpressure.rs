@@ -2,9 +2,9 @@
 //! bytes of their commands.
 
 use super::Node;
-use crate::backlog::{Account, JOB_BYTES};
-use crate::command::Command;
-use crate::id::{NodeId, OpId};
+use crate::base::id::{NodeId, OpId};
+use crate::model::command::Command;
+use crate::site::backlog::{Account, JOB_BYTES};
 
 /// A disk is behind if a write waits so long to be signed, in milliseconds: as long as a slow sync takes.
 const BEHIND_MS: u64 = 500;

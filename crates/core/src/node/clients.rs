@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::bucket::Mode;
+use crate::base::id::{BucketId, NodeId};
+use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
+use crate::base::time::{Now, Time};
 use crate::cluster::Member;
-use crate::effect::{Effect, Outbox};
-use crate::handshake::{BASE_PORT_MAX, split_address};
-use crate::id::{BucketId, NodeId};
-use crate::limits::MEMBER_TEXT_BYTES_MAX;
-use crate::presence::talk::{Status, Talk};
-use crate::presence::{Change, Endpoint, Presence, Primary, Topology};
-use crate::time::{Now, Time};
+use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
+use crate::model::bucket::Mode;
+use crate::presence::{Presence, Primary};
+use crate::protocol::effect::{Effect, Outbox};
+use crate::protocol::presence::{Change, Endpoint, Status, Talk, Topology};
 
 /// How often a node looks whether it is ready and whether it leads, in milliseconds.
 const LOOK_MS: u64 = 100;

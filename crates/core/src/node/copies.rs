@@ -5,19 +5,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
-use crate::bucket::{Bucket, Durability, Mode, StorageClass};
-use crate::coordinator::mend::Mend;
-use crate::coordinator::{Meta, Operation, Origin};
-use crate::damage::Mended;
-use crate::effect::Notice;
-use crate::id::{NodeId, OpId, Place};
-use crate::key::RecordKey;
-use crate::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
-use crate::message::{Message, Pull, PullReply, Refusal};
-use crate::mutants::{Mutant, active};
-use crate::rebuild::{ask_page, fingerprint};
-use crate::scrub;
-use crate::storage::{BootState, Holding, Range, Spoiled, StoreError, StoreReply};
+use crate::available::coordinator::mend::Mend;
+use crate::available::coordinator::{Meta, Operation};
+use crate::base::id::{NodeId, OpId, Place};
+use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
+use crate::base::mutants::{Mutant, active};
+use crate::model::bucket::{Bucket, Durability, Mode, StorageClass};
+use crate::model::key::RecordKey;
+use crate::model::storage::{BootState, Holding, Range, Spoiled, StoreError, StoreReply};
+use crate::protocol::effect::Notice;
+use crate::protocol::message::{Message, Pull, PullReply, Refusal};
+use crate::recovery::rebuild::{ask_page, fingerprint};
+use crate::recovery::scrub;
+use crate::site::damage::Mended;
+use crate::site::local::Origin;
 
 /// A page that a rebuilding peer has asked for.
 #[derive(Debug)]

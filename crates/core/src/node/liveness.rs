@@ -2,16 +2,16 @@
 //! the operations and the operator.
 
 use super::Node;
+use crate::base::id::NodeId;
 use crate::cluster::Survey;
-use crate::effect::{Effect, Notice};
-use crate::event::Event;
 use crate::gossip::Output;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, Usage};
 use crate::gossip::talk::Talk;
-use crate::id::NodeId;
-use crate::liveness::Liveness;
-use crate::message::Message;
-use crate::storage::{DiskRoom, StoreHealth};
+use crate::model::storage::{DiskRoom, StoreHealth};
+use crate::protocol::effect::{Effect, Notice};
+use crate::protocol::message::Message;
+use crate::site::event::Event;
 
 /// Names the question that tells a leaving node who has heard of it; gossip begins its own numbers by chance.
 const LEAVING_NONCE: u64 = u64::MAX;

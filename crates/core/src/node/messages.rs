@@ -1,19 +1,22 @@
 //! What peers say, and to which part of the node it goes.
 
 use super::Node;
-use crate::backlog::Account;
-use crate::boot::DiskFinding;
-use crate::cluster::group::CLUSTER_GROUP;
-use crate::command::Command;
-use crate::coordinator::validate::CheckedTarget;
-use crate::coordinator::{Event, Origin, RunsAt, forward, put};
-use crate::effect::Notice;
-use crate::id::{Epoch, NodeId, OpId};
-use crate::limits::TIMEOUT_MS_MAX;
-use crate::message::{self, Envelope, Message, ReadAnswer, Refusal, WriteResult};
-use crate::mutants::{Mutant, active};
-use crate::replica::Asker;
-use crate::storage::DiskRoom;
+use crate::available::coordinator::validate::CheckedTarget;
+use crate::available::coordinator::{forward, put};
+use crate::available::eligibility::{can_sign, can_stand_in};
+use crate::available::replica::Asker;
+use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
+use crate::base::limits::TIMEOUT_MS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::model::command::Command;
+use crate::model::read::ReadWant;
+use crate::model::storage::DiskRoom;
+use crate::protocol::effect::Notice;
+use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, WriteResult};
+use crate::recovery::boot::DiskFinding;
+use crate::site::backlog::Account;
+use crate::site::event::Event;
+use crate::site::local::{Origin, RunsAt};
 
 impl Node {
     pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope) {
@@ -154,12 +157,12 @@ impl Node {
     }
 
     /// Asks what of a key this node holds: its own copy, or what it keeps for others.
-    pub(super) fn read(&mut self, asker: Asker, want: message::ReadWant) {
+    pub(super) fn read(&mut self, asker: Asker, want: ReadWant) {
         if !self.site.places.is_question_in_time(asker.epoch, &want) {
             return asker.refuse(&mut self.site);
         }
         match &want {
-            message::ReadWant::Records { keys, .. } if keys.iter().any(|key| !self.site.places.is_own(key)) => {
+            ReadWant::Records { keys, .. } if keys.iter().any(|key| !self.site.places.is_own(key)) => {
                 let answer = ReadAnswer {
                     records: self.hints.read(keys),
                     ..ReadAnswer::default()
@@ -173,7 +176,7 @@ impl Node {
                     self.site.send(&[node], Message::ReadReply(reply));
                 }
             }
-            message::ReadWant::Records { .. } | message::ReadWant::Range { .. } => {
+            ReadWant::Records { .. } | ReadWant::Range { .. } => {
                 self.replica.read(asker, want, &mut self.site);
             }
         }
@@ -273,11 +276,11 @@ impl Node {
         let (is_in_place, can_run) = match place {
             RunsAt::StandIn => (
                 put::may_be_signed_by_stand_in(command) && site.places.is_stand_in(site.places.place_of(&plan.key)),
-                site.can_stand_in(command),
+                can_stand_in(command, site),
             ),
             RunsAt::Here | RunsAt::Anywhere => (
                 plan.homes.iter().any(|home| home.node == site.id),
-                site.can_sign(command, &plan.homes),
+                can_sign(command, &plan.homes, site),
             ),
         };
         match (is_in_place, can_run) {

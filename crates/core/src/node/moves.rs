@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::background::YIELD_FACTOR;
+use crate::available::coordinator::Operation;
+use crate::available::leftovers::Extent;
+use crate::base::id::{NodeId, Place, Token};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::ring::Ring;
+use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Command, Part, Step};
-use crate::coordinator::Operation;
-use crate::id::{NodeId, Place, Token};
-use crate::leftovers::Extent;
-use crate::moves::{BEAT_MS, Role, inherits, next_step, role_of};
-use crate::mutants::{Mutant, active};
-use crate::rebuild::Aim;
-use crate::ring::Ring;
-use crate::storage::{DiskRoom, Holding};
-use crate::time::Time;
+use crate::model::storage::{DiskRoom, Holding};
+use crate::recovery::moves::{BEAT_MS, inherits, next_step};
+use crate::recovery::rebuild::Aim;
+use crate::site::background::YIELD_FACTOR;
 
 /// How soon to look whether the updates have ended that a step waits for, in milliseconds.
 const DRAIN_MS: u64 = 1;

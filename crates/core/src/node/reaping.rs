@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::causality::Lives;
-use crate::hints::Hints;
-use crate::id::{NodeId, Place, Token};
-use crate::key::RecordKey;
-use crate::reaping::Copies;
-use crate::reaping::talk::ReapTalk;
-use crate::replica::Replica;
+use crate::available::hints::Hints;
+use crate::available::reaping::Copies;
+use crate::available::replica::Replica;
+use crate::base::id::{NodeId, Place, Token};
+use crate::base::time::Hlc;
+use crate::model::causality::Lives;
+use crate::model::key::RecordKey;
+use crate::model::storage::StoreReply;
+use crate::protocol::reaping::ReapTalk;
 use crate::site::Site;
-use crate::storage::StoreReply;
-use crate::time::Hlc;
 
 /// What this node holds for itself and for others.
 struct Held<'a> {

@@ -5,16 +5,18 @@
 
 use std::sync::Arc;
 
-use crate::command::{self, Command, Request};
-use crate::coordinator::put_alone::{self, PutAlone};
-use crate::coordinator::{Operation, Origin, RunsAt};
-use crate::effect::Outbox;
-use crate::id::Token;
-use crate::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
+use crate::available::coordinator::Operation;
+use crate::available::coordinator::put_alone::{self, PutAlone};
+use crate::available::eligibility::can_sign_promptly;
+use crate::base::id::Token;
+use crate::base::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
+use crate::base::time::{Now, Time};
+use crate::model::command::{self, Command, Request};
+use crate::model::storage::{AtHand, StoreReply};
 use crate::node::Node;
 use crate::node::at_once::alone_at;
-use crate::storage::{AtHand, StoreReply};
-use crate::time::{Now, Time};
+use crate::protocol::effect::Outbox;
+use crate::site::local::{Origin, RunsAt};
 
 impl Node {
     /// A step with `Input::Request`, whose records `storage` may have at hand.
@@ -37,7 +39,7 @@ impl Node {
     pub(super) fn begin_at_hand(&mut self, origin: Origin, command: Command, deadline: Time, storage: &mut dyn AtHand) {
         let is_begun = if let Command::Put(put) = &command
             && !self.waits_for_ring(&command)
-            && self.site.can_sign_promptly(&command)
+            && can_sign_promptly(&command, &self.site)
         {
             self.put_alone(origin, put, deadline, storage).is_some()
         } else {

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::command::Command;
-use crate::coordinator::validate;
-use crate::effect::Effect;
-use crate::event::Event;
-use crate::id::NodeId;
-use crate::mutants::{Mutant, active};
-use crate::outcome::{Cause, Failure, Outcome};
+use crate::available::coordinator::validate;
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::model::command::Command;
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::protocol::effect::Effect;
+use crate::site::event::Event;
 
 /// How long a node that has started waits for its peers to confirm its ring, in milliseconds. Connections are there within a second,
 /// and a node that is alone must still take writes.

@@ -3,27 +3,29 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::admission::AdmissionView;
-use crate::background::{Background, Work};
-use crate::bucket::Catalog;
-use crate::causality::ContextLimits;
-use crate::circuit::CircuitView;
-use crate::cluster::group::Group;
+use crate::available::anti_entropy::schedule::EntropyProgress;
+use crate::available::hints::Hints;
+use crate::available::reaping::ReapingProgress;
+use crate::base::id::{BucketId, Life, NodeId};
+use crate::base::time::{Time, Wall};
+use crate::cluster::group_view::GroupView;
+use crate::cluster::ring::Ring;
 use crate::cluster::{NoRescue, Page};
-use crate::consistent::{self, GroupView};
-use crate::entropy::schedule::EntropyProgress;
+use crate::consistent;
+use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Load;
-use crate::hints::Hints;
-use crate::id::{BucketId, Life, NodeId};
-use crate::liveness::Liveness;
-use crate::reaping::ReapingProgress;
-use crate::rebuild::Shortfall;
-use crate::ring::Ring;
-use crate::scrub::ScrubProgress;
+use crate::metadata::group::Group;
+use crate::model::bucket::Catalog;
+use crate::model::causality::ContextLimits;
+use crate::model::storage::CleanMarker;
+use crate::protocol::work::Work;
+use crate::recovery::rebuild::Shortfall;
+use crate::recovery::scrub::ScrubProgress;
 use crate::site::LongContext;
-use crate::stats::Stats;
-use crate::storage::CleanMarker;
-use crate::time::{Time, Wall};
+use crate::site::admission::AdmissionView;
+use crate::site::background::Background;
+use crate::site::circuit::CircuitView;
+use crate::site::stats::Stats;
 
 /// How long a context above its bound is told of, in milliseconds: two walks of reaping, which may fold it.
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
@@ -160,7 +162,7 @@ impl Node {
     }
 
     /// Changes what this node keeps for others at most.
-    pub fn set_hint_limits(&mut self, limits: crate::hints::HintLimits) {
+    pub fn set_hint_limits(&mut self, limits: crate::available::hints::HintLimits) {
         self.hints.limit(limits);
     }
 

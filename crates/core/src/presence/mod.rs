@@ -5,45 +5,29 @@
 //! meanwhile: each holds the whole value of its key. Nothing is stored, and a node that is out of reach has no clients.
 
 mod primary;
-pub mod talk;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::effect::Effect;
-use crate::id::NodeId;
-use crate::message::Message;
-use crate::mutants::{Mutant, active};
-pub(crate) use crate::presence::primary::Primary;
-pub use crate::presence::primary::{Endpoint, Topology};
-pub use crate::presence::talk::Change;
-use crate::presence::talk::{Page, Status, Talk, Version};
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::protocol::effect::Effect;
+use crate::protocol::message::Message;
+use crate::protocol::presence::{MESSAGE_BYTES, Page, Status, Talk, Update, Version};
 use crate::site::Site;
-use crate::time::Time;
 
-/// A message ends with the change that makes it this long.
-const MESSAGE_BYTES: usize = 64 << 10;
-/// No message is longer, since keys and values are short.
-pub(crate) const MESSAGE_BYTES_MAX: usize = 4 * MESSAGE_BYTES;
+pub(crate) use crate::presence::primary::Primary;
+use crate::protocol::presence::Change;
+
 /// What a change counts beside its key and value.
 const CHANGE_BYTES: usize = 64;
 /// In milliseconds.
 const HEARTBEAT_MS: u64 = 5_000;
 /// A page is asked for again after so long, in milliseconds. Each pause doubles, up to a heartbeat's: an older release never answers.
 const ASK_AGAIN_MS: u64 = 250;
-
-/// News of a peer's table, for the driver.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Update {
-    /// Whose.
-    pub node: NodeId,
-    /// All that was known of it is void.
-    pub is_reset: bool,
-    /// What holds from now on.
-    pub changes: Vec<Change>,
-}
 
 /// This node's table, and how far it has followed those of its peers.
 #[derive(Debug)]

@@ -1,45 +1,13 @@
 //! The primary: the one node that Sentinel and Cluster clients are sent to. Any node takes any command, so two nodes that name
 //! different primaries for a moment do no harm. Each ranks the ready nodes by the same rule, and so all come to name the same.
 
-use std::sync::Arc;
-
-use crate::id::NodeId;
-use crate::mutants::{Mutant, active};
-use crate::time::Time;
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 
 /// A primary that is still ready gives way only to a node that has ranked first for so long, in milliseconds. Each switch makes
 /// clients connect anew.
 const STEADY_MS: u64 = 1_000;
-
-/// A node that clients can use.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Endpoint {
-    /// Which.
-    pub id: NodeId,
-    /// `host:base_port`, as clients are told.
-    pub address: Arc<str>,
-    /// Clients may be sent to it.
-    pub is_ready: bool,
-}
-
-/// What a node tells its clients about the cluster.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Topology {
-    /// `None` while no node in reach is ready.
-    pub primary: Option<NodeId>,
-    /// This node, and then the others in reach.
-    pub endpoints: Vec<Endpoint>,
-    /// Why this node is not ready.
-    pub waits_for: Option<String>,
-}
-
-impl Topology {
-    /// The endpoint of the primary.
-    #[must_use]
-    pub fn primary(&self) -> Option<&Endpoint> {
-        self.endpoints.iter().find(|endpoint| Some(endpoint.id) == self.primary)
-    }
-}
 
 /// The node that is named, and the one that may replace it.
 #[derive(Debug, Default)]

@@ -9,9 +9,9 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::cursor::{Cursor, Malformed};
-use crate::id::NodeId;
-use crate::limits::RAFT_VOTERS_MAX;
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::NodeId;
+use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::raft::{Ballot, Content, Entry, Position, Seat, Start};
 
 const DATA: u8 = 0;

@@ -2,10 +2,10 @@
 //! merely cut off, or removed, ends no reign when it returns. A member votes once a term, only for a log that has all of
 //! its own, and says so once the vote is on its disk; a candidate asks once its own vote is on its disk.
 
-use crate::mutants::{Mutant, active};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::raft::message::{Ballot, Effect, Election, Position, Seat, Talk};
 use crate::raft::{Raft, Role, agreed};
-use crate::time::Time;
 
 impl Raft {
     /// Whether it would be wrong to vote for another: there is a leader, as far as this member hears.

@@ -3,10 +3,10 @@
 
 use std::iter::once;
 
-use crate::mutants::{Mutant, active};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, Position, Seat, Start, Talk};
 use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
-use crate::time::Time;
 
 /// What a follower knows of the present reign.
 #[derive(Debug, Default)]

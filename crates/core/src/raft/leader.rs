@@ -4,12 +4,12 @@
 
 use bytes::Bytes;
 
-use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
-use crate::mutants::{Mutant, active};
+use crate::base::limits::{RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Seat, Talk};
 use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
-use crate::time::Time;
 
 /// What a leader knows of its reign.
 #[derive(Debug)]

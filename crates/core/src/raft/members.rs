@@ -3,12 +3,12 @@
 //! one of: without it two leaders could each know a change of which the other does not (Ongaro 2015). A leader never removes
 //! itself. It hands over, and the next one does.
 
-use crate::limits::RAFT_VOTERS_MAX;
-use crate::mutants::{Mutant, active};
+use crate::base::limits::RAFT_VOTERS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
 use crate::raft::leader::{Heir, Reign};
 use crate::raft::message::{Content, Effect, Seat, Talk};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
-use crate::time::Time;
 
 impl Raft {
     /// Says who is to be in the group. Every member is told: the leader goes there step by step.

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::id::NodeId;
+use crate::base::id::NodeId;
 
 /// A member of a group: a node, and a number that it drew when it began its copy. A node that has lost its disk, or its
 /// log, draws another one: it is a new member, not one that has forgotten what it promised.

@@ -2,8 +2,6 @@
 //! A member is a state machine: messages, finished saves and time in, effects out. All that it promises is durable before
 //! it is told. Nothing here judges by a clock: time decides only when somebody wants to lead, and when a leader gives up.
 
-#[cfg(test)]
-pub(crate) mod arbitrary;
 mod codec;
 mod election;
 mod follower;
@@ -18,9 +16,11 @@ mod view;
 
 use smallvec::SmallVec;
 
-use crate::id::NodeId;
-use crate::limits::RAFT_IN_FLIGHT_BYTES_MAX;
-use crate::mutants::{Mutant, active};
+use crate::base::id::NodeId;
+use crate::base::limits::RAFT_IN_FLIGHT_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
+use crate::base::time::Time;
 pub use crate::raft::codec::Head;
 pub(crate) use crate::raft::codec::{push_seats, read_seat};
 use crate::raft::follower::Following;
@@ -30,8 +30,6 @@ pub use crate::raft::message::{
     Ack, Append, Ballot, Content, Effect, Election, Entry, Message, Position, Save, Seat, Start, Talk,
 };
 pub use crate::raft::timing::Timing;
-use crate::random::Random;
-use crate::time::Time;
 
 /// How often a leader says that it is there, in milliseconds. All groups of a node do so at the same moments, so that their
 /// beats can travel together.

@@ -1,8 +1,8 @@
 //! How long the voters take to make an entry durable, as their leader sees it. Disks are compared with one another and with no
 //! fixed limit: if all are slow, nobody would be a better leader. None of this bears on what is committed.
 
+use crate::base::time::Time;
 use crate::raft::{Raft, Role, Seat};
-use crate::time::Time;
 
 /// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another voter.
 const SLOW_LEADER: (u64, u64) = (80, 4);

@@ -1,8 +1,8 @@
 //! What a node makes of its wall clock. It is unsound while it is far off its peers' clocks, and then decides nothing that lasts.
 
 use super::Site;
-use crate::effect::Notice;
-use crate::time::{Hlc, Now, Wall};
+use crate::base::time::{Hlc, Now, Wall};
+use crate::protocol::effect::Notice;
 
 /// A wall clock that moves this much more or less than the monotonic one has jumped.
 const CLOCK_JUMP_MS: i64 = 500;

@@ -1,8 +1,8 @@
 //! A site for the tests of protocols.
 
 use super::*;
+use crate::base::time::Wall;
 use crate::cluster::{Cluster, Member};
-use crate::time::Wall;
 
 /// A node that is its whole cluster.
 pub(crate) fn alone() -> Site {

@@ -1,9 +1,9 @@
 //! Comparisons of homes that do not go as they should.
 
-use torc_core::bucket::{Bucket, Conflict, StorageClass};
-use torc_core::command::{Command, Options};
-use torc_core::id::BucketId;
-use torc_core::storage::BootState;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict, StorageClass};
+use torc_core::model::command::{Command, Options};
+use torc_core::model::storage::BootState;
 
 use crate::cluster::{Cluster, DEFAULT, put};
 

@@ -1,9 +1,11 @@
 //! What clients ask in stories.
 
 use bytes::Bytes;
-use torc_core::causality::{ClientContext, Value};
-use torc_core::command::{Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl};
-use torc_core::id::BucketId;
+use torc_core::base::id::BucketId;
+use torc_core::model::causality::{ClientContext, Value};
+use torc_core::model::command::{
+    Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl,
+};
 
 pub fn target(bucket: BucketId, key: &str) -> Target {
     Target {

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::background::{PaceChange, Work};
-use torc_core::command::{Command, Options, PutContext, UpdateKey};
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::keyspace::Update;
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::{BootState, HintMemory};
-use torc_core::time::Wall;
+use torc_core::base::id::NodeId;
+use torc_core::base::time::Wall;
+use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
+use torc_core::model::keyspace::Update;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{BootState, HintMemory};
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, RUN, delete, put, target};
 

@@ -1,13 +1,13 @@
 //! What is answered without a step is what an operation answers.
 
 use bytes::Bytes;
-use torc_core::causality::{ClientContext, Value};
-use torc_core::command::{Batch, Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
-use torc_core::id::{BucketId, ClientRequestId};
-use torc_core::keyspace::{Update, Want};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::{BucketId, ClientRequestId};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{ClientContext, Value};
+use torc_core::model::command::{Batch, Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
+use torc_core::model::keyspace::{Update, Want};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, target};
 

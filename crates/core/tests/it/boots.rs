@@ -1,12 +1,12 @@
 //! Nodes that start: what their peers remember of them decides what they may do.
 
-use torc_core::command::Options;
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::rebuild::Shortfall;
-use torc_core::storage::BootState;
+use torc_core::base::id::NodeId;
+use torc_core::model::command::Options;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::BootState;
+use torc_core::protocol::effect::Input;
+use torc_core::recovery::rebuild::Shortfall;
 
 use crate::cluster::{Cluster, DEFAULT, put};
 

@@ -1,16 +1,16 @@
 //! What clients, peers and disks say is judged by its bounds before a node works with it.
 
 use bytes::Bytes;
-use torc_core::bucket::Bucket;
-use torc_core::causality::{ClientContext, Context, Dot, Payload, Record, RequestMark, token};
-use torc_core::command::{Command, Import, Keys, KeysStart, KeysWant, Options};
-use torc_core::id::{ActorId, BucketId, ClientRequestId, Life};
-use torc_core::key::RecordKey;
-use torc_core::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_TOKEN_CHARS_MAX};
-use torc_core::outcome::{Cause, Failure, Outcome};
-use torc_core::seal::Seals;
-use torc_core::storage::{BootState, CleanMarker};
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::{ActorId, BucketId, ClientRequestId, Life};
+use torc_core::base::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_TOKEN_CHARS_MAX};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, RequestMark, token};
+use torc_core::model::command::{Command, Import, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::{Cause, Failure, Outcome};
+use torc_core::model::seal::Seals;
+use torc_core::model::storage::{BootState, CleanMarker};
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, put, target};
 

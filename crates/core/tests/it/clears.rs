@@ -1,12 +1,12 @@
 //! FLUSHDB against clocks that are far ahead: it hides what was acknowledged before it, and nothing that comes after.
 
 use bytes::Bytes;
-use torc_core::causality::ClientContext;
-use torc_core::command::{Clear, Command, Options};
-use torc_core::id::NodeId;
-use torc_core::outcome::{Certainty, Outcome};
-use torc_core::storage::BootState;
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::NodeId;
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::ClientContext;
+use torc_core::model::command::{Clear, Command, Options};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::storage::BootState;
 
 use crate::cluster::{Cluster, REDIS, put};
 use crate::moves::goal;

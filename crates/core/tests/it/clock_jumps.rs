@@ -1,12 +1,12 @@
 //! A node's wall clock jumps. Nothing that lasts is decided by that clock, not even by what had begun before.
 
 use bytes::Bytes;
-use torc_core::background::Work;
-use torc_core::causality::{ClientContext, Record};
-use torc_core::command::{Command, Import, Options, PutAction, PutContext, Ttl, UpdateKey};
-use torc_core::id::{BucketId, ClientRequestId, NodeId, RequestId};
-use torc_core::keyspace::Update;
-use torc_core::outcome::Outcome;
+use torc_core::base::id::{BucketId, ClientRequestId, NodeId, RequestId};
+use torc_core::model::causality::{ClientContext, Record};
+use torc_core::model::command::{Command, Import, Options, PutAction, PutContext, Ttl, UpdateKey};
+use torc_core::model::keyspace::Update;
+use torc_core::model::outcome::Outcome;
+use torc_core::protocol::work::Work;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, RUN, delete, put, target};
 use crate::stories::values;

@@ -3,23 +3,23 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use torc_core::background::{PaceChange, Work};
-use torc_core::bucket::Bucket;
-use torc_core::causality::{ClientContext, Value, codec};
+use torc_core::base::id::{BucketId, NodeId, Place, RequestId, Token};
+use torc_core::base::time::{Now, Time, Wall};
+use torc_core::cluster::places::Places;
+use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::{self, Member, Page};
-use torc_core::command::{Command, Options, Request};
-use torc_core::effect::{Effect, Input, Outbox};
-use torc_core::entropy::talk::EntropyTalk;
-use torc_core::id::{BucketId, NodeId, Place, RequestId, Token};
-use torc_core::key::RecordKey;
-use torc_core::message::{Envelope, Message};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::{ClientContext, Value, codec};
+use torc_core::model::command::{Command, Options, Request};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::{Found, Outcome};
+use torc_core::model::storage::{BootState, Holding, LogChange, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
-use torc_core::outcome::{Found, Outcome};
-use torc_core::places::Places;
-use torc_core::reaping::talk::ReapTalk;
-use torc_core::ring::placement_hash;
-use torc_core::storage::{BootState, Holding, LogChange, StoreError, StoreOp, StoreReply};
-use torc_core::time::{Now, Time, Wall};
+use torc_core::protocol::anti_entropy::EntropyTalk;
+use torc_core::protocol::effect::{Effect, Input, Outbox};
+use torc_core::protocol::message::{Envelope, Message};
+use torc_core::protocol::reaping::ReapTalk;
+use torc_core::protocol::work::{PaceChange, Work};
 
 pub use crate::ask::{delete, get, keys, put, target};
 use crate::disk::Disk;
@@ -479,7 +479,7 @@ impl Cluster {
                 bytes_max,
                 ..
             } => {
-                let (mut page, mut bytes) = (torc_core::storage::ScanPage::default(), 0);
+                let (mut page, mut bytes) = (torc_core::model::storage::ScanPage::default(), 0);
                 for (key, record) in &disk.records {
                     let name = key.as_bytes();
                     let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);

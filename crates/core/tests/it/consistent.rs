@@ -4,13 +4,14 @@ mod leaders;
 mod memory;
 mod weather;
 
+use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::cluster;
-use torc_core::command::{Call, Command, Options};
-use torc_core::consistent::{CopyView, GroupView, NoRescue};
-use torc_core::effect::Input;
-use torc_core::id::{BucketId, NodeId, RequestId};
-use torc_core::outcome::{Certainty, Outcome};
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::cluster::group_view::{CopyView, GroupView};
+use torc_core::consistent::NoRescue;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
 use crate::cluster::Cluster;

@@ -1,8 +1,8 @@
 //! Contexts that lives and births make long: what keeps them short.
 
-use torc_core::causality::{ClientContext, Context, ContextLimits, SiblingsRecord};
-use torc_core::id::NodeId;
-use torc_core::storage::BootState;
+use torc_core::base::id::NodeId;
+use torc_core::model::causality::{ClientContext, Context, ContextLimits, SiblingsRecord};
+use torc_core::model::storage::BootState;
 
 use crate::cluster::{Cluster, DEFAULT};
 

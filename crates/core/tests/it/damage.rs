@@ -1,15 +1,15 @@
 //! Damaged records and damaged files: found by whoever meets them, mended from the other homes, never absent.
 
 use bytes::Bytes;
-use torc_core::background::{PaceChange, Work};
-use torc_core::causality::Value;
-use torc_core::command::{Clear, Command, Options, PutAction, Ttl, UpdateKey};
-use torc_core::id::{ClientRequestId, NodeId};
-use torc_core::key::RecordKey;
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::Spoiled;
+use torc_core::base::id::{ClientRequestId, NodeId};
+use torc_core::model::causality::Value;
+use torc_core::model::command::{Clear, Command, Options, PutAction, Ttl, UpdateKey};
+use torc_core::model::key::RecordKey;
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::Spoiled;
+use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RUN, get, put, target};
 

@@ -1,13 +1,13 @@
 //! Two data centres of three nodes: a local quorum is one of the data centre that was asked, whoever signs.
 
 use bytes::Bytes;
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::id::{BucketId, NodeId};
-use torc_core::keyspace::Update;
-use torc_core::message::Message;
-use torc_core::outcome::{Cause, Certainty, Outcome};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::Update;
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::message::Message;
 
 use crate::cluster::{Cluster, get, put, target};
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torc_core::bucket::StorageClass;
-use torc_core::causality::Record;
-use torc_core::id::GroupId;
-use torc_core::key::RecordKey;
-use torc_core::storage::{AtHand, GroupLog, Scrubbed, Spoiled};
+use torc_core::base::id::GroupId;
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{AtHand, GroupLog, Scrubbed, Spoiled};
 
 #[derive(Default)]
 pub struct Disk {

@@ -1,10 +1,10 @@
 //! What passes where no disk has room: deletes, and what makes copies equal.
 
-use torc_core::command::{Options, PutContext};
-use torc_core::effect::Input;
-use torc_core::outcome::{Cause, Outcome};
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::model::command::{Options, PutContext};
+use torc_core::model::outcome::{Cause, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, DEFAULT, delete, get, put};
 use crate::stories::values;

@@ -1,10 +1,10 @@
 //! The cluster group inside nodes: who votes, how news spread, and that no data wait for it.
 
+use torc_core::base::id::{NodeId, PartitionId};
+use torc_core::base::limits::FRAME_BYTES_MAX;
 use torc_core::cluster::{Command, Member, NoRescue, Page, PartId, PlacementId, Step};
-use torc_core::effect::Input;
-use torc_core::id::{NodeId, PartitionId};
-use torc_core::limits::FRAME_BYTES_MAX;
-use torc_core::storage::{BootState, StoreHealth};
+use torc_core::model::storage::{BootState, StoreHealth};
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, DEFAULT};
 

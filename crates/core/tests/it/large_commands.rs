@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::causality::{LwwRecord, Record, Stamp};
-use torc_core::command::{Batch, Clear, Command, KeysStart, KeysWant, Options, UpdateKey, ViewKey};
-use torc_core::effect::Input;
-use torc_core::id::RequestId;
-use torc_core::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
-use torc_core::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX};
-use torc_core::outcome::{Certainty, Outcome};
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::RequestId;
+use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{LwwRecord, Record, Stamp};
+use torc_core::model::command::{Batch, Clear, Command, KeysStart, KeysWant, Options, UpdateKey, ViewKey};
+use torc_core::model::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, REDIS, get, keys, put, target};
 

@@ -1,11 +1,11 @@
 //! Writes that reach a home after another write that had seen them: they came first, and must not stand above it in the end.
 
 use bytes::Bytes;
-use torc_core::command::{Command, Options, PutContext, UpdateKey};
-use torc_core::id::NodeId;
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::NodeId;
+use torc_core::model::command::{Command, Options, PutContext, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, REDIS, delete, put, target};
 
@@ -26,7 +26,7 @@ fn overtaken(command: Command, deleted_at: impl Fn(&[NodeId]) -> NodeId) -> (Clu
     let mut late = cluster.hold_back(homes[2]);
     while !cluster.wire.is_empty() {
         let (from, to, envelope) = cluster.wire.pop_front().expect("a message");
-        cluster.step(to, torc_core::effect::Input::Message { from, envelope });
+        cluster.step(to, torc_core::protocol::effect::Input::Message { from, envelope });
         late.extend(cluster.hold_back(homes[2]));
     }
     assert!(!cluster.is_answered(asked), "one home has not got it");

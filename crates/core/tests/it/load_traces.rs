@@ -1,9 +1,9 @@
 //! Loads over days, and what is decided of them. The load is what all nodes together have to do: 1 is what one node can.
 
-use torc_core::id::NodeId;
-use torc_core::random::Random;
-use torc_core::scaling::{Decision, History, Limits, Load, decide};
-use torc_core::time::Time;
+use torc_core::base::id::NodeId;
+use torc_core::base::random::Random;
+use torc_core::base::time::Time;
+use torc_core::cluster::scaling::{Decision, History, Limits, Load, decide};
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

@@ -1,12 +1,12 @@
 //! Long values, and many fields: homes send them once there is room for all of them at the node that asks.
 
 use bytes::Bytes;
-use torc_core::command::{Batch, Command, Options, UpdateKey, ViewKey};
-use torc_core::id::{NodeId, RequestId};
-use torc_core::keyspace::{KeyView, Position, Update, Want};
-use torc_core::limits::{GATHER_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
-use torc_core::message::Message;
-use torc_core::outcome::{Cause, Outcome};
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::base::limits::{GATHER_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
+use torc_core::model::command::{Batch, Command, Options, UpdateKey, ViewKey};
+use torc_core::model::keyspace::{KeyView, Position, Update, Want};
+use torc_core::model::outcome::{Cause, Outcome};
+use torc_core::protocol::message::Message;
 
 use crate::cluster::{Cluster, REDIS, get, target};
 

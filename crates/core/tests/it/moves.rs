@@ -1,15 +1,15 @@
 //! Partitions get other homes while clients write.
 
-use torc_core::background::{PaceChange, Work};
-use torc_core::bucket::{Bucket, Conflict};
+use torc_core::base::id::{BucketId, NodeId, PartitionId};
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, PartId, PlacementId, Stage};
-use torc_core::command::{Options, PutContext};
-use torc_core::effect::Input;
-use torc_core::id::{BucketId, NodeId, PartitionId};
-use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_core::quorum::QuorumSize;
-use torc_core::ring::Wanted;
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Options, PutContext};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, get, put};
 

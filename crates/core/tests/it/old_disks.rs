@@ -1,10 +1,10 @@
 //! A node comes back on an older copy of its disk, and removes what the others may have forgotten since.
 
-use torc_core::command::Options;
-use torc_core::id::{Epoch, NodeId};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::{BootState, Generation};
+use torc_core::base::id::{Epoch, NodeId};
+use torc_core::model::command::Options;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{BootState, Generation};
 
 use crate::cluster::{Cluster, DEFAULT, put};
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use torc_core::base::id::NodeId;
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Command, Conditions, Member, Plan};
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
 use torc_core::node::Node;
-use torc_core::ring::Ring;
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::Cluster;
 

@@ -2,13 +2,13 @@
 //! wrote before for somebody else's.
 
 use bytes::Bytes;
-use torc_core::causality::ClientContext;
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::id::NodeId;
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::NodeId;
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::ClientContext;
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, REDIS, put, target};
 

@@ -1,17 +1,17 @@
 //! Overload and slow nodes: who waits, who is turned away, and who is avoided.
 
 use bytes::Bytes;
-use torc_core::admission::AdmissionLimits;
-use torc_core::circuit::CircuitView;
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::effect::Input;
-use torc_core::id::{NodeId, OpId};
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::limits::HOLD_BACK_MS_MAX;
-use torc_core::message::Message;
-use torc_core::outcome::{Cause, Certainty, Outcome};
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::base::id::{NodeId, OpId};
+use torc_core::base::limits::HOLD_BACK_MS_MAX;
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
+use torc_core::site::admission::AdmissionLimits;
+use torc_core::site::circuit::CircuitView;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 
@@ -229,7 +229,7 @@ fn a_peer_that_answers_no_reads_is_avoided_and_comes_back_by_a_read_that_tries_i
 
 /// An update at all homes, up to where its writes are on their way: the other home that is asked last, the operation, and
 /// the numbers of its read and of its write.
-fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::id::RequestId, NodeId, OpId, [u16; 2]) {
+fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::RequestId, NodeId, OpId, [u16; 2]) {
     let (homes, _) = cluster.preference_list(REDIS, "k");
     let node = homes[0];
     let update = Command::Update(UpdateKey {

@@ -1,8 +1,8 @@
 //! A bound on background work holds for as long as it is set, and no longer.
 
-use torc_core::background::{PaceChange, Work};
-use torc_core::command::PutContext;
-use torc_core::id::NodeId;
+use torc_core::base::id::NodeId;
+use torc_core::model::command::PutContext;
+use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::asked_runs::{ALL, keys_alike};
 use crate::cluster::{Cluster, DEFAULT, PAUSE, delete, put};

@@ -1,11 +1,11 @@
 //! Puts that read what they replace: SET and DEL of Redis in a bucket with siblings.
 
 use bytes::Bytes;
-use torc_core::causality::{ClientContext, Context, Value};
-use torc_core::command::{Command, Options, Put, PutAction, PutContext, Ttl};
-use torc_core::id::{ClientRequestId, NodeId};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::{ClientRequestId, NodeId};
+use torc_core::model::causality::{ClientContext, Context, Value};
+use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ttl};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, DEFAULT, target};
 use crate::stories::values;

@@ -1,14 +1,14 @@
 //! A request that is signed at a home which nobody hears, and again at another when its client repeats it, is one write:
 //! what replaces it there replaces it everywhere.
 
-use torc_core::background::Work;
-use torc_core::causality::ClientContext;
-use torc_core::command::{Command, Options, PutContext};
-use torc_core::effect::Input;
-use torc_core::id::{ClientRequestId, NodeId};
-use torc_core::message::Message;
-use torc_core::outcome::{Certainty, Outcome};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::{ClientRequestId, NodeId};
+use torc_core::model::causality::ClientContext;
+use torc_core::model::command::{Command, Options, PutContext};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
+use torc_core::protocol::work::Work;
 
 use crate::asked_runs::keys_alike;
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, delete, put};

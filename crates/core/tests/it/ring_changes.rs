@@ -2,12 +2,12 @@
 //! know it, and planned anew by whoever asked.
 
 use bytes::Bytes;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::{Page, Step};
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::Outcome;
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::Outcome;
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 use crate::moves::goal;

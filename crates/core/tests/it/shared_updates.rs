@@ -1,11 +1,11 @@
 //! Updates of one key that wait for one another share a read and a sync, and are answered as if each had had its turn.
 
 use bytes::Bytes;
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::id::{NodeId, RequestId};
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, REDIS, target};
 

@@ -1,12 +1,12 @@
 //! A home that says nothing any more, though its connections are up: a process that stands still, a host that hangs.
 
 use bytes::Bytes;
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::command::{Command, Options, UpdateKey};
-use torc_core::effect::Input;
-use torc_core::id::{NodeId, RequestId};
-use torc_core::keyspace::{Update, UpdateReply};
-use torc_core::outcome::{Certainty, Outcome};
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Options, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, REDIS, target};
 

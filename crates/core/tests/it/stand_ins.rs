@@ -1,13 +1,13 @@
 //! Puts that no home can sign: a node that stands in for one does.
 
-use torc_core::causality::ClientContext;
-use torc_core::command::{Command, Options};
-use torc_core::effect::Input;
-use torc_core::hints::HintLimits;
-use torc_core::id::{BucketId, ClientRequestId, NodeId};
-use torc_core::outcome::{Cause, Certainty, Failure, Outcome, Written};
-use torc_core::quorum::QuorumSize;
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::available::hints::HintLimits;
+use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
+use torc_core::model::causality::ClientContext;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Input;
 
 use crate::asked_runs::keys_alike;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put};

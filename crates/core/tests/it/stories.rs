@@ -1,15 +1,15 @@
 //! The stories.
 
 use bytes::Bytes;
-use torc_core::causality::{ClientContext, Context, Dot, Value};
-use torc_core::command::{
+use torc_core::base::id::{ActorId, ClientRequestId, Life};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{ClientContext, Context, Dot, Value};
+use torc_core::model::command::{
     Batch, Clear, Command, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey,
 };
-use torc_core::id::{ActorId, ClientRequestId, Life};
-use torc_core::keyspace::{KeyView, Position, Update, UpdateReply, Want};
-use torc_core::outcome::{Cause, Certainty, Found, Outcome};
-use torc_core::quorum::QuorumSize;
-use torc_core::time::{Hlc, Wall};
+use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
+use torc_core::model::outcome::{Cause, Certainty, Found, Outcome};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, keys, put, target};
 

@@ -1,10 +1,10 @@
 //! Walks over the keys of a bucket, page by page: what applications list and what backups begin with.
 
 use bytes::Bytes;
-use torc_core::command::{Command, Keys, KeysStart, KeysWant, Options, UpdateKey};
-use torc_core::id::BucketId;
-use torc_core::keyspace::Update;
-use torc_core::outcome::{KeyItem, Outcome};
+use torc_core::base::id::BucketId;
+use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options, UpdateKey};
+use torc_core::model::keyspace::Update;
+use torc_core::model::outcome::{KeyItem, Outcome};
 
 use crate::cluster::{Cluster, REDIS, target};
 

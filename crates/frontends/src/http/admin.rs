@@ -2,7 +2,8 @@
 //! what it names and leaves the rest; the settings live as long as the process.
 
 use serde::{Deserialize, Serialize};
-use torc_core::background::{Pace, PaceChange};
+use torc_core::protocol::work::PaceChange;
+use torc_core::site::background::Pace;
 
 use crate::http::object;
 use crate::http::problem::Problem;

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
 
 /// The last millisecond of the year 9999, beyond which RFC 3339 has no form.
 const LAST_MS: u64 = 253_402_300_799_999;

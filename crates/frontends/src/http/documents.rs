@@ -1,11 +1,11 @@
 //! The documents about buckets and the ring.
 
 use serde::Serialize;
-use torc_core::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
+use torc_core::base::id::{NodeId, Place};
+use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::place_of;
-use torc_core::id::{NodeId, Place};
-use torc_core::ring::{Ring, placement_hash};
+use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, StorageClass};
 
 use crate::http::cluster::PlacementView;
 use crate::http::names;

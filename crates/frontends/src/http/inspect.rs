@@ -3,13 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
-use torc_core::bucket::Bucket;
-use torc_core::causality::{
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::{
     ClientContext, Context, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, codec, token,
 };
-use torc_core::outcome::{HoldingState, Inspected};
-use torc_core::seal::Seal;
-use torc_core::time::{Hlc, Wall};
+use torc_core::model::outcome::{HoldingState, Inspected};
+use torc_core::model::seal::Seal;
 
 use crate::http::json::OCTET_STREAM;
 use crate::http::names::{self, NodeNames};

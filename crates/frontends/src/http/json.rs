@@ -3,9 +3,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use torc_core::causality::{ClientContext, token};
-use torc_core::outcome::{Found, Sibling};
-use torc_core::seal::Seal;
+use torc_core::model::causality::{ClientContext, token};
+use torc_core::model::outcome::{Found, Sibling};
+use torc_core::model::seal::Seal;
 
 use crate::http::names::{NodeNames, push_dot};
 use crate::http::{dates, percent};

@@ -3,9 +3,9 @@
 
 use std::fmt::Write as _;
 
-use torc_core::causality::Dot;
-use torc_core::id::{ActorId, NodeId};
-use torc_core::ring::Ring;
+use torc_core::base::id::{ActorId, NodeId};
+use torc_core::cluster::ring::Ring;
+use torc_core::model::causality::Dot;
 
 /// Knows the names of nodes.
 pub trait NodeNames {

@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue, IF_MATCH, IF_NONE_MATCH};
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::causality::{Value, codec, token};
-use torc_core::command::{
+use torc_core::base::id::ClientRequestId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Value, codec, token};
+use torc_core::model::command::{
     Command, Get, Import, Inspect, Keys, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Target, Ttl,
 };
-use torc_core::id::ClientRequestId;
-use torc_core::seal::Seal;
-use torc_core::time::Wall;
+use torc_core::model::seal::Seal;
 use torc_redis::Piece;
 
 use crate::http::json::OCTET_STREAM;

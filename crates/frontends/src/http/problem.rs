@@ -3,8 +3,8 @@
 
 use http::StatusCode;
 use http::header::{ALLOW, HeaderValue, RETRY_AFTER};
-use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use torc_core::outcome::{Answered, Cause, Certainty, Failure};
+use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SIBLINGS_BYTES_MAX, SORT_KEY_BYTES_MAX};
+use torc_core::model::outcome::{Answered, Cause, Certainty, Failure};
 
 use crate::NO_ROOM;
 use crate::http::json;

@@ -4,10 +4,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use torc_core::causality::{ClientContext, token};
-use torc_core::command::Options;
-use torc_core::limits::{PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX, TIMEOUT_MS_MAX, TTL_SECONDS_MAX};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::limits::{PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX, TIMEOUT_MS_MAX, TTL_SECONDS_MAX};
+use torc_core::model::causality::{ClientContext, token};
+use torc_core::model::command::Options;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::http::percent;
 use crate::http::problem::{Code, Problem};

@@ -7,13 +7,13 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{Method, StatusCode};
-use torc_core::bucket::Bucket;
-use torc_core::causality::codec;
-use torc_core::limits::GATHER_BYTES_MAX;
-use torc_core::outcome::{
+use torc_core::base::limits::GATHER_BYTES_MAX;
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::codec;
+use torc_core::model::outcome::{
     Answered, Cause, Certainty, Failure, Found, HoldingState, Inspected, KeysPage, Listed, Outcome, Written,
 };
-use torc_core::seal::Seal;
+use torc_core::model::seal::Seal;
 
 use crate::http::batch::{self, Slot};
 use crate::http::consistent::Awaited;

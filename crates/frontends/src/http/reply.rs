@@ -6,9 +6,9 @@ use http::header::{
 };
 use http::{Method, StatusCode};
 use serde::Serialize;
-use torc_core::causality::{ClientContext, token};
-use torc_core::outcome::Answered;
-use torc_core::seal::Seal;
+use torc_core::model::causality::{ClientContext, token};
+use torc_core::model::outcome::Answered;
+use torc_core::model::seal::Seal;
 
 use crate::http::json::OCTET_STREAM;
 use crate::http::problem::{Code, Problem};

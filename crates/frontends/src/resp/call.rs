@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::command::{Command, Target};
-use torc_core::id::BucketId;
-use torc_core::keyspace::{ExpiryChange, Update, Want};
-use torc_core::seal::Seal;
-use torc_core::time::Wall;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Target};
+use torc_core::model::keyspace::{ExpiryChange, Update, Want};
+use torc_core::model::seal::Seal;
 
 use crate::resp::answer::{Answer, Gather, Gathering, Run, StringPart};
 use crate::resp::args::Args;

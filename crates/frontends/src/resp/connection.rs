@@ -12,10 +12,10 @@ mod overflow;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::bucket::Catalog;
-use torc_core::command::Command;
-use torc_core::limits::VALUE_BYTES_MAX;
-use torc_core::outcome::Outcome;
+use torc_core::base::limits::VALUE_BYTES_MAX;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
 
 use crate::resp::answer::{Answer, Next, Run, Turn};
 use crate::resp::args::{Args, OwnedArgs};

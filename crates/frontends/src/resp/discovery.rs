@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use torc_core::handshake::split_address;
-use torc_core::presence::{Endpoint, Topology};
+use torc_core::cluster::handshake::split_address;
+use torc_core::protocol::presence::{Endpoint, Topology};
 
 use crate::resp::channels::Channels;
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::bucket::Catalog;
-use torc_core::command::{Command, Options};
-use torc_core::id::BucketId;
-use torc_core::outcome::Outcome;
-use torc_core::seal::Seals;
-use torc_core::time::Wall;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::seal::Seals;
 use torc_redis::JobLimits;
 
 use crate::resp::answer::KeyCounts;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use torc_core::outcome::{Cause, Certainty, Failure};
+use torc_core::model::outcome::{Cause, Certainty, Failure};
 use torc_redis::JobLimits;
 
 use crate::NO_ROOM;

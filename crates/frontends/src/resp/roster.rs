@@ -13,8 +13,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use torc_core::id::NodeId;
-use torc_core::presence::{Change, Update};
+use torc_core::base::id::NodeId;
+use torc_core::protocol::presence::{Change, Update};
 use torc_redis::glob;
 
 use crate::resp::channels::{Kind, NAME_BYTES_MAX, pattern_steps};

@@ -2,13 +2,13 @@
 //! on the connection meanwhile.
 
 use bytes::Bytes;
-use torc_core::causality::Value;
-use torc_core::command::{
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::causality::Value;
+use torc_core::model::command::{
     Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey, ViewKey,
 };
-use torc_core::id::BucketId;
-use torc_core::keyspace::{Update, Want};
-use torc_core::time::Wall;
+use torc_core::model::keyspace::{Update, Want};
 
 use crate::resp::session::target;
 

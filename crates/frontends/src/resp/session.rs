@@ -3,10 +3,10 @@
 use std::collections::LinkedList;
 use std::sync::Arc;
 
-use torc_core::bucket::{Bucket, Catalog, Mode};
-use torc_core::command::{Options, Target};
-use torc_core::id::BucketId;
-use torc_core::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{DATABASES_MAX, TIMEOUT_MS_REDIS};
+use torc_core::model::bucket::{Bucket, Catalog, Mode};
+use torc_core::model::command::{Options, Target};
 
 use bytes::Bytes;
 

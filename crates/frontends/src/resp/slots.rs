@@ -5,8 +5,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use torc_core::command::Command;
-use torc_core::id::BucketId;
+use torc_core::base::id::BucketId;
+use torc_core::model::command::Command;
 
 use crate::resp::answer::Answer;
 use crate::resp::writer::Protocol;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::id::BucketId;
+use torc_core::base::id::BucketId;
 
 use crate::resp::args::Args;
 

@@ -7,7 +7,7 @@ use comfy_table::{Table, TableStyle};
 use http::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
-use torc_core::limits::REPLICAS_MAX;
+use torc_core::base::limits::REPLICAS_MAX;
 
 use super::consent::Consent;
 use super::failure::{Failure, Intent};

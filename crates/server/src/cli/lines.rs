@@ -8,8 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use torc_core::causality::{Payload, Record, codec};
-use torc_core::limits::IMPORT_BYTES_MAX;
+use torc_core::base::limits::IMPORT_BYTES_MAX;
+use torc_core::model::causality::{Payload, Record, codec};
 use torc_frontends::http::percent_decode;
 use torc_redis::Piece;
 
@@ -309,7 +309,7 @@ fn foreign(line: &[u8], error: &serde_json::Error) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use torc_core::causality::{self, LwwRecord};
+    use torc_core::model::causality::{self, LwwRecord};
 
     use super::*;
     use crate::cli::proof::{NO_RECORDS, Prover};

@@ -39,7 +39,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::Value;
-use torc_core::limits::TIMEOUT_MS_MAX;
+use torc_core::base::limits::TIMEOUT_MS_MAX;
 
 pub use address::DEV_ADDRESS;
 pub use client::{Answer, CallError, Client};

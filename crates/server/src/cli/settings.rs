@@ -9,7 +9,7 @@ use std::path::Path;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use torc_core::bucket::Bucket;
+use torc_core::model::bucket::Bucket;
 
 use super::Session;
 use super::bucket::{path, shown};

@@ -5,7 +5,7 @@ use std::io::{self, Seek};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use torc_core::bucket::Bucket;
+use torc_core::model::bucket::Bucket;
 
 use super::Session;
 use super::export::{INCOMPLETE, file_of};

@@ -1,7 +1,7 @@
 //! Values of flags that no cluster would take. They are wrong usage, so no node is asked.
 
-use torc_core::limits::TTL_SECONDS_MAX;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::limits::TTL_SECONDS_MAX;
+use torc_core::model::quorum::QuorumSize;
 use torc_frontends::http::Parameter;
 
 /// What `--consistency` can be.

@@ -1,10 +1,10 @@
 //! `[[buckets]]`: buckets that the cluster is to create, each once.
 
 use serde::{Deserialize, Serialize};
-use torc_core::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
-use torc_core::id::BucketId;
-use torc_core::limits::BUCKETS_MAX;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::BUCKETS_MAX;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
+use torc_core::model::quorum::QuorumSize;
 
 use super::problem::Problem;
 use super::{Config, Storage};

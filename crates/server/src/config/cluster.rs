@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use torc_core::base::features;
 use torc_core::cluster::Member;
-use torc_core::features;
-use torc_core::handshake::{Hello, PROTOCOL};
+use torc_core::cluster::handshake::{Hello, PROTOCOL};
 
 use super::{Config, PEER_PORT, join_host, split_address};
 

@@ -1,10 +1,10 @@
 //! Every field of a configuration: its name, what it may be, its default and what it is for. The page
 //! `docs/configuration.md` is held to this list by a test.
 
-use torc_core::handshake::BASE_PORT_MAX;
-use torc_core::limits::{
+use torc_core::base::limits::{
     PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
 };
+use torc_core::cluster::handshake::BASE_PORT_MAX;
 
 /// What a field may hold.
 #[derive(Clone, Copy, PartialEq, Debug)]

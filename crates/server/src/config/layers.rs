@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use toml::{Table, Value};
-use torc_core::quorum::QuorumSize;
+use torc_core::model::quorum::QuorumSize;
 
 use super::fields::{FIELDS, Field, Kind, LISTED_FIELDS, variable};
 use super::problem::Problem;

@@ -23,9 +23,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use torc_core::admission::AdmissionLimits;
-use torc_core::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
-use torc_core::seal::Seals;
+use torc_core::base::limits::{RUNNING_MAX_DEFAULT, WAITING_MS_MAX_DEFAULT};
+use torc_core::model::seal::Seals;
+use torc_core::site::admission::AdmissionLimits;
 
 pub use alone::PEERS_FILE;
 use buckets::BucketConfig;
@@ -38,7 +38,7 @@ pub use problem::{Problem, Problems};
 pub use redis::RedisMode;
 pub use scaling::{Executor, ScalingConfig};
 pub use size::ByteSize;
-pub use torc_core::handshake::split_address;
+pub use torc_core::cluster::handshake::split_address;
 pub use variables::ignored_variables;
 
 /// The ports of a node, counted from its base port.
@@ -167,7 +167,7 @@ impl Default for Config {
             memory_max: ByteSize(1 << 30),
             sync_interval_ms: 100,
             free_space_min: ByteSize(256 << 20),
-            partitions: torc_core::limits::PARTITIONS_DEFAULT,
+            partitions: torc_core::base::limits::PARTITIONS_DEFAULT,
             storage: Storage::Disk,
             redis: RedisMode::Available,
             redis_cluster: false,

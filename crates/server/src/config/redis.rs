@@ -1,8 +1,8 @@
 //! The settings of the Redis port: what database 0 is in a new cluster, and what Sentinel and Cluster clients are told.
 
 use serde::{Deserialize, Serialize};
-use torc_core::bucket::{Bucket, Catalog, Mode};
-use torc_core::limits::VALUE_BYTES_MAX_MAX;
+use torc_core::base::limits::VALUE_BYTES_MAX_MAX;
+use torc_core::model::bucket::{Bucket, Catalog, Mode};
 
 use super::Config;
 use super::layers::is_plain_name;

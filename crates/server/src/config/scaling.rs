@@ -2,7 +2,7 @@
 
 use http::Uri;
 use serde::{Deserialize, Serialize};
-use torc_core::scaling::{Limits, ScalingMode, Times};
+use torc_core::cluster::scaling::{Limits, ScalingMode, Times};
 
 use super::problem::Problem;
 

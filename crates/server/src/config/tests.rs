@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
-use torc_core::id::BucketId;
-use torc_core::quorum::QuorumSize;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
+use torc_core::model::quorum::QuorumSize;
 
 use super::fields::{FIELDS, Kind};
 use super::{ByteSize, Config, Layers, Problems};

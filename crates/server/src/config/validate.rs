@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, ToSocketAddrs};
 
-use torc_core::handshake::{BASE_PORT_MAX, is_node_name};
-use torc_core::limits::MEMBER_TEXT_BYTES_MAX;
+use torc_core::base::limits::MEMBER_TEXT_BYTES_MAX;
+use torc_core::cluster::handshake::{BASE_PORT_MAX, is_node_name};
 
 use super::cluster::is_unspecified;
 use super::problem::Problem;

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use http::Method;
-use torc_core::background::Work;
-use torc_core::id::BucketId;
-use torc_core::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
-use torc_core::liveness::Liveness;
+use torc_core::available::reaping::Block;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
+use torc_core::base::time::Wall;
+use torc_core::gossip::liveness::Liveness;
+use torc_core::model::storage::DiskRoom;
 use torc_core::node::Node;
-use torc_core::reaping::Block;
-use torc_core::storage::DiskRoom;
-use torc_core::time::Wall;
+use torc_core::protocol::work::Work;
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
     GroupView, HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 use tokio::task::yield_now;
-use torc_core::time::Time;
+use torc_core::base::time::Time;
 
 use super::Shell;
 

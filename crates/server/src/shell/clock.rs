@@ -2,7 +2,7 @@
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use torc_core::time::{Now, Time, Wall};
+use torc_core::base::time::{Now, Time, Wall};
 
 /// Where `Time` counts from, and how far the wall clock pretends to be off.
 #[derive(Clone, Copy, Debug)]

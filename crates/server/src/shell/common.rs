@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use tokio::sync::watch;
-use torc_core::id::NodeId;
-use torc_core::ring::Ring;
-use torc_core::seal::Seals;
-use torc_core::time::{Now, Time, Wall};
+use torc_core::base::id::NodeId;
+use torc_core::base::time::{Now, Time, Wall};
+use torc_core::cluster::ring::Ring;
+use torc_core::model::seal::Seals;
 use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 
 use super::clients::Clients;

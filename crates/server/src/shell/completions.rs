@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use torc_core::id::Token;
-use torc_core::storage::{StoreHealth, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreHealth, StoreReply};
 use torc_store::Store;
 
 use super::handover::Handover;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use torc_core::admission::AdmissionLimits;
-use torc_core::reaping::AGE_MS as REAP_AGE_MS;
+use torc_core::base::limits::REAP_AGE_MS;
+use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::http::{FaultSet, FsyncFault, Problem};
 use torc_store::FsyncFault as StoreFault;
 

@@ -3,8 +3,8 @@
 //! Two sketches of half a minute each: the older one is forgotten when the younger one is full. Counts are never too low.
 
 use bytes::Bytes;
-use torc_core::id::BucketId;
-use torc_core::time::Time;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Time;
 use twox_hash::XxHash3_64;
 
 /// Half of the time that is looked back on, in milliseconds.

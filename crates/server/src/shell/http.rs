@@ -16,8 +16,9 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use torc_core::outcome::{Cause, Certainty, Failure};
-use torc_frontends::http::{self as frontend, Code, HttpReply, Planned, Problem, Route};
+use torc_core::model::outcome::{Cause, Certainty, Failure};
+use torc_frontends::http as frontend;
+use torc_frontends::http::{Code, HttpReply, Planned, Problem, Route};
 use torc_frontends::resp::Ticket;
 
 use super::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, State, Watched};

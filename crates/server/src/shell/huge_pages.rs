@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 use tokio::sync::watch;
-use torc_core::ring::Ring;
+use torc_core::cluster::ring::Ring;
 
 /// With less `memory_max` a node takes small pages. A huge page is resident as a whole, also where buffers use little of it: that
 /// doubles the memory of clients, and a small node has no margin for it.

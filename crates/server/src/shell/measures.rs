@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::command::{Command, PutAction};
-use torc_core::effect::Notice;
-use torc_core::liveness::Liveness;
-use torc_core::outcome::{Cause, Certainty, Outcome};
+use torc_core::gossip::liveness::Liveness;
+use torc_core::model::command::{Command, PutAction};
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
+use torc_core::protocol::effect::Notice;
 
 /// The operations that are told apart in metrics and logs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

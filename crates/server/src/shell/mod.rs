@@ -45,29 +45,31 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use clock::Clock;
+use common::{Common, StartFacts};
+use completions::Completions;
+use engine::Engine;
+use links::Links;
+use membership::Membership;
+use shards::Shards;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
-use torc_core::effect::Outbox;
+use torc_core::base::random::Random;
+use torc_core::base::time::Time;
+use torc_core::cluster::ring::Ring;
+use torc_core::consistent;
+use torc_core::metadata;
 use torc_core::node::Node;
-use torc_core::random::Random;
-use torc_core::ring::Ring;
-use torc_core::time::Time;
-use torc_core::{cluster, consistent};
+use torc_core::protocol::effect::Outbox;
 use torc_frontends::http::FaultSet;
 use torc_store::{OpenError, Opened, Store};
 
 use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT, why_not_opened};
 use crate::logging::Log;
 use crate::serve::Rebuild;
-use clock::Clock;
-use common::{Common, StartFacts};
-use completions::Completions;
-use engine::Engine;
-use links::Links;
+
 pub use membership::Departure;
-use membership::Membership;
-use shards::Shards;
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 4_096;
@@ -145,7 +147,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     };
     let completions = Arc::new(Completions::default());
     let mut opened = open(&config, &completions, rebuild)?;
-    if let Some((id, cluster)) = cluster::known(&opened.boot) {
+    if let Some((id, cluster)) = metadata::known(&opened.boot) {
         if let Some(departure) = membership::resume(&config, id, &cluster)? {
             return departure.tell(&config);
         }

@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
-use torc_core::bucket::Catalog;
-use torc_core::effect::Notice;
+use torc_core::base::id::{ClientRequestId, NodeId, RequestId};
+use torc_core::cluster::ring::Ring;
+use torc_core::gossip::liveness::Liveness;
 use torc_core::gossip::watch::Reason;
-use torc_core::id::{ClientRequestId, NodeId, RequestId};
-use torc_core::liveness::Liveness;
-use torc_core::outcome::Outcome;
-use torc_core::ring::Ring;
-use torc_core::storage::{DiskRoom, StoreHealth};
+use torc_core::model::bucket::Catalog;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::protocol::effect::Notice;
 use torc_frontends::resp::Scope;
 
 use super::measures::Verdict;

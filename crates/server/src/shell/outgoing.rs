@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::sync::Notify;
-use torc_core::message::{Envelope, Urgency};
-use torc_core::time::Time;
+use torc_core::base::time::Time;
+use torc_core::protocol::message::{Envelope, Urgency};
 
 /// What is written at once: a more urgent message waits for no more than this.
 const SEGMENT_BYTES: usize = 128 << 10;

@@ -10,8 +10,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tokio::time::sleep;
-use torc_core::id::NodeId;
-use torc_core::wire::{Frame, FrameDecoder, WireError};
+use torc_core::base::id::NodeId;
+use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
 
 use super::Shell;
 use super::outgoing::Outgoing;

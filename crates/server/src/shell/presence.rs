@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use torc_core::presence::{Topology, Update};
+use torc_core::protocol::presence::{Topology, Update};
 use torc_frontends::resp::{Discovery, RedisNode};
 
 use super::Shell;

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use torc_core::cluster;
+use torc_core::metadata;
 use torc_store::Opened;
 
 /// Closes the store and replaces its tables if they are damaged.
 pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
     drop(store);
     // In a quorum, a copy with holes would answer "not found" for acknowledged writes.
-    let has_others = cluster::known(&boot).is_some_and(|(own, cluster)| cluster.living().any(|(id, _)| id != own));
+    let has_others = metadata::known(&boot).is_some_and(|(own, cluster)| cluster.living().any(|(id, _)| id != own));
     ensure!(
         !has_others,
         "--rebuild=salvage is for a cluster of one node, and this one has more: start without it, and run `torc admin scrub --run`"

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_core::command::Command;
-use torc_core::id::{BucketId, ClientRequestId};
-use torc_core::outcome::Outcome;
-use torc_core::time::Time;
+use torc_core::base::id::{BucketId, ClientRequestId};
+use torc_core::base::time::Time;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use super::clients::Client;

@@ -3,9 +3,8 @@
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, mpsc};
 
-use torc_core::cluster::group::CLUSTER_GROUP;
-use torc_core::id::Token;
-use torc_core::storage::{LogChange, StoreHealth, StoreOp, StoreReply};
+use torc_core::base::id::{CLUSTER_GROUP, Token};
+use torc_core::model::storage::{LogChange, StoreHealth, StoreOp, StoreReply};
 use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::harness::{Cluster, Node, Reply, Settings, TORC, err};

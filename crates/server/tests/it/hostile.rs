@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use torc_core::causality::{ClientContext, Context, token};
-use torc_core::seal::Seals;
-use torc_core::time::Hlc;
+use torc_core::base::time::Hlc;
+use torc_core::model::causality::{ClientContext, Context, token};
+use torc_core::model::seal::Seals;
 
 use crate::harness::{Cluster, Reply, Settings, eventually, resident_kib};
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use rustix::process::Signal;
+use torc_core::base::features;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::handshake::{Hello, PROTOCOL, Reply as PeerReply, Standing};
 use torc_core::cluster::{Command, Member, Page};
-use torc_core::features;
-use torc_core::handshake::{Hello, PROTOCOL, Reply as PeerReply, Standing};
-use torc_core::id::NodeId;
-use torc_core::seal::Seals;
-use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
+use torc_core::model::seal::Seals;
+use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
 use crate::harness::{Cluster, Node, Reply, Settings, done, err, eventually, torc, torc_with};
 

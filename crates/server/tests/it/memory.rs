@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use torc_core::random::Random;
+use torc_core::base::random::Random;
 
 use crate::harness::{Cluster, Http, Node, Settings, eventually};
 

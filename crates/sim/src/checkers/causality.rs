@@ -1,7 +1,7 @@
 //! No put removes a sibling that its client had not seen: whenever a store drops a value, some put that may have been
 //! applied had been shown it.
 
-use torc_core::causality::Record;
+use torc_core::model::causality::Record;
 
 use crate::checkers::Violation;
 use crate::history::{History, covers, payload_of, short};

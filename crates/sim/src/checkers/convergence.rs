@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use torc_core::causality::codec;
-use torc_core::key::RecordKey;
+use torc_core::model::causality::codec;
+use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
 use crate::history::History;

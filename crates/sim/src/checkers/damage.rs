@@ -1,7 +1,7 @@
 //! Only what is proven to be damaged is treated so: a read that failed for another reason may succeed the next time, and what
 //! it did not show is neither given up nor written anew.
 
-use torc_core::effect::Notice;
+use torc_core::protocol::effect::Notice;
 
 use crate::checkers::Violation;
 use crate::world::World;

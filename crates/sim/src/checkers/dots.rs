@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::causality::{Dot, Payload, Record};
-use torc_core::id::{ActorId, Life, NodeId};
-use torc_core::key::RecordKey;
+use torc_core::base::id::{ActorId, Life, NodeId};
+use torc_core::model::causality::{Dot, Payload, Record};
+use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
 use crate::world::disk::Changed;

@@ -42,8 +42,8 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
 
 /// As `History::holds`, but a put that was never answered is known by its value alone: which dot it has is learned when a
 /// home applies it, and a stand-in may keep it durably before its slow home does.
-fn holds(history: &History, id: usize, record: Option<&torc_core::causality::Record>) -> bool {
-    use torc_core::causality::Record;
+fn holds(history: &History, id: usize, record: Option<&torc_core::model::causality::Record>) -> bool {
+    use torc_core::model::causality::Record;
     match record {
         Some(Record::Lww(lww)) if history.puts[id].clock().is_none() => {
             crate::history::payload_of(&lww.payload) == Some(id) || history.keys[history.puts[id].key].puts.len() > 1

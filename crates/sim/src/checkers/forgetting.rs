@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use torc_core::causality::{Context, Dot, Payload, Record, SiblingsRecord};
-use torc_core::id::ActorId;
+use torc_core::base::id::ActorId;
+use torc_core::model::causality::{Context, Dot, Payload, Record, SiblingsRecord};
 use torc_core::node::Node;
 
 use crate::checkers::Violation;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use torc_core::causality::Record;
-use torc_core::storage::HintMemory;
+use torc_core::model::causality::Record;
+use torc_core::model::storage::HintMemory;
 
 use crate::checkers::Violation;
 use crate::history::{History, answers_of};

@@ -1,6 +1,6 @@
 //! At rest everybody believes that everybody is alive, and would ask them: whatever was cut, paused, killed or wiped.
 
-use torc_core::liveness::Liveness;
+use torc_core::gossip::liveness::Liveness;
 
 use crate::checkers::Violation;
 use crate::world::World;

@@ -1,7 +1,7 @@
 //! A strict read with r + w > n sees every write that was acknowledged, strict, before it began, or something that had
 //! seen it; and everything that an earlier strict read had shown.
 
-use torc_core::time::Hlc;
+use torc_core::base::time::Hlc;
 
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId, PutId, clock_of};

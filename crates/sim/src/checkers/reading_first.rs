@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use torc_core::causality::{Dot, Record};
-use torc_core::key::RecordKey;
+use torc_core::model::causality::{Dot, Record};
+use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId, PutId, answers_of, payload_of};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use torc_core::causality::{Payload, Record};
-use torc_core::key::RecordKey;
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{Payload, Record};
+use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
 use crate::history::{History, covers};

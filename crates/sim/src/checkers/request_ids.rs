@@ -1,7 +1,7 @@
 //! A request is applied once: a put is not found under two dots at the end, and a repeat of an acknowledged request is
 //! answered what the first was.
 
-use torc_core::causality::ClientContext;
+use torc_core::model::causality::ClientContext;
 
 use crate::checkers::Violation;
 use crate::history::{History, KeyId, PutId, covers, own_dots};

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use torc_core::outcome::{Certainty, Outcome};
+use torc_core::model::outcome::{Certainty, Outcome};
 use torc_redis::{Job, JobBuilder, Reply};
 
 use crate::consistent::model::Order;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::command::{self, Command, Options};
-use torc_core::effect::Input;
-use torc_core::id::RequestId;
-use torc_core::outcome::Outcome;
+use torc_core::base::id::RequestId;
+use torc_core::model::command::{self, Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::protocol::effect::Input;
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};

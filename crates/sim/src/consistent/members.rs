@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_core::consistent::{CopyView, GroupView, records};
-use torc_core::id::NodeId;
-use torc_core::key::RecordKey;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::group_view::{CopyView, GroupView};
+use torc_core::consistent::records;
+use torc_core::model::key::RecordKey;
 use torc_core::raft::{Content, Entry, Seat};
 use torc_redis::Memory;
 use twox_hash::XxHash3_64;

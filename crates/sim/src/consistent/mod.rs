@@ -13,8 +13,8 @@ mod strikes;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use torc_core::consistent::GroupView;
-use torc_core::id::{BucketId, GroupId};
+use torc_core::base::id::{BucketId, GroupId};
+use torc_core::cluster::group_view::GroupView;
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, bounds, damage, moving};

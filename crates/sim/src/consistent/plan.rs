@@ -1,7 +1,7 @@
 //! What a seed about a consistent bucket draws.
 
-use torc_core::bucket::Bucket;
 use torc_core::consistent::Budget;
+use torc_core::model::bucket::Bucket;
 
 use crate::chance::Chance;
 use crate::changes::{Deed, RingPlan};

@@ -2,7 +2,7 @@
 //!
 //! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any state by then.
 
-use torc_core::consistent::CopyView;
+use torc_core::cluster::group_view::CopyView;
 
 use crate::consistent::{LOG, Run, view};
 use crate::scenario::FaultKind;

@@ -1,11 +1,11 @@
 //! Scenes about what givers, takers and stand-ins hold.
 
-use torc_core::background::Work;
-use torc_core::bucket::{Bucket, Conflict};
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
-use torc_core::quorum::QuorumSize::{All, One, Quorum};
-use torc_core::ring::Wanted;
-use torc_core::storage::DiskRoom;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
+use torc_core::model::storage::DiskRoom;
+use torc_core::protocol::work::Work;
 
 use crate::scenes::set::{A, B, GIVER, Set, TAKER, goal, id};
 use crate::world::lifecycle::Death;

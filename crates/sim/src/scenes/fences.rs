@@ -1,8 +1,8 @@
 //! Scenes in which somebody acts on a ring that has changed.
 
 use torc_core::cluster::{Command, Stage, Step};
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize::{All, One, Quorum};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 
 use crate::scenes::set::{A, B, GIVER, PLACE, Set, TAKER, VOTERS, goal, id};
 use crate::world::lifecycle::Death;

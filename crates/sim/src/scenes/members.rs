@@ -1,12 +1,12 @@
 //! Scenes in which members come and go.
 
+use torc_core::base::time::Time;
+use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
 use torc_core::cluster::{Arrival, Chore, Command, Member, Stage, Steward};
-use torc_core::effect::Input;
 use torc_core::gossip::member::Usage;
-use torc_core::outcome::Outcome;
-use torc_core::quorum::QuorumSize::{All, One, Quorum};
-use torc_core::scaling::{Action, Limits, Scaler, ScalingMode, Times};
-use torc_core::time::Time;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
+use torc_core::protocol::effect::Input;
 
 use crate::scenes::set::{A, B, GIVER, Set, TAKER, VOTERS, goal, id};
 

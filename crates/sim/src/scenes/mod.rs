@@ -10,7 +10,7 @@ mod slow_disks;
 
 use std::panic::catch_unwind;
 
-use torc_core::mutants::Mutant;
+use torc_core::base::mutants::Mutant;
 
 use crate::checkers::Violation;
 

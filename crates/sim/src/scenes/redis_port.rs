@@ -1,13 +1,13 @@
 //! What the Redis port needs of the core beside its commands: the databases' own buckets, presence, and the primary.
 
 use bytes::Bytes;
-use torc_core::bucket::Bucket;
+use torc_core::base::features;
+use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::{self, Member};
-use torc_core::command::{Call, Command, Options};
-use torc_core::effect::Input;
-use torc_core::features;
-use torc_core::id::{BucketId, NodeId};
-use torc_core::outcome::{Cause, Outcome};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::{Cause, Outcome};
+use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
 use super::set::{Set, id};

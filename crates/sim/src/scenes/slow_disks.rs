@@ -2,17 +2,17 @@
 //! Bounds and values are a hundredth of real ones.
 
 use bytes::Bytes;
-use torc_core::background::Work;
-use torc_core::bucket::{Bucket, Conflict};
-use torc_core::causality::Value;
-use torc_core::command::{Call, Command, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::base::id::{BucketId, RequestId};
+use torc_core::base::limits::RAFT_APPEND_BYTES_MAX;
+use torc_core::cluster::ring::placement_hash;
 use torc_core::consistent::Budget;
-use torc_core::id::{BucketId, RequestId};
-use torc_core::key::RecordKey;
-use torc_core::limits::RAFT_APPEND_BYTES_MAX;
-use torc_core::outcome::{Cause, Certainty, Outcome};
-use torc_core::quorum::QuorumSize::{self, All, One, Quorum};
-use torc_core::ring::placement_hash;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::Value;
+use torc_core::model::command::{Call, Command, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::{Cause, Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
+use torc_core::protocol::work::Work;
 use torc_redis::{Job, Reply};
 
 use crate::checkers::memory::{self, Bounds};

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::effect::Outbox;
-use torc_core::id::NodeId;
-use torc_core::presence::{Topology, Update};
+use torc_core::base::id::NodeId;
+use torc_core::protocol::effect::Outbox;
+use torc_core::protocol::presence::{Topology, Update};
 
 use crate::world::World;
 

@@ -12,11 +12,11 @@ mod reads;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torc_core::bucket::{Durability, StorageClass};
-use torc_core::causality::Record;
-use torc_core::id::{NodeId, Place, Token};
-use torc_core::key::RecordKey;
-use torc_core::storage::{
+use torc_core::base::id::{NodeId, Place, Token};
+use torc_core::model::bucket::{Durability, StorageClass};
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{
     AtHand, CleanMarker, DiskRoom, HintMemory, Holding, LogChange, Meta, Spoiled, StoreError, StoreOp, StoreReply,
     Write,
 };

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torc_core::bucket::StorageClass;
-use torc_core::causality::Record;
-use torc_core::id::{BucketId, GroupId, NodeId, PartitionId, Place};
-use torc_core::key::RecordKey;
-use torc_core::storage::{
+use torc_core::base::id::{BucketId, GroupId, NodeId, PartitionId, Place};
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{
     CleanMarker, Generation, GroupLog, HintMemory, Holding, LogChange, Meta, PeerMemory, ScrubMemory, Write,
 };
 

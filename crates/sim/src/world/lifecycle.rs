@@ -1,12 +1,12 @@
 //! How hosts start, stop, die, stand still and hear of one another.
 
-use torc_core::admission::AdmissionLimits;
-use torc_core::background::{PaceChange, Work};
-use torc_core::cluster::group::known;
-use torc_core::effect::{Input, Outbox};
-use torc_core::key::RecordKey;
+use torc_core::metadata::group::known;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{BootState, DiskRoom, Spoiled, StoreError, StoreHealth, StoreReply};
 use torc_core::node::Node;
-use torc_core::storage::{BootState, DiskRoom, Spoiled, StoreError, StoreHealth, StoreReply};
+use torc_core::protocol::effect::{Input, Outbox};
+use torc_core::protocol::work::{PaceChange, Work};
+use torc_core::site::admission::AdmissionLimits;
 
 use crate::world::disk::SyncMode;
 use crate::world::image::{Hints, Image, Records};

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use torc_core::base::id::NodeId;
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Page};
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
-use torc_core::ring::Ring;
+use torc_core::protocol::effect::Input;
 
 use crate::places::dc_of;
 use crate::scenario::Scenario;

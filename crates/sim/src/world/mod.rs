@@ -16,17 +16,17 @@ pub mod trace;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use torc_core::bucket::{Catalog, Durability, StorageClass};
-use torc_core::causality::Record;
-use torc_core::command::{Command, Request};
-use torc_core::effect::{Effect, Input, Notice, Outbox};
-use torc_core::id::{NodeId, RequestId, Token};
-use torc_core::key::RecordKey;
+use torc_core::base::id::{NodeId, RequestId, Token};
+use torc_core::base::time::Time;
+use torc_core::cluster::ring::Ring;
+use torc_core::model::bucket::{Catalog, Durability, StorageClass};
+use torc_core::model::causality::Record;
+use torc_core::model::command::{Command, Request};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::storage::{HintMemory, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
-use torc_core::outcome::Outcome;
-use torc_core::ring::Ring;
-use torc_core::storage::{HintMemory, StoreError, StoreOp, StoreReply};
-use torc_core::time::Time;
+use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
 use crate::chance::Chance;
 use crate::scenario::Scenario;

@@ -3,9 +3,9 @@
 use std::iter::repeat_n;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::id::NodeId;
-use torc_core::message::{Envelope, Message, WriteReply, WriteResult};
-use torc_core::wire::{Frame, FrameDecoder, encode_frame};
+use torc_core::base::id::NodeId;
+use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
+use torc_core::protocol::wire::{Frame, FrameDecoder, encode_frame};
 
 use crate::world::{Event, World};
 

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use torc_core::bucket::StorageClass;
-use torc_core::causality::Record;
-use torc_core::effect::Input;
-use torc_core::id::Token;
-use torc_core::key::RecordKey;
-use torc_core::storage::{Meta, StoreOp, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Meta, StoreOp, StoreReply};
+use torc_core::protocol::effect::Input;
 
 use crate::world::disk::SyncMode;
 use crate::world::{Event, Happening, World};

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use torc_core::effect::{Effect, Input};
-use torc_core::message::Message;
+use torc_core::protocol::effect::{Effect, Input};
+use torc_core::protocol::message::Message;
 
 /// See the module.
 #[derive(Debug)]

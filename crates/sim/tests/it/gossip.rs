@@ -1,6 +1,6 @@
 //! Gossip alone: how news spreads, and who is suspected when nobody has died.
 
-use torc_core::liveness::Liveness;
+use torc_core::gossip::liveness::Liveness;
 use torc_sim::gossip::{Turn, Village, Weather};
 use torc_sim::measurements::{death, peace};
 use torc_sim::village_rules;

@@ -8,8 +8,8 @@
 //! ```
 
 use bytes::{Buf, BufMut};
-use torc_core::id::Token;
-use torc_core::storage::StoreReply;
+use torc_core::base::id::Token;
+use torc_core::model::storage::StoreReply;
 
 /// A batch's head names its own position, so no batch from an earlier use of the file is taken for a part of the log. It also says
 /// how far the log was on the disk before the batch was written: nothing below that can be torn.

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use torc_core::id::Token;
-use torc_core::storage::StoreReply;
+use torc_core::base::id::Token;
+use torc_core::model::storage::StoreReply;
 
 use super::SEGMENT_BYTES;
 use super::format::{Batch, Position};

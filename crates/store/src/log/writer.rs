@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use torc_core::id::Token;
-use torc_core::storage::{StoreError, StoreReply};
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreError, StoreReply};
 
 use super::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use super::{SEGMENT_BYTES, Segment};

@@ -11,8 +11,8 @@ use itertools::Itertools;
 use lsm_tree::blob_tree::FragmentationMap;
 use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, AnyTree, KeyRange};
-use torc_core::key::RecordKey;
-use torc_core::storage::{Spoiled, StoreError};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Spoiled, StoreError};
 
 use super::error::{guard, is_lost};
 use super::runs::Among;

@@ -12,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use lsm_tree::Error;
-use torc_core::storage::StoreError;
+use torc_core::model::storage::StoreError;
 
 use crate::error::OpenError;
 

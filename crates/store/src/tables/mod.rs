@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
 use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
-use torc_core::storage::{Spoiled, StoreError};
+use torc_core::model::storage::{Spoiled, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;

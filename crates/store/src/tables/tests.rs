@@ -17,7 +17,7 @@ use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
-use torc_core::storage::{Spoiled, StoreError};
+use torc_core::model::storage::{Spoiled, StoreError};
 
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};

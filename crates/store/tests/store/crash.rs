@@ -5,8 +5,8 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 
-use torc_core::key::RecordKey;
-use torc_core::storage::{StoreOp, StoreReply};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{StoreOp, StoreReply};
 
 use crate::harness::{Dir, key, put, record};
 

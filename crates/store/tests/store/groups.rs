@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use torc_core::id::GroupId;
-use torc_core::storage::{GroupLog, LogChange, StoreOp, StoreReply};
+use torc_core::base::id::GroupId;
+use torc_core::model::storage::{GroupLog, LogChange, StoreOp, StoreReply};
 
 use crate::harness::{Dir, Tested};
 

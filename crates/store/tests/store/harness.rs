@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use torc_core::bucket::Durability;
-use torc_core::bucket::StorageClass::{self, Disk, Memory};
-use torc_core::causality::{LwwRecord, Payload, Record, Value};
-use torc_core::id::{BucketId, Life, Token};
-use torc_core::key::RecordKey;
-use torc_core::storage::{
+use torc_core::base::id::{BucketId, Life, Token};
+use torc_core::base::time::Hlc;
+use torc_core::model::bucket::Durability;
+use torc_core::model::bucket::StorageClass::{self, Disk, Memory};
+use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{
     BootState, CleanMarker, Range, ScanPage, StoreError, StoreHealth, StoreOp, StoreReply, Write,
 };
-use torc_core::time::Hlc;
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
 pub const PATIENCE: Duration = Duration::from_secs(60);

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use torc_core::bucket::StorageClass;
-use torc_core::storage::{AtHand, StoreReply};
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::storage::{AtHand, StoreReply};
 
 use crate::harness::{Dir, MARKER, PATIENCE, Tested, get, key, put, record};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torc_core::storage::{LogChange, StoreOp};
+use torc_core::model::storage::{LogChange, StoreOp};
 use torc_store::FsyncFault;
 
 use crate::harness::{Dir, damage, key, put, record};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use torc_core::bucket::Durability;
-use torc_core::causality::Record;
-use torc_core::id::BucketId;
-use torc_core::key::RecordKey;
-use torc_core::storage::{StoreOp, Write};
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Durability;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{StoreOp, Write};
 
 use crate::harness::{Dir, IN_MEMORY, Tested, all_of, record, scan, write};
 

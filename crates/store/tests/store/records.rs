@@ -3,14 +3,14 @@
 use std::process::Command;
 
 use bytes::Bytes;
-use torc_core::bucket::Durability;
-use torc_core::causality::Record;
-use torc_core::id::{BucketId, Epoch, NodeId, PartitionId};
-use torc_core::key::RecordKey;
-use torc_core::storage::{
+use torc_core::base::id::{BucketId, Epoch, NodeId, PartitionId};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::bucket::Durability;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{
     Generation, HintMemory, Holding, Meta, PeerMemory, Range, ScrubMemory, StoreError, StoreOp, StoreReply,
 };
-use torc_core::time::{Hlc, Wall};
 use torc_store::FsyncFault;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, MARKER, all_of, commit, get, key, put, record, scan, write};
@@ -24,7 +24,10 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
         let name = |sort: u16| RecordKey::new(bucket, 5, key, &sort.to_be_bytes());
         let names: Vec<RecordKey> = (0..count).map(name).collect();
         tested.run(names.iter().map(|name| put(name.clone(), record(b"v"))));
-        let (start, end) = (names[0].to_bytes(), torc_core::key::after_prefix(names[0].group()));
+        let (start, end) = (
+            names[0].to_bytes(),
+            torc_core::model::key::after_prefix(names[0].group()),
+        );
         let range = Range { bucket, start, end };
         for is_background in [false, true] {
             let scan = scan(range.clone(), 1_000, usize::MAX, is_background);

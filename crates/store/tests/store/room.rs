@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use torc_core::bucket::Durability;
-use torc_core::causality::Record;
-use torc_core::key::RecordKey;
-use torc_core::storage::{DiskRoom, Spoiled, StoreOp};
+use torc_core::model::bucket::Durability;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{DiskRoom, Spoiled, StoreOp};
 use torc_store::Store;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, PATIENCE, all_of, commit, key, put, record, scan, write};

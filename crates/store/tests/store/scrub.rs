@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Instant;
 
 use bytes::Bytes;
-use torc_core::causality::Record;
-use torc_core::key::RecordKey;
-use torc_core::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
-use torc_core::time::Hlc;
+use torc_core::base::time::Hlc;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
 use torc_store::Store;
 
 use crate::harness::{BUCKET, Dir, PATIENCE, Tested, all_of, damage, key, put, record, scan};

@@ -1,12 +1,12 @@
 //! Random histories: members come and go, buckets change, plans are made and called off, steps are taken in any order, and
 //! commands arrive that are old, repeated or made up. None may leave the cluster unsound, and every goal must end.
 
-use crate::bucket::{Bucket, Conflict};
+use crate::base::id::{BucketId, NodeId, PartitionId};
+use crate::base::random::Random;
+use crate::cluster::ring::Wanted;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Homes, Member, Part, PartId, Plan, Stage, Step};
-use crate::id::{BucketId, NodeId, PartitionId};
-use crate::random::Random;
-use crate::ring::Wanted;
+use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 4;
 

@@ -6,13 +6,13 @@ mod wishes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bucket::{Bucket, Conflict};
+use crate::base::id::{BucketId, NodeId, PartitionId};
+use crate::base::random::Random;
+use crate::cluster::ring::Wanted;
 use crate::cluster::{
     Answer, Cluster, Command, Copies, Homes, Member, Part, PartId, PlacementId, Refusal, Stage, Step,
 };
-use crate::id::{BucketId, NodeId, PartitionId};
-use crate::random::Random;
-use crate::ring::Wanted;
+use crate::model::bucket::{Bucket, Conflict};
 
 pub(super) const PLACE: PartId = PartId {
     placement: PlacementId(1),

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::bucket::{Bucket, Conflict};
+use crate::base::id::{BucketId, NodeId};
+use crate::base::random::Random;
+use crate::base::time::Time;
+use crate::cluster::ring::{Ring, Wanted};
 use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
     Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step, Steward, Survey, Wish,
 };
 use crate::gossip::member::Usage;
-use crate::id::{BucketId, NodeId};
-use crate::random::Random;
-use crate::ring::{Ring, Wanted};
-use crate::time::Time;
+use crate::model::bucket::{Bucket, Conflict};
 
 const TICK_MS: u64 = 250;
 

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::bucket::{Bucket, Conflict};
+use crate::base::id::{BucketId, NodeId};
+use crate::base::random::Random;
+use crate::cluster::ring::Wanted;
 use crate::cluster::tests::histories::{places, settle};
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{Answer, Cluster, Command, Conditions, Member, Move, Obstacle, PartId, Plan};
-use crate::id::{BucketId, NodeId};
-use crate::random::Random;
-use crate::ring::Wanted;
+use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 64;
 

@@ -1,9 +1,9 @@
 //! How a log keeps to its share of the node's memory: it takes no more than the disk stores, and drops what is stored.
 
+use crate::base::limits::GROUP_LOG_DISK_PARTS;
+use crate::base::mutants::{Mutant, active};
 use crate::consistent::budget::Held;
 use crate::consistent::journal::{Journal, Lack};
-use crate::limits::GROUP_LOG_DISK_PARTS;
-use crate::mutants::{Mutant, active};
 use crate::site::Site;
 
 impl Journal {

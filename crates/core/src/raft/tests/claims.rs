@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::limits::{RAFT_APPEND_BYTES_MAX, RAFT_IN_FLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::base::limits::{RAFT_APPEND_BYTES_MAX, RAFT_IN_FLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
+use crate::base::random::Random;
 use crate::raft::tests::traps::settled;
 use crate::raft::tests::world::{World, seat};
 use crate::raft::{
     Ack, Append, Content, Effect, Election, Entry, Goal, Message, Position, Raft, Refusal, Role, Seat, Start, Talk,
 };
-use crate::random::Random;
 
 fn any_number(random: &mut Random) -> u64 {
     let near = random.below(8);

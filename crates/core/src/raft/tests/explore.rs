@@ -7,13 +7,13 @@ use std::rc::Rc;
 
 use twox_hash::XxHash3_64;
 
-use crate::map::FastMap;
+use crate::base::map::FastMap;
+use crate::base::random::Random;
+use crate::base::time::Time;
 use crate::raft::leader::Peer;
 use crate::raft::message::{Append, Message, Talk};
 use crate::raft::tests::world::World;
 use crate::raft::{Role, Seat};
-use crate::random::Random;
-use crate::time::Time;
 
 /// How much may happen.
 #[derive(Clone, Copy, Default)]

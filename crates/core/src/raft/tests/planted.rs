@@ -2,7 +2,7 @@
 
 use std::panic::catch_unwind;
 
-use crate::mutants::{Mutant, plant};
+use crate::base::mutants::{Mutant, plant};
 use crate::raft::tests::{members, traps};
 
 #[test]

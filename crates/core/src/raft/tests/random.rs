@@ -4,10 +4,10 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use crate::base::random::Random;
+use crate::base::time::Time;
 use crate::raft::tests::world::{Disk, World, seat};
 use crate::raft::{Content, Message, Seat};
-use crate::random::Random;
-use crate::time::Time;
 
 const TICK_MS: u64 = 10;
 const STORM_TICKS: u64 = 3_000;

@@ -2,10 +2,10 @@
 
 use std::cell::Cell;
 
-use crate::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::time::Time;
 use crate::raft::tests::world::{World, seat};
 use crate::raft::{Message, Refusal, Talk};
-use crate::time::Time;
 
 const ALL: [usize; 3] = [0, 1, 2];
 

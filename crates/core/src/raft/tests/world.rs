@@ -6,9 +6,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::id::NodeId;
+use crate::base::id::NodeId;
+use crate::base::time::Time;
 use crate::raft::{Effect, Election, Entry, Goal, Message, Position, Raft, Read, Refusal, Save, Seat, Start, Stored};
-use crate::time::Time;
 
 /// One member with its node's disk.
 #[derive(Clone, Hash)]

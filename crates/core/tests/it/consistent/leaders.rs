@@ -1,7 +1,7 @@
 //! Who leads: after a leader is lost, beside a slow disk, and among many groups.
 
-use torc_core::effect::Input;
-use torc_core::id::NodeId;
+use torc_core::base::id::NodeId;
+use torc_core::protocol::effect::Input;
 use torc_redis::Reply;
 
 use super::{call, call_in};

@@ -1,8 +1,8 @@
 //! The groups of a node keep to their budget, whatever disks and members do.
 
+use torc_core::base::id::{BucketId, NodeId, RequestId};
+use torc_core::base::limits::PULL_BYTES_MAX;
 use torc_core::consistent::Budget;
-use torc_core::id::{BucketId, NodeId, RequestId};
-use torc_core::limits::PULL_BYTES_MAX;
 use torc_redis::Reply;
 
 use super::{STRONG, call, call_in, reply};

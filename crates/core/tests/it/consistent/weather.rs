@@ -1,10 +1,10 @@
 //! Slow disks, lost messages and many buckets, for stories of consistent buckets.
 
-use torc_core::bucket::Bucket;
+use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster;
-use torc_core::effect::Input;
-use torc_core::id::{BucketId, NodeId};
-use torc_core::ring::Wanted;
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::Bucket;
+use torc_core::protocol::effect::Input;
 
 use super::{STRONG, call_in, reply};
 use crate::cluster::Cluster;

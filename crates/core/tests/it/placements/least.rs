@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
-use torc_core::ring::spread::{Balance, Topology};
-use torc_core::ring::{Before, Placement, RingNode, Wanted};
+use torc_core::cluster::ring::spread::{Balance, Topology};
+use torc_core::cluster::ring::{Before, Placement, RingNode, Wanted};
 
 /// More than all copies together cost.
 const MUCH: i64 = 1_000_000;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use self::least::least_moves;
-use torc_core::id::{NodeId, PartitionId};
-use torc_core::ring::{Before, Placement, RingNode, Wanted};
+use torc_core::base::id::{NodeId, PartitionId};
+use torc_core::cluster::ring::{Before, Placement, RingNode, Wanted};
 
 fn member(index: usize, dc: u8, rack: u8, capacity: u32) -> RingNode {
     let name = format!("node-{index}");
@@ -208,7 +208,7 @@ proptest! {
     #[test]
     fn the_order_of_members_does_not_matter(members in clusters(false), n in 1..=5_u8, seed in any::<u64>()) {
         let mut shuffled = members.clone();
-        let mut random = torc_core::random::Random::new(seed);
+        let mut random = torc_core::base::random::Random::new(seed);
         for at in (1..shuffled.len()).rev() {
             shuffled.swap(at, random.below(at as u64 + 1) as usize);
         }

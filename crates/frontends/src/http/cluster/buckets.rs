@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
-use torc_core::bucket::{Bucket, Conflict, Databases, Durability, Mode, StorageClass};
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::DATABASES_MAX;
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
-use torc_core::id::BucketId;
-use torc_core::limits::DATABASES_MAX;
-use torc_core::quorum::QuorumSize;
-use torc_core::ring::Wanted;
+use torc_core::model::bucket::{Bucket, Conflict, Databases, Durability, Mode, StorageClass};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::http::problem::{Code, Problem};
 use crate::http::route::Request;

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use torc_core::bucket::Bucket;
+use torc_core::base::id::NodeId;
+use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{Cluster, Loss, Member, Preview, Survey, Wish};
 use torc_core::consistent::Rescue;
-use torc_core::id::NodeId;
-use torc_core::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
-use torc_core::quorum::QuorumSize;
+use torc_core::model::bucket::Bucket;
+use torc_core::model::quorum::QuorumSize;
 
 use crate::http::cluster::refusals::obstacle_words;
 use crate::http::cluster::{name_of, names_of, partitions};

@@ -1,9 +1,9 @@
 //! The groups of consistent buckets as one node sees them: who leads, who is missing, and what to do.
 
 use serde::Serialize;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::Cluster;
-use torc_core::consistent::GroupView;
-use torc_core::id::NodeId;
+use torc_core::cluster::group_view::GroupView;
 use torc_core::node::Node;
 
 use crate::http::cluster::{name_of, names_of};
@@ -129,9 +129,9 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 
 #[cfg(test)]
 mod tests {
-    use torc_core::bucket::Bucket;
+    use torc_core::base::id::BucketId;
     use torc_core::cluster::{Member, Survey, Wish};
-    use torc_core::id::BucketId;
+    use torc_core::model::bucket::Bucket;
 
     use super::*;
 

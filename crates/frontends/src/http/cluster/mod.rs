@@ -6,9 +6,9 @@ mod groups;
 mod refusals;
 mod view;
 
-use torc_core::bucket::Databases;
+use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::{Cluster, Wish};
-use torc_core::id::{BucketId, NodeId};
+use torc_core::model::bucket::Databases;
 
 pub(crate) use buckets::parse_databases;
 pub use buckets::{BucketChange, PlacementView};

@@ -1,12 +1,12 @@
 //! Why the cluster does not change, in words that say what to do.
 
 use http::StatusCode;
-use torc_core::bucket::{Bucket, Mode};
+use torc_core::cluster::group_view::GroupView;
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Duty, Flaw, Needed, Objection, Obstacle, Phase, Refusal, Survey};
-use torc_core::consistent::GroupView;
 use torc_core::gossip::member::Usage;
+use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::node::Node;
-use torc_core::ring::Wanted;
 
 use crate::http::cluster::{name_of, names_of, partitions};
 use crate::http::problem::{Code, Problem};

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::handshake::split_address;
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Cluster, CopyCounts, Member, Phase, Survey};
-use torc_core::handshake::split_address;
-use torc_core::id::NodeId;
 use torc_core::node::Node;
-use torc_core::ring::Ring;
 
 use crate::http::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
 use crate::http::cluster::{BucketGroupView, name_of, names_of};

@@ -4,12 +4,12 @@ mod conditions;
 mod replies;
 
 use bytes::Bytes;
-use torc_core::bucket::Bucket;
-use torc_core::causality::Value;
-use torc_core::command::{Call, Command, Options};
-use torc_core::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
-use torc_core::outcome::{Cause, Failure};
-use torc_core::quorum::QuorumSize;
+use torc_core::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
+use torc_core::model::bucket::Bucket;
+use torc_core::model::causality::Value;
+use torc_core::model::command::{Call, Command, Options};
+use torc_core::model::outcome::{Cause, Failure};
+use torc_core::model::quorum::QuorumSize;
 use torc_redis::Job;
 
 use crate::http::plan::{bad_cursor, content_type, request_id, target, wants_json};

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use http::StatusCode;
 use http::header::{ETAG, HeaderValue};
 use serde_json::{Value, json};
-use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use torc_core::seal::Seal;
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
+use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use torc_core::model::seal::Seal;
 use torc_redis::{Reply, names_revision};
 
 use crate::http::consistent::Conditions;

@@ -28,12 +28,14 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
         }),
         Parameter::Strict | Parameter::Blind => json!({ "type": "boolean" }),
         Parameter::Consistency => json!({ "type": "string", "enum": ["eventual", "quorum", "strong"] }),
-        Parameter::Ttl => json!({ "type": "integer", "minimum": 1, "maximum": torc_core::limits::TTL_SECONDS_MAX }),
+        Parameter::Ttl => {
+            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TTL_SECONDS_MAX })
+        }
         Parameter::TimeoutMs => {
-            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::limits::TIMEOUT_MS_MAX, "default": 5_000 })
+            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TIMEOUT_MS_MAX, "default": 5_000 })
         }
         Parameter::Limit => {
-            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::limits::PAGE_ITEMS_MAX, "default": 100 })
+            json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::PAGE_ITEMS_MAX, "default": 100 })
         }
     }
 }

@@ -7,7 +7,7 @@ mod locks;
 mod resources;
 
 use http::Method;
-use torc_core::background::Work;
+use torc_core::protocol::work::Work;
 
 use crate::http::problem::Code;
 use crate::http::query::Parameter;

@@ -1,7 +1,7 @@
 //! The rows of the table.
 
 use http::Method;
-use torc_core::background::Work;
+use torc_core::protocol::work::Work;
 
 use crate::http::problem::Code;
 use crate::http::query::Parameter as P;

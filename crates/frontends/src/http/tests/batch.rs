@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use torc_core::causality::{Dot, Value as Stored};
-use torc_core::id::{ActorId, Life, NodeId};
-use torc_core::outcome::{Answered, Found, Outcome, Sibling};
-use torc_core::time::Hlc;
+use torc_core::base::id::{ActorId, Life, NodeId};
+use torc_core::base::time::Hlc;
+use torc_core::model::causality::{Dot, Value as Stored};
+use torc_core::model::outcome::{Answered, Found, Outcome, Sibling};
 
 use crate::http::batch::{Slot, reply};
 

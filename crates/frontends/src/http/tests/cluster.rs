@@ -1,13 +1,13 @@
 //! Orders about buckets and members, from the request to the cluster group's verdict.
 
 use serde_json::{Value, json};
-use torc_core::bucket::Bucket;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::base::limits::BUCKETS_MAX;
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Cluster, Command, Member, Survey, Wish};
 use torc_core::gossip::member::Usage;
-use torc_core::id::{BucketId, NodeId};
-use torc_core::limits::BUCKETS_MAX;
+use torc_core::model::bucket::Bucket;
 use torc_core::raft::Seat;
-use torc_core::ring::Ring;
 
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;

@@ -3,11 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::Method;
-use torc_core::causality::token;
-use torc_core::command::{Command, KeysStart, KeysWant, Options, PutAction, PutContext, Ttl};
-use torc_core::outcome::{Answered, Outcome, Written};
-use torc_core::quorum::QuorumSize;
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
+use torc_core::model::causality::token;
+use torc_core::model::command::{Command, KeysStart, KeysWant, Options, PutAction, PutContext, Ttl};
+use torc_core::model::outcome::{Answered, Outcome, Written};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, context, header};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::proptest;
 use serde_json::json;
-use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_redis::{Replies, Reply};
 
 use crate::http::HttpReply;

@@ -2,10 +2,11 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use torc_core::background::{Background, PaceChange, Work};
-use torc_core::causality::token;
-use torc_core::id::NodeId;
-use torc_core::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
+use torc_core::base::id::NodeId;
+use torc_core::model::causality::token;
+use torc_core::model::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
+use torc_core::protocol::work::{PaceChange, Work};
+use torc_core::site::background::Background;
 
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};

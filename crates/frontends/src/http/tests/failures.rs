@@ -2,7 +2,7 @@
 
 use http::Method;
 use serde_json::Value;
-use torc_core::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, header, json};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use torc_core::causality::{Dot, Record, codec};
+use torc_core::model::causality::{Dot, Record, codec};
 
 use crate::http::tests::server::{Server, context, error, header, json};
 

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use proptest::prelude::*;
-use torc_core::causality::{ClientContext, Context};
-use torc_core::command::Command;
-use torc_core::outcome::{Answered, Cause, Failure, Found, Inspected, KeysPage, Listed, Outcome, Written};
-use torc_core::seal::Seals;
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
+use torc_core::model::causality::{ClientContext, Context};
+use torc_core::model::command::Command;
+use torc_core::model::outcome::{Answered, Cause, Failure, Found, Inspected, KeysPage, Listed, Outcome, Written};
+use torc_core::model::seal::Seals;
 use torc_redis::{Memory, Replies};
 
 use crate::http::tests::server::{Server, catalog, ring};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use http::Method;
 use serde_json::Value;
-use torc_core::causality::{ClientContext, Context, Record, SiblingsRecord, codec, token};
+use torc_core::model::causality::{ClientContext, Context, Record, SiblingsRecord, codec, token};
 
 use crate::http::query::Parameter;
 use crate::http::table::{Endpoint, Operation, RESOURCES, Resource, Tail, find};

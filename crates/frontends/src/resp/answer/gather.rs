@@ -4,10 +4,10 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use torc_core::command::{Batch, Command, Ttl};
-use torc_core::keyspace::{KeyView, Update, UpdateReply, Want};
-use torc_core::limits::{BATCH_ITEMS_MAX, PAGE_BYTES_MAX, STEP_RECORDS_MAX};
-use torc_core::outcome::{Cause, Certainty, Failure, Found, Outcome};
+use torc_core::base::limits::{BATCH_ITEMS_MAX, PAGE_BYTES_MAX, STEP_RECORDS_MAX};
+use torc_core::model::command::{Batch, Command, Ttl};
+use torc_core::model::keyspace::{KeyView, Update, UpdateReply, Want};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, Turn, delete_found, line_of, note_written};

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use torc_core::command::Command;
-use torc_core::keyspace::{KeyView, Position, Want};
+use torc_core::model::command::Command;
+use torc_core::model::keyspace::{KeyView, Position, Want};
 
 use crate::resp::answer::chance::FieldsByChance;
 use crate::resp::answer::hash_scan::HashScan;

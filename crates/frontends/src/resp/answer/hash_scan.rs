@@ -7,8 +7,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use torc_core::keyspace::Position;
-use torc_core::limits::PAGE_BYTES_MAX;
+use torc_core::base::limits::PAGE_BYTES_MAX;
+use torc_core::model::keyspace::Position;
 
 use crate::resp::answer::Turn;
 use crate::resp::answer::hash::{Field, weight};

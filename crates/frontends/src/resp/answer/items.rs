@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::{Buf, BytesMut};
-use torc_core::limits::GATHER_BYTES_MAX;
-use torc_core::outcome::{Cause, Failure};
+use torc_core::base::limits::GATHER_BYTES_MAX;
+use torc_core::model::outcome::{Cause, Failure};
 
 use crate::resp::writer::{Protocol, Writer};
 

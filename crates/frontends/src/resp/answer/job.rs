@@ -1,10 +1,10 @@
 //! A job for a consistent bucket, and what its replies are for.
 
 use bytes::Bytes;
-use torc_core::command::{Call, Options};
-use torc_core::id::BucketId;
-use torc_core::limits::TIMEOUT_MS_REDIS;
-use torc_core::time::Wall;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::TIMEOUT_MS_REDIS;
+use torc_core::base::time::Wall;
+use torc_core::model::command::{Call, Options};
 use torc_redis::{Job, JobBuilder};
 
 use crate::resp::args::{Args, OwnedArgs};

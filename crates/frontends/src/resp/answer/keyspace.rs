@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 
-use torc_core::bucket::{Bucket, Mode};
-use torc_core::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
-use torc_core::id::BucketId;
-use torc_core::key::RecordKey;
-use torc_core::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
-use torc_core::outcome::{KeysPage, Outcome};
-use torc_core::time::Wall;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Mode};
+use torc_core::model::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::{KeysPage, Outcome};
 use torc_redis::{JobBuilder, Reply};
 
 use crate::resp::answer::{Answer, Next, Turn};

@@ -13,11 +13,11 @@ mod walk;
 
 use std::borrow::Cow;
 
-use torc_core::causality::{ClientContext, token};
-use torc_core::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
-use torc_core::keyspace::{KeyKind, KeyView, UpdateReply, Want};
-use torc_core::outcome::{Answered, Cause, Failure, Found, Outcome};
-use torc_core::seal::Seal;
+use torc_core::model::causality::{ClientContext, token};
+use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Target, ViewKey};
+use torc_core::model::keyspace::{KeyKind, KeyView, UpdateReply, Want};
+use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
+use torc_core::model::seal::Seal;
 
 use crate::resp::host::Host;
 use crate::resp::refused::{self, Refused};

@@ -1,7 +1,7 @@
 //! Strings and parts of them.
 
 use bytes::Bytes;
-use torc_core::keyspace::KeyView;
+use torc_core::model::keyspace::KeyView;
 use torc_redis::number;
 
 use crate::resp::answer::hash::Field;

@@ -3,11 +3,11 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use torc_core::command::{Command, KeysStart};
-use torc_core::keyspace::{KeyKind, KeyView};
-use torc_core::limits::{CURSOR_DROPPED_BITS, STEP_RECORDS_MAX};
-use torc_core::outcome::KeysPage;
-use torc_core::time::Wall;
+use torc_core::base::limits::{CURSOR_DROPPED_BITS, STEP_RECORDS_MAX};
+use torc_core::base::time::Wall;
+use torc_core::model::command::{Command, KeysStart};
+use torc_core::model::keyspace::{KeyKind, KeyView};
+use torc_core::model::outcome::KeysPage;
 
 use crate::resp::answer::items::Items;
 use crate::resp::answer::{Answer, Next, TtlForm, Turn};

@@ -1,7 +1,7 @@
 //! CONFIG, for clients that will not do without: torc.toml is the configuration, and nothing of it changes here.
 
-use torc_core::bucket::{Durability, StorageClass};
-use torc_core::limits::VALUE_BYTES_MAX;
+use torc_core::base::limits::VALUE_BYTES_MAX;
+use torc_core::model::bucket::{Durability, StorageClass};
 use torc_redis::glob;
 
 use crate::resp::call::{Call, Plan};

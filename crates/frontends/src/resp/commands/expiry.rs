@@ -1,6 +1,6 @@
 //! When a key is to expire, as commands say it: EX PX EXAT PXAT, EXPIRE and its kin.
 
-use torc_core::time::Wall;
+use torc_core::base::time::Wall;
 
 use crate::resp::call::Call;
 use crate::resp::refused::Refused;

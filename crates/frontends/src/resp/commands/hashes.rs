@@ -1,8 +1,8 @@
 //! Hashes.
 
-use torc_core::keyspace::{Update, Want};
-use torc_core::limits::SORT_KEY_BYTES_MAX;
-use torc_core::outcome::{Cause, Failure};
+use torc_core::base::limits::SORT_KEY_BYTES_MAX;
+use torc_core::model::keyspace::{Update, Want};
+use torc_core::model::outcome::{Cause, Failure};
 
 use crate::resp::answer::{
     AllFields, Answer, FIELDS_BY_CHANCE_MAX, Fields, FieldsByChance, Gathering, HashPart, HashScan, Items,

@@ -1,6 +1,6 @@
 //! Keys of any type: whether they are there, when they expire, and an end to them.
 
-use torc_core::keyspace::{ExpireIf, Position, Update, Want};
+use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 
 use crate::resp::answer::{Answer, Gathering, TtlForm};
 use crate::resp::call::{Call, Plan};

@@ -1,9 +1,9 @@
 //! Walks over a bucket's keys, and its end.
 
 use bytes::Bytes;
-use torc_core::command::{Clear, Command, KeysStart};
-use torc_core::keyspace::KeyKind;
-use torc_core::limits::PAGE_ITEMS_MAX;
+use torc_core::base::limits::PAGE_ITEMS_MAX;
+use torc_core::model::command::{Clear, Command, KeysStart};
+use torc_core::model::keyspace::KeyKind;
 use torc_redis::number;
 
 use crate::resp::answer::{Answer, Items, Keys, Scan, Walk};

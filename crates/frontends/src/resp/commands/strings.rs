@@ -1,7 +1,7 @@
 //! Strings. What needs no read writes the head alone; what reads runs at a home of the key.
 
-use torc_core::command::Ttl;
-use torc_core::keyspace::{ExpiryChange, Update};
+use torc_core::model::command::Ttl;
+use torc_core::model::keyspace::{ExpiryChange, Update};
 
 use crate::resp::answer::{Answer, Gathering, StringPart};
 use crate::resp::call::{Call, Plan};

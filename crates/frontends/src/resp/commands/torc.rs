@@ -1,8 +1,8 @@
 //! What Redis has no words for: contexts, quorums, buckets.
 
-use torc_core::causality::{Value, token};
-use torc_core::command::{Command, Put, PutAction, PutContext, Ttl};
-use torc_core::quorum::QuorumSize;
+use torc_core::model::causality::{Value, token};
+use torc_core::model::command::{Command, Put, PutAction, PutContext, Ttl};
+use torc_core::model::quorum::QuorumSize;
 
 use crate::resp::answer::Answer;
 use crate::resp::call::{Call, Plan};

@@ -4,8 +4,8 @@
 use std::collections::LinkedList;
 
 use bytes::Bytes;
-use torc_core::bucket::Mode;
-use torc_core::id::BucketId;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::Mode;
 use torc_redis::{Job, JobBuilder, JobLimits};
 
 use crate::resp::answer::{Purpose, Run};

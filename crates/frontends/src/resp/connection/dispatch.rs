@@ -1,7 +1,7 @@
 //! Where a command goes: into a transaction, into a job, back to wait for its turn, or to its handler.
 
-use torc_core::bucket::Mode;
-use torc_core::limits::VALUE_BYTES_MAX;
+use torc_core::base::limits::VALUE_BYTES_MAX;
+use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;

@@ -1,7 +1,7 @@
 //! What a connection holds in memory, and how it goes on when it may hold no more.
 
 use bytes::BytesMut;
-use torc_core::outcome::{Cause, Failure};
+use torc_core::model::outcome::{Cause, Failure};
 
 use super::Connection;
 use crate::resp::channels::Subscriber;

@@ -5,10 +5,10 @@
 //! back a command whose reply needs more. That command is submitted again with more room, or refused if there is none.
 
 use bytes::Bytes;
-use torc_core::command::Command;
-use torc_core::id::BucketId;
-use torc_core::outcome::{Cause, Failure, Outcome};
-use torc_core::time::Wall;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::{Cause, Failure, Outcome};
 use torc_redis::{JobBuilder, JobLimits, Reply};
 
 use super::Connection;

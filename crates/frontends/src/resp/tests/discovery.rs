@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::task::Waker;
 
-use torc_core::id::NodeId;
-use torc_core::presence::{Endpoint, Topology};
+use torc_core::base::id::NodeId;
+use torc_core::protocol::presence::{Endpoint, Topology};
 
 use super::node::Client;
 use crate::resp::{Channels, Connection, Discovery};

@@ -1,7 +1,7 @@
 //! Consistent buckets: how commands become jobs, and replies find their commands.
 
-use torc_core::command::{Call, Command};
-use torc_core::outcome::{Answered, Cause, Certainty, Failure, Outcome};
+use torc_core::model::command::{Call, Command};
+use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_redis::{Job, JobLimits, Replies, Reply};
 
 use super::node::{Client, command};

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::bucket::{Bucket, Catalog, StorageClass};
-use torc_core::causality::Record;
+use torc_core::base::id::{BucketId, NodeId, RequestId};
+use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::{self, Cluster, Member};
-use torc_core::command::{Command, Options, Request};
-use torc_core::effect::{Effect, Input, Outbox};
-use torc_core::id::{BucketId, NodeId, RequestId};
-use torc_core::key::RecordKey;
+use torc_core::model::bucket::{Bucket, Catalog, StorageClass};
+use torc_core::model::causality::Record;
+use torc_core::model::command::{Command, Options, Request};
+use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
+use torc_core::model::seal::Seals;
+use torc_core::model::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
 use torc_core::node::Node;
-use torc_core::outcome::Outcome;
-use torc_core::seal::Seals;
-use torc_core::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
-use torc_core::time::{Now, Time, Wall};
+use torc_core::protocol::effect::{Effect, Input, Outbox};
 
 use crate::resp::{Connection, Discovery, HashCursors, Host, Scope, ServerFacts, Ticket};
 

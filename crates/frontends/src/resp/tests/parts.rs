@@ -1,8 +1,8 @@
 //! Commands of many words: what the core is asked for them at a time, and that they answer as one.
 
-use torc_core::command::Command;
-use torc_core::keyspace::{Update, Want};
-use torc_core::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX, VALUE_BYTES_MAX};
+use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX, VALUE_BYTES_MAX};
+use torc_core::model::command::Command;
+use torc_core::model::keyspace::{Update, Want};
 
 use crate::resp::tests::node::{Client, command};
 

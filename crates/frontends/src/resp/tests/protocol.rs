@@ -2,8 +2,8 @@
 
 use bytes::BytesMut;
 use proptest::prelude::*;
-use torc_core::bucket::{Bucket, Conflict, Durability, StorageClass};
-use torc_core::id::BucketId;
+use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
 use crate::resp::session::TRANSACTION_BYTES_MAX;
 use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};

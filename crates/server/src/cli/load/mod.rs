@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::json;
-use torc_core::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
+use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
 
 use super::address::is_served;
 use super::crew::Crew;

@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use torc_core::keyspace::KeyView;
-use torc_core::outcome::Outcome;
+use torc_core::model::keyspace::KeyView;
+use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use super::Clients;

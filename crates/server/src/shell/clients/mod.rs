@@ -13,7 +13,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use torc_core::id::NodeId;
+use torc_core::base::id::NodeId;
 use torc_frontends::resp::Channels;
 
 pub use client::{Client, Ending, State};

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use smallvec::SmallVec;
-use torc_core::id::{NodeId, OpId};
-use torc_core::message::{Envelope, Message, Urgency};
-use torc_core::random::Random;
-use torc_core::time::Time;
-use torc_core::wire::encode_frame;
+use torc_core::base::id::{NodeId, OpId};
+use torc_core::base::random::Random;
+use torc_core::base::time::Time;
+use torc_core::protocol::message::{Envelope, Message, Urgency};
+use torc_core::protocol::wire::encode_frame;
 
 use super::outgoing::Outgoing;
 

@@ -1,12 +1,14 @@
 //! What is queued for a peer, what waits, and what is refused.
 
 use bytes::Bytes;
-use torc_core::id::{BucketId, Epoch};
-use torc_core::keyspace::UpdateReply;
-use torc_core::message::{ForwardReply, Read, ReadAnswer, ReadReply, ReadWant, RingEpoch};
-use torc_core::outcome::{Answered, Outcome};
-use torc_core::storage::Range;
-use torc_core::time::{Hlc, Wall};
+use torc_core::base::id::{BucketId, Epoch};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::cluster::ring::RingEpoch;
+use torc_core::model::keyspace::UpdateReply;
+use torc_core::model::outcome::{Answered, Outcome};
+use torc_core::model::read::ReadWant;
+use torc_core::model::storage::Range;
+use torc_core::protocol::message::{ForwardReply, Read, ReadAnswer, ReadReply};
 
 use super::super::engine::without_answer;
 use super::super::outgoing::tests::drain;

@@ -14,8 +14,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
-use torc_core::handshake::{Hello, Origin, Reply};
-use torc_core::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
+use torc_core::cluster::handshake::{Hello, Origin, Reply};
+use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
 use crate::shell::peers::set_options;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::Page;
-use torc_core::handshake::{Hello, Lesson, Reply};
-use torc_core::id::NodeId;
+use torc_core::cluster::handshake::{Hello, Lesson, Reply};
 
 use super::Membership;
 use super::call::Call;

@@ -1,4 +1,4 @@
-//! This node as a member: how it gets into a cluster, finds the others, and learns that it is out. `torc_core::handshake`
+//! This node as a member: how it gets into a cluster, finds the others, and learns that it is out. `torc_core::cluster::handshake`
 //! decides; here are the sockets, the timers and two small files.
 
 mod call;
@@ -17,10 +17,10 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::Member;
-use torc_core::handshake::{Door, Hello, Standing};
-use torc_core::id::NodeId;
-use torc_core::ring::Ring;
+use torc_core::cluster::handshake::{Door, Hello, Standing};
+use torc_core::cluster::ring::Ring;
 
 use super::{Shell, clients, seed};
 use crate::config::peer_address;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 use tokio::time::timeout;
+use torc_core::cluster::handshake::{DoorDecision, Hello, Reply};
 use torc_core::cluster::{Arrival, Command};
-use torc_core::handshake::{DoorDecision, Hello, Reply};
 
 use super::Membership;
 use super::call::{Stranger, Strangers};

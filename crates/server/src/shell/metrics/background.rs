@@ -1,8 +1,9 @@
 //! Metrics of the work that keeps copies whole and equal, a function for each kind.
 
-use torc_core::background::{Pace, Work};
+use torc_core::base::time::Time;
 use torc_core::node::Node;
-use torc_core::time::Time;
+use torc_core::protocol::work::Work;
+use torc_core::site::background::Pace;
 
 use crate::shell::exposition::Exposition;
 

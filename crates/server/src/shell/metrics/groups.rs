@@ -1,6 +1,6 @@
 //! Metrics of the Raft groups of consistent buckets, by bucket, at the nodes that hold a copy.
 
-use torc_core::consistent::{CopyView, GroupView};
+use torc_core::cluster::group_view::{CopyView, GroupView};
 use torc_core::node::Node;
 
 use crate::shell::exposition::Exposition;

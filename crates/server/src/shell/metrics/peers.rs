@@ -1,8 +1,8 @@
 //! Metrics of queues, of who is turned away, and of how each peer answers.
 
-use torc_core::admission::ShedReason;
-use torc_core::circuit::CircuitView;
-use torc_core::liveness::Liveness;
+use torc_core::gossip::liveness::Liveness;
+use torc_core::site::admission::ShedReason;
+use torc_core::site::circuit::CircuitView;
 
 use crate::shell::Shell;
 use crate::shell::exposition::{Exposition, Labels};

@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::bucket::Catalog;
-use torc_core::command::{Command, Options};
+use torc_core::base::features;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::cluster::ring::Ring;
 use torc_core::consistent::Budget;
-use torc_core::features;
-use torc_core::id::BucketId;
-use torc_core::outcome::Outcome;
-use torc_core::ring::Ring;
-use torc_core::seal::Seals;
-use torc_core::time::Wall;
+use torc_core::model::bucket::Catalog;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_core::model::seal::Seals;
 use torc_frontends::resp::{Discovery, HashCursors, Host, KeyCounts, Scope, ServerFacts, Ticket};
 use torc_redis::JobLimits;
 

@@ -14,7 +14,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::TcpStream;
-use torc_core::outcome::Outcome;
+use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket};
 
 use super::clients::{

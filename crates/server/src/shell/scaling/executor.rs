@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
-use torc_core::scaling::{Order, ordinal};
+use torc_core::cluster::scaling::{Order, ordinal};
 
 use crate::config::Executor;
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use torc_core::cluster::Wish;
-use torc_core::scaling::{Action, Order, Scaler, State};
+use torc_core::cluster::scaling::{Action, Order, Scaler, State};
 use torc_frontends::http::ScalingView;
 
 use super::Shell;

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use http::Method;
 use tokio::sync::oneshot;
-use torc_core::command::Command;
-use torc_core::outcome::Outcome;
-use torc_core::time::{Now, Time};
+use torc_core::base::time::{Now, Time};
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
 use torc_frontends::http::{HttpReply, NodeRequest};
 
 use super::super::common::Common;

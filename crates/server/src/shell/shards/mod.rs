@@ -16,7 +16,7 @@ use anyhow::Context;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc;
-use torc_core::random::Random;
+use torc_core::base::random::Random;
 
 use super::clients::Admitted;
 use super::common::{Common, Stage};

@@ -10,12 +10,12 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use http::Method;
 use tokio::sync::watch;
-use torc_core::command::{Command, Options};
-use torc_core::id::BucketId;
-use torc_core::outcome::Outcome;
-use torc_core::random::Random;
-use torc_core::ring::Ring;
-use torc_core::time::Now;
+use torc_core::base::id::BucketId;
+use torc_core::base::random::Random;
+use torc_core::base::time::Now;
+use torc_core::cluster::ring::Ring;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
 use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
 use torc_frontends::resp::ServerFacts;
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Answer, Command, Refusal};
-use torc_core::id::{BucketId, NodeId};
+use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
-use torc_core::outcome::Certainty;
-use torc_core::ring::Ring;
 use torc_frontends::http::{Code, Problem};
 
 use crate::shell::Shell;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use torc_core::bucket::Bucket;
+use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{BucketHistory, Cluster, NameUse};
-use torc_core::ring::Wanted;
+use torc_core::model::bucket::Bucket;
 
 use crate::shell::Shell;
 use crate::shell::membership::replace_file;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use torc_core::base::id::NodeId;
 use torc_core::cluster::Cluster;
 use torc_core::consistent::{NoRescue, Rescue};
-use torc_core::id::NodeId;
+use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
-use torc_core::outcome::Certainty;
 use torc_frontends::http::{Problem, RescueView, RescueWish};
 
 use super::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};

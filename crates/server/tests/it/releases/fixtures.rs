@@ -143,7 +143,7 @@ fn the_version_names_release_commit_format_and_protocol() {
     let head = git.args(["rev-parse", "HEAD"]).current_dir(root()).output();
     let head = String::from_utf8(head.expect("git is installed").stdout).expect("text");
     let (release, commit) = (env!("CARGO_PKG_VERSION"), head.get(..7).unwrap_or("unknown"));
-    let (format, protocol) = (format_of(&cluster[0].dir), torc_core::handshake::PROTOCOL);
+    let (format, protocol) = (format_of(&cluster[0].dir), torc_core::cluster::handshake::PROTOCOL);
     assert_eq!(
         done(&torc(&cluster, &["--version"])),
         format!("torc {release} (commit {commit}, {format}, protocol {protocol})\n")

@@ -1,7 +1,7 @@
 //! What checkers see of a disk, whatever its node could read.
 
 use bytes::Bytes;
-use torc_core::id::GroupId;
+use torc_core::base::id::GroupId;
 
 use super::Disk;
 use crate::world::image::{Entry, Image, Records};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use torc_core::bucket::StorageClass;
-use torc_core::key::RecordKey;
-use torc_core::storage::{Range, ScanPage, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Range, ScanPage, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
 
 use super::Disk;
 

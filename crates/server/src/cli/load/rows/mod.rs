@@ -9,7 +9,7 @@ mod table;
 
 use std::io::{self, Chain, Cursor, ErrorKind, Read};
 
-use torc_core::limits::TTL_SECONDS_MAX;
+use torc_core::base::limits::TTL_SECONDS_MAX;
 
 use objects::Objects;
 use table::Table;

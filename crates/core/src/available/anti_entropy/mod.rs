@@ -1,0 +1,8 @@
+//! Anti-entropy: every two homes of a partition compare their trees for ever and send one another what differs, so that
+//! copies become equal without anybody reading them. See `docs/anti-entropy.md`.
+
+mod answer;
+mod exchange;
+pub mod schedule;
+
+pub use schedule::Entropy;

@@ -1,0 +1,391 @@
+//! What a write does to one record, as a pure step from the current record to the next. Minting happens here and nowhere
+//! else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
+
+use std::sync::Arc;
+
+use crate::base::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Hlc;
+use crate::model::bucket::StorageClass;
+use crate::model::causality::codec::record_hash;
+use crate::model::causality::{
+    Context, Dot, Earlier, Expiry, Lives, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Stamp, Version,
+    token,
+};
+use crate::model::key::RecordKey;
+use crate::model::outcome::{Cause, Failure};
+use crate::site::Site;
+use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::life::Lineage;
+
+/// Applies one change to the current record.
+pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+    match change {
+        Change::Merge(incoming) => {
+            let changed = merged(current, &incoming, None);
+            if active(Mutant::PruneInMerge) {
+                return pruned(key, changed, current, site);
+            }
+            changed
+        }
+        Change::TakePut(incoming) => {
+            let changed = merged(current, &incoming, None);
+            if brings_a_sibling(&changed, current) {
+                return pruned(key, changed, current, site);
+            }
+            changed
+        }
+        Change::Registers(registers) => {
+            let incoming = Arc::new(Record::Lww(registers.registers));
+            merged(current, &incoming, registers.base.as_ref())
+        }
+        Change::Put(put) => signed(key, *put, current, Lineage::Record, site),
+        Change::Reap(hash) => match current {
+            Some(record) if record_hash(key, record) == hash => Changed::Removed,
+            record => Changed::Unchanged {
+                record: record.cloned(),
+                signed: Signed::Nothing,
+            },
+        },
+        Change::Fold(hash, lives) => folded(key, hash, &lives, current, site),
+    }
+}
+
+fn folded(key: &RecordKey, hash: u128, lives: &Lives, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+    let held = current.filter(|record| record_hash(key, record) == hash);
+    let folded = match held.map(AsRef::as_ref) {
+        Some(Record::Siblings(record)) => record.folded(lives, &site.context_limits),
+        Some(Record::Lww(_)) | None => None,
+    };
+    let Some(folded) = folded else {
+        return Changed::Unchanged {
+            record: current.cloned(),
+            signed: Signed::Nothing,
+        };
+    };
+    site.stats.folded_contexts += 1;
+    Changed::New {
+        record: Arc::new(Record::Siblings(folded)),
+        signed: Signed::Nothing,
+    }
+}
+
+/// What was merged, with a context that is too long pruned.
+fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+    let Changed::New { record, signed } = changed else {
+        return changed;
+    };
+    let entries = match &*record {
+        Record::Siblings(merged) => merged.seen.entries(),
+        Record::Lww(_) => 0,
+    };
+    if entries <= site.context_limits.entries_max {
+        return Changed::New { record, signed };
+    }
+    let mut record = (*record).clone();
+    if let Record::Siblings(merged) = &mut record {
+        let before = current.and_then(|held| held.as_siblings()).cloned().unwrap_or_default();
+        let mut fresh = merged.grown_since(&before.seen);
+        let is_held = |dot: Dot| merged.siblings.iter().any(|sibling| sibling.0 == dot);
+        let replaced = before.siblings.iter().filter(|sibling| !is_held(sibling.0));
+        fresh.extend(replaced.map(|sibling| sibling.0.actor));
+        // What has no moment yet grew no later than now, but it may be the newest of all.
+        merged.note_growth(&merged.seen.clone(), site.now.wall);
+        let dropped = merged.prune(&site.context_limits, &fresh);
+        site.note_long_context(key, entries, dropped);
+    }
+    Changed::New {
+        record: Arc::new(record),
+        signed,
+    }
+}
+
+/// True if a merge brought a version that this replica had not seen: the put itself, as a rule.
+fn brings_a_sibling(changed: &Changed, current: Option<&Arc<Record>>) -> bool {
+    let Changed::New { record, .. } = changed else {
+        return false;
+    };
+    let Record::Siblings(merged) = &**record else {
+        return false;
+    };
+    let seen = current.and_then(|held| held.as_siblings()).map(|held| &held.seen);
+    let mut siblings = merged.siblings.iter();
+    siblings.any(|sibling| seen.is_none_or(|seen| !seen.covers(sibling.0)))
+}
+
+/// The current record with `base` merged in.
+fn on_base(current: Option<&Arc<Record>>, base: Option<&Arc<Record>>) -> Option<Arc<Record>> {
+    match (current, base) {
+        (Some(current), Some(base)) if current != base => {
+            let mut record = (**current).clone();
+            record.merge(base).ok()?;
+            Some(Arc::new(record))
+        }
+        (Some(current), _) => Some(Arc::clone(current)),
+        (None, base) => base.cloned(),
+    }
+}
+
+fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&Arc<Record>>) -> Changed {
+    let Some(start) = on_base(current, base) else {
+        return Changed::New {
+            record: Arc::clone(incoming),
+            signed: Signed::Nothing,
+        };
+    };
+    let mut record = (*start).clone();
+    if record.merge(incoming).is_err() {
+        return mismatch();
+    }
+    if current.is_some_and(|current| **current == record) {
+        return Changed::Unchanged {
+            record: current.cloned(),
+            signed: Signed::Nothing,
+        };
+    }
+    Changed::New {
+        record: Arc::new(record),
+        signed: Signed::Nothing,
+    }
+}
+
+/// Signs a put on the current record, or on what is kept of it for a home.
+pub fn signed(
+    key: &RecordKey,
+    put: PutToSign,
+    current: Option<&Arc<Record>>,
+    lineage: Lineage,
+    site: &mut Site,
+) -> Changed {
+    let start = on_base(current, put.base.as_ref());
+    match &put.kind {
+        PutKind::Siblings { .. } => {
+            let record = match start.as_deref() {
+                Some(Record::Siblings(record)) => record.clone(),
+                Some(Record::Lww(_)) => return mismatch(),
+                None => SiblingsRecord::default(),
+            };
+            put_sibling(key, put, record, start, current, lineage, site)
+        }
+        PutKind::Lww { .. } | PutKind::ClearPartition { .. } => {
+            let record = match start.as_deref() {
+                // All but the value, which is replaced.
+                Some(Record::Lww(record)) => LwwRecord {
+                    stamp: record.stamp,
+                    payload: Payload::Tombstone,
+                    cleared_at: record.cleared_at,
+                    expiry: record.expiry,
+                    marks: record.marks.clone(),
+                },
+                Some(Record::Siblings(_)) => return mismatch(),
+                None => LwwRecord::default(),
+            };
+            put_lww(put, record, start, current, site)
+        }
+    }
+}
+
+fn put_sibling(
+    key: &RecordKey,
+    put: PutToSign,
+    mut record: SiblingsRecord,
+    start: Option<Arc<Record>>,
+    current: Option<&Arc<Record>>,
+    lineage: Lineage,
+    site: &mut Site,
+) -> Changed {
+    let PutKind::Siblings { context, siblings_max } = put.kind else {
+        unreachable!("checked by the caller")
+    };
+    // A client that had its put read first has sent nothing and was shown nothing of what that found: its answer names the
+    // put alone, and so does the answer to a repeat of it, whatever came since.
+    let (context, sent) = match (context, put.base.as_deref()) {
+        (Some(context), _) => (context, None),
+        (None, _) if active(Mutant::UnreadReplaced) => (record.seen.clone(), Some(Context::new())),
+        (None, Some(Record::Siblings(base))) => (base.seen.clone(), Some(Context::new())),
+        (None, Some(Record::Lww(_)) | None) => (Context::new(), None),
+    };
+    if let Some((id, body)) = &put.request
+        && let Some(earlier) = record.marks.find(id, *body, site.now.wall)
+    {
+        let sent = sent.unwrap_or(context);
+        let answer = match earlier {
+            // Whichever signing was answered: a home that holds one of them may not know of the others.
+            Earlier::Answered(mark) => record.marks.signings_of(mark.dot).dots.into_iter().fold(sent, with_dot),
+            // Nobody needs its name any more.
+            Earlier::Replaced => sent,
+            Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
+        };
+        return repeated(start, current, Signed::Repeat(answer));
+    }
+    let bucket = site.catalog.bucket(key.bucket());
+    let bytes_max = bucket.map_or(SIBLINGS_BYTES_MAX, |bucket| bucket.siblings_bytes_max());
+    if let Err(cause) = check_growth(&record, &context, &put.payload, siblings_max, bytes_max) {
+        return Changed::Refused(Failure::refused(cause));
+    }
+    let dot = site.minter.mint_dot(&record.seen, lineage);
+    if bucket.is_some_and(|bucket| bucket.storage == StorageClass::Memory) {
+        site.minter.note_signed_in_memory();
+    }
+    let written_at = site.clock.mint(site.now.wall, Hlc::ZERO);
+    let limits = site.context_limits;
+    let long_from = limits.timed_from.min(limits.entries_max);
+    let may_be_long = record.seen.entries() + context.entries() + 1 > long_from || !record.growth.is_empty();
+    let replaced = record.replaced_by(&context).map(|dot| dot.actor);
+    let before = may_be_long.then(|| (record.seen.clone(), replaced.collect::<Vec<_>>()));
+    record.put(
+        &context,
+        dot,
+        Version {
+            payload: put.payload,
+            written_at,
+            expires_at: put.expires_at,
+        },
+    );
+    if let Some(request) = put.request {
+        let order = record.marks.next_order(site.now.wall);
+        record.mark(RequestMark::new(order, site.now.wall, request, dot));
+    }
+    let entries = record.seen.entries();
+    if let Some((before, replaced)) = before {
+        if entries > limits.timed_from || !record.growth.is_empty() {
+            let at = written_at.wall();
+            record.note_growth(&before, at);
+            // Until other homes hear of this put they hold what it replaces: what says so must not be the next to go.
+            replaced.iter().for_each(|&actor| record.growth.note(actor, at));
+        }
+        if entries > limits.entries_max {
+            let fresh = [record.grown_since(&before), replaced].concat();
+            // A stand-in does not know which siblings the homes hold: they prune what it signed.
+            let dropped = match lineage {
+                Lineage::Record => record.prune(&limits, &fresh),
+                Lineage::Kept(_) => Vec::new(),
+            };
+            site.stats.contexts_over_limit += 1;
+            site.note_long_context(key, entries, dropped);
+        }
+    }
+    site.stats.context_entries_max = site.stats.context_entries_max.max(record.seen.entries() as u64);
+    let sent = if active(Mutant::PutAnswersRecordContext) {
+        record.seen.clone()
+    } else {
+        sent.unwrap_or(context)
+    };
+    Changed::New {
+        record: Arc::new(Record::Siblings(record)),
+        signed: Signed::Dot(dot, with_dot(sent, dot)),
+    }
+}
+
+/// Whatever a node stores, it must be able to send: the record to its peers, and the context to a client who sends it back. Merges
+/// may have brought a record beyond these limits. A put that does not add to the excess is taken.
+fn check_growth(
+    record: &SiblingsRecord,
+    context: &Context,
+    payload: &Payload,
+    limit: u32,
+    bytes_max: u64,
+) -> Result<(), Cause> {
+    let (mut actual, mut bytes) = (1, payload.value_bytes());
+    for version in record.left_by(context) {
+        actual += 1;
+        bytes += version.payload.value_bytes();
+    }
+    if actual > limit && actual > record.siblings.len() as u32 {
+        return Err(Cause::TooManySiblings { limit, actual });
+    }
+    if actual > 1 && bytes > bytes_max.max(record.value_bytes()) {
+        let limit = actual - 1;
+        return Err(Cause::TooManySiblings { limit, actual });
+    }
+    if record.seen.entries() + context.entries() > CONTEXT_ENTRIES_MAX && !record.seen.descends(context) {
+        let mut seen = record.seen.clone();
+        seen.merge(context);
+        if !token::fits(&seen) {
+            return Err(Cause::BadContext(format!(
+                "with this context the key's own would not fit into {CONTEXT_TOKEN_CHARS_MAX} characters; read the key, and send the context of that answer"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn put_lww(
+    put: PutToSign,
+    mut record: LwwRecord,
+    start: Option<Arc<Record>>,
+    current: Option<&Arc<Record>>,
+    site: &mut Site,
+) -> Changed {
+    if let Some((id, body)) = &put.request
+        && let Some(earlier) = record.marks.find(id, *body, site.now.wall)
+    {
+        let stamp = match earlier {
+            Earlier::Answered(mark) => Stamp {
+                hlc: mark.order,
+                dot: mark.dot,
+            },
+            // What replaced it stands above it.
+            Earlier::Replaced => record.stamp,
+            Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
+        };
+        return repeated(start, current, Signed::Stamp(stamp));
+    }
+    let (floor, is_head, looked_up) = match put.kind {
+        PutKind::Lww {
+            floor,
+            is_head,
+            looked_up,
+        } => (floor, is_head, looked_up),
+        PutKind::ClearPartition { floor } => (floor, true, None),
+        PutKind::Siblings { .. } => unreachable!("checked by the caller"),
+    };
+    let floor = floor.max(record.highest());
+    let stamp = match looked_up {
+        Some(at) if at > floor => site.minter.stamp_at(at),
+        Some(_) => return Changed::Passed(floor),
+        None => site.minter.mint_stamp(&mut site.clock, site.now.wall, floor),
+    };
+    record.stamp = stamp;
+    record.payload = put.payload;
+    if is_head {
+        record.cleared_at = stamp.hlc;
+    }
+    if put.expires_at.is_some() {
+        record.expiry = Expiry {
+            stamp,
+            at: put.expires_at,
+        };
+    }
+    if let Some(request) = put.request {
+        record.mark(RequestMark::new(stamp.hlc, site.now.wall, request, stamp.dot));
+    }
+    Changed::New {
+        record: Arc::new(Record::Lww(record)),
+        signed: Signed::Stamp(stamp),
+    }
+}
+
+/// A request that was answered before. Where only the other homes know of it, this one takes it over from them: it must
+/// not count as a holder of what it does not hold.
+fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, signed: Signed) -> Changed {
+    match start {
+        Some(record) if current != Some(&record) => Changed::New { record, signed },
+        record => Changed::Unchanged { record, signed },
+    }
+}
+
+fn with_dot(mut context: Context, dot: Dot) -> Context {
+    if active(Mutant::ContextRoundedUp) {
+        context.merge(&Context::from_parts([(dot.actor, dot.counter)], []));
+    }
+    context.insert(dot);
+    context
+}
+
+fn mismatch() -> Changed {
+    Changed::Refused(Failure::refused(Cause::BadRequest(
+        "the stored record is of another kind than its bucket: the data directory belongs to another configuration"
+            .into(),
+    )))
+}

@@ -1,0 +1,305 @@
+//! Several commands at once: items on one key run in order, each after the one before has its outcome; items on
+//! different keys overlap, a few at a time, so that whoever else asks this node or its peers has a turn between them. No
+//! atomicity is promised and none implied.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::available::coordinator::{Meta, Progress, validate};
+use crate::base::id::BucketId;
+use crate::base::limits::GATHER_BYTES_MAX;
+use crate::base::map::FastMap;
+use crate::base::time::Hlc;
+use crate::model::causality::ClientContext;
+use crate::model::command::{self, Command, Put, PutAction, PutContext, Target};
+use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
+use crate::site::Site;
+use crate::site::event::Event;
+use crate::site::local::Origin;
+use crate::site::room::Share;
+
+/// Items that run at a time: enough for a disk to sync many at once, and about a millisecond's work for each node that takes part.
+/// Whatever others ask meanwhile waits behind them, at each node that it passes.
+const ITEMS_MAX: usize = 32;
+/// Partitions that are cleared at one time: the first clear of each reads its records, at every home.
+const CLEARS_MAX: usize = 8;
+
+/// A batch in flight.
+#[derive(Debug)]
+pub struct Batching {
+    meta: Meta,
+    waiting: Vec<Option<Command>>,
+    /// For each item, the next one on the same key.
+    next_on_key: Vec<Option<usize>>,
+    /// First items on their keys that wait for room.
+    later: VecDeque<usize>,
+    outcomes: Vec<Option<Outcome>>,
+    /// For each item: it may have written, so its outcome is never dropped to make room.
+    may_write: Vec<bool>,
+    left: usize,
+    /// What reads have found, and the room that it takes.
+    found_bytes: usize,
+    share: Option<Share>,
+    /// Why no more is read.
+    no_more_reads: Option<Cause>,
+    is_clear: bool,
+}
+
+impl Batching {
+    /// Starts the first items.
+    pub fn start(meta: Meta, command: command::Batch, site: &mut Site) -> Option<Self> {
+        if command
+            .commands
+            .iter()
+            .any(|item| matches!(item, Command::Batch(_) | Command::Clear(_)))
+        {
+            let cause = Cause::BadRequest("a batch holds gets, puts and deletes, no batches".into());
+            return validate::fail(meta, Failure::refused(cause), site);
+        }
+        Self::run(meta, command.commands, false, site)
+    }
+
+    /// Clears every partition of a bucket.
+    pub fn start_clear(meta: Meta, command: command::Clear, site: &mut Site) -> Option<Self> {
+        let checked = validate::bucket(command.bucket, site)
+            .and_then(|bucket| validate::lww_only(&bucket, "clearing a whole bucket"));
+        if let Err(failure) = checked {
+            return validate::fail(meta, failure, site);
+        }
+        let puts = site.places.partitions().all().map(|partition| {
+            let key = Bytes::copy_from_slice(&partition.0.to_be_bytes());
+            Command::Put(Put {
+                target: Target {
+                    bucket: command.bucket,
+                    key,
+                    sort: Bytes::new(),
+                },
+                action: PutAction::ClearPartition,
+                context: PutContext::Blind,
+                request: None,
+                options: command.options,
+            })
+        });
+        Self::run(meta, puts.collect(), true, site)
+    }
+
+    /// An item is done, or time is up.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        let is_late = matches!(event, Event::Deadline);
+        if let Event::Child(index, outcome) = event
+            && self.outcomes.get(index).is_some_and(Option::is_none)
+        {
+            self.outcomes[index] = Some(if self.may_write[index] && matches!(outcome, Outcome::Replies(..)) {
+                outcome
+            } else {
+                self.keep(outcome, site)
+            });
+            self.left -= 1;
+            if let Some(next) = self.next_on_key[index].or_else(|| self.later.pop_front()) {
+                self.begin(next, site);
+            }
+        }
+        if is_late {
+            self.give_up_waiting();
+        }
+        // Every item that has begun has the batch's deadline and answers by itself; the batch only gathers.
+        if self.left == 0 {
+            self.finish(site)
+        } else {
+            Progress::Continue
+        }
+    }
+
+    fn run(meta: Meta, commands: Vec<Command>, is_clear: bool, site: &mut Site) -> Option<Self> {
+        let count = commands.len();
+        let mut last_on_key: FastMap<(BucketId, Bytes), usize> = FastMap::default();
+        let mut next_on_key = vec![None; count];
+        let mut first = VecDeque::with_capacity(count);
+        for (index, item) in commands.iter().enumerate() {
+            let key = item.bucket().zip(item.first_key());
+            match key.and_then(|key| last_on_key.insert(key, index)) {
+                Some(before) => next_on_key[before] = Some(index),
+                None => first.push_back(index),
+            }
+        }
+        let may_write = commands.iter().map(Command::may_write).collect();
+        let waiting = commands.into_iter().map(Some).collect();
+        let mut batch = Self {
+            meta,
+            waiting,
+            next_on_key,
+            later: first,
+            outcomes: vec![None; count],
+            may_write,
+            left: count,
+            found_bytes: 0,
+            share: None,
+            no_more_reads: None,
+            is_clear,
+        };
+        let at_once = if is_clear { CLEARS_MAX } else { ITEMS_MAX };
+        for _ in 0..at_once {
+            let Some(index) = batch.later.pop_front() else { break };
+            batch.begin(index, site);
+        }
+        if batch.left == 0 {
+            batch.finish(site);
+            return None;
+        }
+        Some(batch)
+    }
+
+    fn begin(&mut self, index: usize, site: &mut Site) {
+        let Some(command) = self.waiting[index].take() else {
+            return;
+        };
+        let origin = Origin::Child(self.meta.id, index);
+        match &self.no_more_reads {
+            Some(cause) if !command.may_write() => {
+                site.finish(origin, Outcome::Failed(Failure::refused(cause.clone())));
+            }
+            Some(_) | None => site.begin(origin, command, self.meta.deadline),
+        }
+    }
+
+    /// What was read is kept until all is done.
+    fn keep(&mut self, outcome: Outcome, site: &Site) -> Outcome {
+        let bytes = outcome.found_bytes();
+        let has_no_room = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoRoom);
+        if has_no_room || (bytes > 0 && self.no_more_reads == Some(Cause::NoRoom)) {
+            return self.give_room_back();
+        }
+        if bytes == 0 {
+            return outcome;
+        }
+        self.found_bytes += bytes;
+        if self.found_bytes > GATHER_BYTES_MAX {
+            let limit = GATHER_BYTES_MAX as u64;
+            let cause = Cause::ResultTooLarge { limit };
+            self.no_more_reads = Some(cause.clone());
+            return Outcome::Failed(Failure::refused(cause));
+        }
+        let more = site.room.hold(bytes);
+        match &mut self.share {
+            Some(share) => share.join(more),
+            none => *none = Some(more),
+        }
+        outcome
+    }
+
+    /// One read has found no room: the others of this batch give theirs back. If all batches kept what they have and waited for
+    /// more, none would ever be done.
+    fn give_room_back(&mut self) -> Outcome {
+        let refused = || Outcome::Failed(Failure::refused(Cause::NoRoom));
+        self.no_more_reads = Some(Cause::NoRoom);
+        self.share = None;
+        let found = self
+            .outcomes
+            .iter_mut()
+            .zip(&self.may_write)
+            .filter_map(|(outcome, may_write)| outcome.as_mut().filter(|_| !may_write))
+            .filter(|outcome| outcome.found_bytes() > 0);
+        found.for_each(|outcome| *outcome = refused());
+        refused()
+    }
+
+    /// What has not begun by the deadline is not begun any more.
+    fn give_up_waiting(&mut self) {
+        self.later.clear();
+        let (needed, answered, n) = (1, 0, 1);
+        for (waiting, outcome) in self.waiting.iter_mut().zip(&mut self.outcomes) {
+            if waiting.take().is_some() {
+                let cause = Cause::Deadline { needed, answered, n };
+                *outcome = Some(Outcome::Failed(Failure::refused(cause)));
+                self.left -= 1;
+            }
+        }
+    }
+
+    fn finish(&mut self, site: &mut Site) -> Progress {
+        let outcomes: Vec<Outcome> = std::mem::take(&mut self.outcomes).into_iter().flatten().collect();
+        let outcome = if self.is_clear {
+            clear_outcome(outcomes)
+        } else {
+            Outcome::Batch(outcomes)
+        };
+        site.finish(self.meta.origin, outcome);
+        Progress::Done
+    }
+}
+
+/// A bucket is cleared once every partition is; the first failure speaks for all. It was not applied only if it was applied
+/// nowhere: one partition that is empty, or may be, makes it unknown.
+fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
+    let mut least: Option<Answered> = None;
+    let mut failed: Option<Failure> = None;
+    let mut certainty = Certainty::NotApplied;
+    for outcome in outcomes {
+        match outcome {
+            Outcome::Failed(failure) => {
+                if failure.certainty == Certainty::Unknown {
+                    certainty = Certainty::Unknown;
+                }
+                failed = failed.or(Some(failure));
+            }
+            Outcome::Written(written) => {
+                certainty = Certainty::Unknown;
+                let fewer = least.is_none_or(|known| written.answered.answered < known.answered);
+                least = if fewer { Some(written.answered) } else { least };
+            }
+            // Of a peer that ran something else than a put, if anything: who knows what.
+            Outcome::Found(_)
+            | Outcome::View(..)
+            | Outcome::Updated(..)
+            | Outcome::Listed(_)
+            | Outcome::Keys(_)
+            | Outcome::Batch(_)
+            | Outcome::Replies(..)
+            | Outcome::Inspected(_) => {
+                certainty = Certainty::Unknown;
+                let cause = Cause::Unavailable("a peer answered a put with something else".into());
+                failed = failed.or(Some(Failure { cause, certainty }));
+            }
+        }
+    }
+    match failed {
+        Some(failure) => Outcome::Failed(Failure { certainty, ..failure }),
+        None => Outcome::Written(Written {
+            context: ClientContext::Clock(Hlc::ZERO),
+            answered: least.unwrap_or_default(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One partition had been cleared, another had refused: the client was told that nothing had happened.
+    #[test]
+    fn a_clear_that_some_partition_took_is_not_called_not_applied() {
+        let refused = || Outcome::Failed(Failure::refused(Cause::NoSuchBucket));
+        let written = Outcome::Written(Written {
+            context: ClientContext::Clock(Hlc::ZERO),
+            answered: Answered::default(),
+        });
+        let certainty = |outcomes| match clear_outcome(outcomes) {
+            Outcome::Failed(failure) => failure.certainty,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(certainty(vec![refused(), refused()]), Certainty::NotApplied);
+        assert_eq!(certainty(vec![refused(), written.clone()]), Certainty::Unknown);
+        assert_eq!(certainty(vec![written, refused()]), Certainty::Unknown);
+    }
+
+    /// It panicked at what a peer had sent.
+    #[test]
+    fn a_partition_answered_with_something_else_is_not_known_to_be_cleared() {
+        let strange = Outcome::Updated(crate::model::keyspace::UpdateReply::Done, Answered::default());
+        match clear_outcome(vec![strange]) {
+            Outcome::Failed(failure) => assert_eq!(failure.certainty, Certainty::Unknown),
+            other => panic!("{other:?}"),
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! A whole record from elsewhere, merged at w homes: its dots, context and expiry stay as they are, and importing it again
+//! changes nothing. Only what was deleted or cleared since is signed anew, in last-writer-wins buckets: a backup brings back
+//! what it holds. What it says is a client's claim: no clock in it may be ahead, and beside what is there already it may not
+//! make more of a key than a put could.
+
+use std::sync::Arc;
+
+use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::spread::{Signer, Spread, SpreadState};
+use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::{Meta, Progress};
+use crate::base::limits::{
+    CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, IMPORT_BYTES_MAX, REQUEST_MARKS_MAX,
+};
+use crate::base::time::{Hlc, Wall};
+use crate::model::bucket::{Bucket, Conflict};
+use crate::model::causality::marks::ReplacedRequest;
+use crate::model::causality::{
+    ClientContext, Expiry, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord, token,
+};
+use crate::model::command;
+use crate::model::outcome::{Cause, Failure, Outcome, Written};
+use crate::model::quorum::QuorumSize;
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::site::Site;
+use crate::site::event::Event;
+
+/// The number of the only write of an import: none of a client's put, which may prune a context.
+const ATTEMPT: u16 = u16::MAX;
+
+/// An import in flight.
+#[derive(Debug)]
+pub struct Importing {
+    meta: Meta,
+    plan: CheckedTarget,
+    size: QuorumSize,
+    record: Arc<Record>,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    /// What the homes hold of the key.
+    Reading(Box<ReadRound>),
+    Spreading(Spread),
+}
+
+impl Importing {
+    /// Checks the record, and reads first what is there.
+    pub fn start(meta: Meta, command: command::Import, site: &mut Site) -> Option<Self> {
+        let command::Import {
+            target,
+            record,
+            options,
+        } = command;
+        let checked = validate::plan(&target, site).and_then(|plan| {
+            fits(&plan.bucket, &record, site.now.wall)?;
+            plan.write_need(&options, site)?;
+            let size = plan.write_size(&options);
+            validate::writable(&plan, size, true, site)?;
+            let read_size = plan.read_size(&options, site)?;
+            Ok((plan, size, read_size))
+        });
+        let (plan, size, read_size) = match checked {
+            Ok(checked) => checked,
+            Err(failure) => return validate::fail(meta, failure, site),
+        };
+        let mut names = vec![plan.key.clone()];
+        if plan.key.is_field() {
+            names.push(plan.key.with_sort_key(&[]));
+        }
+        let mut round = ReadRound::start(meta, &plan.homes, read_size, ReadWant::records(names), false, site);
+        let state = round.state(site);
+        let mut import = Self {
+            meta,
+            plan,
+            size,
+            record: Arc::new(*record),
+            stage: Stage::Reading(Box::new(round)),
+        };
+        (import.on_read(state, site) == Progress::Continue).then_some(import)
+    }
+
+    /// Answers, acknowledgements, losses, the deadline.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        match &mut self.stage {
+            Stage::Reading(round) => {
+                let state = round.on(event, site);
+                self.on_read(state, site)
+            }
+            Stage::Spreading(spread) => {
+                let state = spread.on(event, site);
+                self.on_spread(state, site)
+            }
+        }
+    }
+
+    fn on_read(&mut self, state: RoundState, site: &mut Site) -> Progress {
+        let Stage::Reading(round) = &self.stage else {
+            return Progress::Continue;
+        };
+        let merged = match state {
+            RoundState::Pending => return Progress::Continue,
+            RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
+            RoundState::Ready => round.merged(),
+        };
+        // The clock decides what has expired, and may have to sign.
+        if !site.is_clock_sound() {
+            let text = "this node's clock is too far off its peers'; set it right, or import at another node";
+            return self.finish(Outcome::Failed(Failure::refused(Cause::Unavailable(text.into()))), site);
+        }
+        let held = merged.record(&self.plan.key);
+        if let Some(held) = held
+            && let mut both = Record::clone(&self.record)
+            && both.merge(held).is_ok()
+            && let Err(failure) = has_room(&self.plan.bucket, &both, Some(held))
+        {
+            return self.finish(Outcome::Failed(failure), site);
+        }
+        if let Record::Lww(brought) = &*self.record {
+            let head = merged.record(&self.plan.key.with_sort_key(&[]));
+            let head = head.filter(|_| self.plan.key.is_field()).and_then(|head| head.as_lww());
+            let cleared_at = merged.cleared_at(&self.plan.key);
+            let held = held.and_then(|held| held.as_lww());
+            if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
+                self.record = Arc::new(Record::Lww(signed_anew(brought, floor, site)));
+            }
+        }
+        let spread = spread(self.meta, &self.plan, self.size, &self.record, site);
+        self.stage = Stage::Spreading(spread);
+        Progress::Continue
+    }
+
+    fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
+        if state == SpreadState::Outdated {
+            return self.spread_again(site);
+        }
+        let Stage::Spreading(spread) = &self.stage else {
+            return Progress::Continue;
+        };
+        let outcome = match state {
+            SpreadState::Pending | SpreadState::Outbid(_) | SpreadState::Outdated => return Progress::Continue,
+            SpreadState::Reached => Outcome::Written(Written {
+                context: match &*self.record {
+                    Record::Siblings(record) => ClientContext::Dots(record.context().clone()),
+                    Record::Lww(record) => ClientContext::Clock(record.highest()),
+                },
+                answered: spread.answered(),
+            }),
+            SpreadState::Failed(failure) => Outcome::Failed(failure),
+        };
+        self.finish(outcome, site)
+    }
+
+    fn spread_again(&mut self, site: &mut Site) -> Progress {
+        // A number of a read: it is none of a client's put.
+        let attempt = site.next_attempt();
+        if let Stage::Spreading(spread) = &mut self.stage {
+            *spread = spread.again(attempt, site);
+            let state = spread.state();
+            return self.on_spread(state, site);
+        }
+        Progress::Continue
+    }
+
+    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> Progress {
+        site.finish(self.meta.origin, outcome);
+        Progress::Done
+    }
+}
+
+/// Up to when the key was deleted, if that hides what is brought and nothing newer stands there.
+fn deleted_at(
+    brought: &LwwRecord,
+    held: Option<&LwwRecord>,
+    head: Option<&LwwRecord>,
+    cleared_at: Hlc,
+    wall: Wall,
+) -> Option<Hlc> {
+    let cleared_at = cleared_at.max(head.map_or(Hlc::ZERO, |head| head.cleared_at));
+    let mut merged = brought.clone();
+    held.into_iter().for_each(|held| merged.merge(held));
+    let is_hidden = brought.is_visible(wall, Hlc::ZERO) && !merged.is_visible(wall, cleared_at);
+    is_hidden.then(|| merged.highest().max(cleared_at))
+}
+
+/// The same value with the same expiry, written now.
+fn signed_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
+    let stamp = site.minter.mint_stamp(&mut site.clock, site.now.wall, floor);
+    let at = brought.expires_at();
+    LwwRecord {
+        stamp,
+        payload: brought.payload.clone(),
+        cleared_at: brought.cleared_at,
+        expiry: Expiry { stamp, at },
+        marks: RequestMarks::new(),
+    }
+}
+
+/// Sends the record to every reachable home, this node included.
+fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
+    let space = Space::of_write(record.is_tombstone());
+    let records = vec![(plan.key.clone(), Arc::clone(record))];
+    let signer = Signer::Home { strict: true };
+    let mut spread = Spread::start(meta, ATTEMPT, &plan.homes, size, signer, space, records, site);
+    // A home that holds something newer keeps it: that is what a merge is.
+    spread.yield_to_winner();
+    spread.ask_own(site);
+    spread
+}
+
+/// The record is of the bucket's kind, its values are no longer than the bucket allows, and it was not written in the future.
+fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
+    let check = |payload: &Payload| match payload {
+        Payload::Value(value) => validate::value(value, bucket),
+        Payload::Tombstone | Payload::HashHead => Ok(()),
+    };
+    match (bucket.conflict, record) {
+        (Conflict::Siblings, Record::Siblings(record)) => {
+            record
+                .siblings
+                .iter()
+                .try_for_each(|(_, version)| check(&version.payload))?;
+        }
+        (Conflict::Lww, Record::Lww(record)) => check(&record.payload)?,
+        (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
+        (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
+    }
+    has_room(bucket, record, None)?;
+    let ahead_ms = latest(record).0.saturating_sub(now.0);
+    if ahead_ms > CLOCK_AHEAD_MS_MAX {
+        let (ahead, most) = (ahead_ms / 1_000, CLOCK_AHEAD_MS_MAX / 1_000);
+        return Err(Failure::refused(Cause::BadRequest(format!(
+            "the record was written {ahead} s from now by this node's clock, and may be {most} s ahead of it; set the clocks \
+             right, or import it after that moment"
+        ))));
+    }
+    Ok(())
+}
+
+/// The latest clock that decides anything in a record.
+fn latest(record: &Record) -> Wall {
+    let marks = record.marks();
+    let replaced = marks.replaced().iter().map(ReplacedRequest::at);
+    let signed = marks.as_slice().iter();
+    match record {
+        // A repeat is answered with the order of its mark.
+        Record::Lww(record) => signed
+            .map(|mark| mark.order.wall())
+            .chain(replaced)
+            .fold(record.highest().wall(), Wall::max),
+        Record::Siblings(_) => signed.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
+    }
+}
+
+/// A record makes no more of its key than puts may, unless as much is there already.
+fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
+    let too_much = |what: String| {
+        let text = format!("the key would {what}; write it anew where it comes from, and export it again");
+        Err(Failure::refused(Cause::BadRequest(text)))
+    };
+    // Each sibling may have been signed at two homes.
+    let (most, marks) = (
+        REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
+        merged.marks().as_slice().len(),
+    );
+    if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
+        return too_much(format!("remember {marks} requests, and can remember {most}"));
+    }
+    let Some(merged) = merged.as_siblings() else {
+        return Ok(());
+    };
+    let nothing = SiblingsRecord::default();
+    let held = held.and_then(Record::as_siblings).unwrap_or(&nothing);
+    let (limit, actual) = (bucket.siblings_max, merged.siblings.len() as u32);
+    if actual > limit && merged.siblings.len() > held.siblings.len() {
+        return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
+    }
+    // More than a put may: homes that signed at the same time have added theirs up, and the backup must still come back.
+    let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
+    if bytes > most.max(held.value_bytes()) {
+        return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));
+    }
+    let (most, entries) = (CONTEXT_ENTRIES_MAX + limit as usize, merged.seen.entries());
+    if entries > most.max(held.seen.entries()) {
+        return too_much(format!("have a context of {entries} entries, and can have {most}"));
+    }
+    if merged.seen != held.seen && !token::fits(&merged.seen) {
+        return too_much(format!(
+            "have a context that does not fit into {CONTEXT_TOKEN_CHARS_MAX} characters"
+        ));
+    }
+    Ok(())
+}
+
+fn other_kind(bucket: &Bucket, is: &str, other: &str) -> Failure {
+    let text = format!(
+        "bucket '{}' {is}, and the record comes from a {other} bucket; import it into one of its own kind",
+        bucket.name
+    );
+    Failure::refused(Cause::BadRequest(text))
+}

@@ -1,0 +1,123 @@
+//! What each home holds for one key, silent ones included: for operators, and for doubting the rest.
+
+use std::sync::Arc;
+
+use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::{Meta, Progress};
+use crate::base::id::NodeId;
+use crate::base::limits::FRAME_BYTES_MAX;
+use crate::model::causality::Record;
+use crate::model::command;
+use crate::model::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
+use crate::model::read::ReadWant;
+use crate::protocol::message::{Attempt, ReadAnswer};
+use crate::site::Site;
+use crate::site::event::Event;
+
+/// An inspection in flight.
+#[derive(Debug)]
+pub struct Inspecting {
+    meta: Meta,
+    plan: CheckedTarget,
+    answers: Vec<(NodeId, Option<ReadAnswer>)>,
+}
+
+impl Inspecting {
+    /// Asks every reachable home.
+    pub fn start(meta: Meta, command: command::Inspect, site: &mut Site) -> Option<Self> {
+        let plan = match validate::plan(&command.target, site) {
+            Ok(plan) => plan,
+            Err(failure) => return validate::fail(meta, failure, site),
+        };
+        let homes = plan.homes.iter().map(|home| home.node);
+        let reachable: Vec<NodeId> = homes.filter(|&node| site.is_reachable(node)).collect();
+        let attempt = Attempt {
+            op: meta.id,
+            number: 0,
+            epoch: plan.homes.epoch,
+        };
+        let mut want = ReadWant::records(vec![plan.key.clone()]);
+        want.set_bytes_max(FRAME_BYTES_MAX);
+        site.ask_reads(&reachable, attempt, &want);
+        let mut op = Self {
+            meta,
+            plan,
+            answers: Vec::new(),
+        };
+        let silent: Vec<NodeId> = op.plan.homes.iter().map(|home| home.node).collect();
+        for node in silent {
+            if !reachable.contains(&node) {
+                op.answers.push((node, None));
+            }
+        }
+        Some(op)
+    }
+
+    /// An answer, a loss, or the deadline: whoever is silent then is shown as silent.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        match event {
+            Event::Read(from, _, answer) => self.note(from, Some(answer)),
+            Event::Refused(from, ..) | Event::PeerDown(from) => self.note(from, None),
+            Event::Deadline => return self.finish(site),
+            Event::Wrote(..)
+            | Event::Changed(_)
+            | Event::Forwarded(..)
+            | Event::LockGranted
+            | Event::Carried(_)
+            | Event::Look
+            | Event::Child(..) => {}
+        }
+        if self.answers.len() == self.plan.homes.len() {
+            self.finish(site)
+        } else {
+            Progress::Continue
+        }
+    }
+
+    fn note(&mut self, node: NodeId, answer: Option<ReadAnswer>) {
+        let is_home = self.plan.homes.iter().any(|home| home.node == node);
+        if is_home && !self.answers.iter().any(|known| known.0 == node) {
+            self.answers.push((node, answer));
+        }
+    }
+
+    fn finish(&mut self, site: &mut Site) -> Progress {
+        let mut merged: Option<Record> = None;
+        let homes = self.plan.homes.iter().map(|home| {
+            let answer = self
+                .answers
+                .iter()
+                .find(|known| known.0 == home.node)
+                .and_then(|known| known.1.as_ref());
+            let state = match answer {
+                None => HoldingState::Silent,
+                Some(answer) if !answer.damaged.is_empty() => HoldingState::Damaged,
+                Some(answer) => match answer.records.first() {
+                    None => HoldingState::Absent,
+                    Some((_, record)) => {
+                        merge(&mut merged, record);
+                        HoldingState::Record(Box::new((**record).clone()))
+                    }
+                },
+            };
+            InspectedCopy { node: home.node, state }
+        });
+        let homes = homes.collect();
+        site.finish(
+            self.meta.origin,
+            Outcome::Inspected(Inspected {
+                homes,
+                merged: merged.map(Box::new),
+            }),
+        );
+        Progress::Done
+    }
+}
+
+fn merge(merged: &mut Option<Record>, record: &Arc<Record>) {
+    match merged {
+        None => *merged = Some((**record).clone()),
+        // Records of different kinds can't be merged; each home's own is shown beside.
+        Some(merged) => drop(merged.merge(record)),
+    }
+}

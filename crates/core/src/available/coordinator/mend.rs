@@ -1,0 +1,53 @@
+//! Mends one damaged record of this node: asks all homes, and once every other one has answered sends this node what they
+//! hold together, which may be nothing. A home that is silent may have acknowledged a version that the damaged record
+//! held too, so without it the record stays unknown, and the mend is tried again later.
+
+use crate::available::coordinator::read_round::ReadRound;
+use crate::available::coordinator::{Meta, Progress};
+use crate::model::key::RecordKey;
+use crate::model::quorum::QuorumSize;
+use crate::model::read::ReadWant;
+use crate::site::Site;
+use crate::site::damage::Mended;
+use crate::site::event::Event;
+
+/// A mend in flight.
+#[derive(Debug)]
+pub struct Mend {
+    key: RecordKey,
+    round: ReadRound,
+}
+
+impl Mend {
+    /// Asks the homes; `None` if there are no others, or this node is no home any more.
+    pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
+        let homes = site.places.homes_of(&key);
+        if site.places.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
+            site.damage.on_mended(&key, Mended::Never, site.now.time);
+            return None;
+        }
+        let want = ReadWant::records(vec![key.clone()]);
+        let round = ReadRound::start(meta, &homes, QuorumSize::All, want, false, site);
+        Some(Self { key, round })
+    }
+
+    /// An answer, a loss, or the deadline.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        let is_deadline = event == Event::Deadline;
+        let _ = self.round.on(event, site);
+        if !is_deadline && !self.round.is_complete() {
+            return Progress::Continue;
+        }
+        let answered = self.round.answered();
+        let mended = if self.round.has_counted(site.id) {
+            Mended::Readable
+        } else if usize::from(answered.answered) + 1 == site.places.living(&site.places.homes_of(&self.key)) {
+            self.round.repair(site);
+            Mended::Sent
+        } else {
+            Mended::HomeMissing
+        };
+        site.damage.on_mended(&self.key, mended, site.now.time);
+        Progress::Done
+    }
+}

@@ -1,0 +1,195 @@
+//! What the homes that answered a read hold together, and what clears the partitions that it is about.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::id::{BucketId, NodeId, PartitionId, Place};
+use crate::base::time::{Hlc, Wall};
+use crate::cluster::ring::Partitions;
+use crate::model::bucket::Conflict;
+use crate::model::causality::{LwwRecord, Record, SiblingsRecord};
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::protocol::message::ReadAnswer;
+use crate::site::Site;
+
+/// Records to send to a home.
+pub type Records = Vec<(RecordKey, Arc<Record>)>;
+
+/// What the homes hold together.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Merged {
+    /// Of the ring.
+    pub partitions: Partitions,
+    /// In key order; for a range, only what every counted answer covers.
+    pub records: Records,
+    /// For a range: complete below this name; `None` to its end.
+    pub complete_up_to: Option<Bytes>,
+    /// For a partition's head: no record of its partition and bucket has a higher clock at those who count.
+    pub highest: Hlc,
+    /// What the answers say clears the partitions that they touch, in order.
+    pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
+}
+
+impl Merged {
+    /// What these answers say together. `bounds` says whose end of a range counts.
+    #[must_use]
+    pub fn of(answers: &[(NodeId, ReadAnswer)], partitions: Partitions, bounds: impl Fn(NodeId) -> bool) -> Self {
+        let mut merged = Self {
+            partitions,
+            ..Self::default()
+        };
+        for (node, answer) in answers {
+            merged.cleared.extend_from_slice(&answer.cleared);
+            merged.highest = merged.highest.max(answer.highest);
+            if bounds(*node) {
+                merged.complete_up_to = smaller(merged.complete_up_to, answer.complete_up_to.clone());
+            }
+        }
+        merged.cleared.sort_unstable();
+        let held = answers.iter().flat_map(|(_, answer)| &answer.records);
+        let mut all: Records = held.cloned().collect();
+        if answers.len() > 1 {
+            all.sort_by(|a, b| a.0.cmp(&b.0));
+        }
+        for (key, record) in all {
+            let end = merged.complete_up_to.as_ref();
+            if end.is_some_and(|end| key.as_bytes() >= &end[..]) {
+                continue;
+            }
+            match merged.records.last_mut() {
+                Some(last) if last.0 == key => merge_into(&mut last.1, &record),
+                Some(_) | None => merged.records.push((key, record)),
+            }
+        }
+        merged
+    }
+
+    /// The record of this name.
+    #[must_use]
+    pub fn record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
+        self.records
+            .iter()
+            .find(|record| record.0 == *key)
+            .map(|record| &record.1)
+    }
+
+    /// `cleared_at` of the key's partition.
+    #[must_use]
+    pub fn cleared_at(&self, key: &RecordKey) -> Hlc {
+        if self.cleared.is_empty() {
+            return Hlc::ZERO;
+        }
+        highest_clear(&self.cleared, self.partitions.place_of(key))
+    }
+}
+
+/// What clears a place, among clears that are in order.
+fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
+    let up_to = &clears[..clears.partition_point(|clear| (clear.0, clear.1) <= place)];
+    let of_place = up_to.last().filter(|clear| (clear.0, clear.1) == place);
+    of_place.map_or(Hlc::ZERO, |clear| clear.2)
+}
+
+/// The partitions that a read is about.
+#[derive(Debug)]
+pub struct ReadPlaces {
+    partitions: Partitions,
+    first: PartitionId,
+    last: PartitionId,
+    bucket: BucketId,
+}
+
+impl ReadPlaces {
+    /// Those of a read.
+    #[must_use]
+    pub fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {
+        let (first, last, bucket) = match want {
+            ReadWant::Records { keys, .. } => {
+                let (partition, bucket) = partitions.place_of(keys.first()?);
+                (partition, partition, bucket)
+            }
+            ReadWant::Range { range, .. } => {
+                let (first, last) = partitions.touched(range)?;
+                (first, last, range.bucket)
+            }
+        };
+        Some(Self {
+            partitions,
+            first,
+            last,
+            bucket,
+        })
+    }
+
+    /// What clears them, as records to send.
+    #[must_use]
+    pub fn clears(&self, answers: &[(NodeId, ReadAnswer)]) -> Records {
+        let is_asked = |clear: &&(PartitionId, BucketId, Hlc)| {
+            (self.first..=self.last).contains(&clear.0) && clear.1 == self.bucket
+        };
+        let mut highest: BTreeMap<PartitionId, Hlc> = BTreeMap::new();
+        for clear in answers.iter().flat_map(|(_, answer)| &answer.cleared).filter(is_asked) {
+            let at = highest.entry(clear.0).or_default();
+            *at = (*at).max(clear.2);
+        }
+        let head = |(partition, cleared_at)| {
+            let key = self.partitions.head((partition, self.bucket));
+            (key, Arc::new(Record::partition_head(cleared_at)))
+        };
+        highest.into_iter().map(head).collect()
+    }
+}
+
+/// A record of which a home holds nothing.
+pub(super) fn empty_record(key: &RecordKey, site: &Site) -> Option<Arc<Record>> {
+    let record = match site.catalog.bucket(key.bucket())?.conflict {
+        Conflict::Siblings => Record::Siblings(SiblingsRecord::default()),
+        Conflict::Lww => Record::Lww(LwwRecord::default()),
+    };
+    Some(Arc::new(record))
+}
+
+/// The planted bug: what has expired is written back as if it never would.
+pub(super) fn revived((key, record): (RecordKey, Arc<Record>), wall: Wall) -> (RecordKey, Arc<Record>) {
+    let mut record = (*record).clone();
+    match &mut record {
+        Record::Siblings(siblings) => {
+            for sibling in &mut siblings.siblings {
+                sibling.1.expires_at = sibling.1.expires_at.filter(|&at| at > wall);
+            }
+        }
+        Record::Lww(lww) if lww.is_expired(wall) => lww.expiry.at = None,
+        Record::Lww(_) => {}
+    }
+    (key, Arc::new(record))
+}
+
+/// True if a home's answer shows that it holds this state of the record.
+pub(super) fn holds(answer: &ReadAnswer, record: &(RecordKey, Arc<Record>), partitions: Partitions) -> bool {
+    if record.0.is_partition_head()
+        && let Some(head) = record.1.as_lww()
+    {
+        return highest_clear(&answer.cleared, partitions.place_of(&record.0)) >= head.cleared_at;
+    }
+    let at = answer.records.binary_search_by(|held| held.0.cmp(&record.0));
+    at.is_ok_and(|at| Arc::ptr_eq(&answer.records[at].1, &record.1) || answer.records[at].1 == record.1)
+}
+
+fn merge_into(mine: &mut Arc<Record>, theirs: &Arc<Record>) {
+    if Arc::ptr_eq(mine, theirs) || mine == theirs {
+        return;
+    }
+    // Kinds differ only if a replica is damaged beyond its checksums: keep the first, its own bucket's checks will speak.
+    let _ = Arc::make_mut(mine).merge(theirs);
+}
+
+fn smaller(a: Option<Bytes>, b: Option<Bytes>) -> Option<Bytes> {
+    match (a, b) {
+        (Some(a), Some(b)) => Some(a.min(b)),
+        (a, None) => a,
+        (None, b) => b,
+    }
+}

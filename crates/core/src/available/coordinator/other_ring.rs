@@ -1,0 +1,52 @@
+//! Homes that refused an operation because they know another change of the ring than this node: either has yet to learn of one, and
+//! they are asked again as soon as they name a newer ring, or after a while.
+
+use smallvec::SmallVec;
+
+use crate::available::coordinator::Meta;
+use crate::base::id::NodeId;
+use crate::base::limits::RING_WAIT_MS;
+use crate::base::time::Time;
+use crate::model::outcome::Cause;
+use crate::site::Site;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct OtherRing {
+    /// Each with the number of its ring at that time.
+    nodes: SmallVec<[(NodeId, u64); 3]>,
+    until: Time,
+}
+
+impl OtherRing {
+    /// A home refused: the operation is to look again.
+    pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
+        self.nodes.retain(|refuser| refuser.0 != node);
+        self.nodes.push((node, site.peers.ring_number_of(node)));
+        self.until = site.now.time.plus_ms(RING_WAIT_MS);
+        site.looks.insert(self.until, meta.id);
+    }
+
+    /// True if none has refused since they were asked.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.nodes.is_empty()
+    }
+
+    /// Those to ask again now.
+    pub fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
+        let is_due =
+            |&(node, number): &(NodeId, u64)| self.until <= site.now.time || site.peers.ring_number_of(node) > number;
+        let (due, waiting): (SmallVec<_>, _) = self.nodes.iter().copied().partition(is_due);
+        self.nodes = waiting;
+        due.into_iter().map(|(node, _)| node).collect()
+    }
+}
+
+/// Why it is in vain to wait for the ring of a peer: a ring counts only once it is on this node's disk.
+pub fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
+    let is_ahead = site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
+    let why =
+        "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";
+    (site.out_of_service && is_ahead).then(|| Cause::Unavailable(why.into()))
+}

@@ -1,0 +1,551 @@
+//! A put or delete at a home of its key (or a node that stands in for one): sign the new version here, send the whole record
+//! to the other homes while the local commit syncs, answer when w homes hold it durably.
+//!
+//! ```text
+//! (reads first: request ids, Redis SET on siblings) ─▶ signing ─▶ spreading ─w durable─▶ answered
+//!                                                        ▲  outbid (lww) │
+//!                                                        └───────────────┘
+//! ```
+
+use std::sync::Arc;
+
+use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::repeat::body_hash;
+use crate::available::coordinator::spread::{Signer, Spread, SpreadState};
+use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::{Meta, Progress};
+use crate::available::eligibility::hand_over;
+use crate::base::id::NodeId;
+use crate::base::limits::REMINTS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Wall};
+use crate::cluster::ring::placement_hash;
+use crate::model::bucket::{Bucket, Conflict};
+use crate::model::causality::{ClientContext, Payload, Record};
+use crate::model::command::{self, Command, PutAction, PutContext};
+use crate::model::key::RecordKey;
+use crate::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
+use crate::model::quorum::{Home, Need, QuorumSize};
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, Refusal, WriteResult};
+use crate::site::Site;
+use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::event::Event;
+use crate::site::local::RunsAt;
+
+/// Why a write fails that has waited in vain for room to be signed. The disk needs more than a moment then.
+pub const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
+
+/// A put in flight.
+#[derive(Debug)]
+pub struct Putting {
+    meta: Meta,
+    plan: CheckedTarget,
+    need: Need,
+    command: command::Put,
+    /// This node is no home of the key: it signs in the place of this one.
+    stands_in_for: Option<NodeId>,
+    body: u64,
+    expires_at: Option<Wall>,
+    base: Option<Arc<Record>>,
+    floor: Hlc,
+    /// Counts what was signed: 1, and one more each time it was outbid.
+    attempt: u16,
+    signed: Signed,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Reading(Box<ReadRound>),
+    Signing,
+    /// For the ring: this node has heard of a change and does not act on it yet.
+    Waiting,
+    Spreading(Spread),
+}
+
+impl Putting {
+    /// Checks, then reads first if the put needs it, else signs.
+    pub fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
+        match Self::prepare(meta, command, place, site) {
+            Ok(mut put) => {
+                let progress = if put.reads_first() {
+                    put.read(site)
+                } else {
+                    put.sign(site)
+                };
+                (progress == Progress::Continue).then_some(put)
+            }
+            Err(failure) => validate::fail(meta, failure, site),
+        }
+    }
+
+    /// An answer, a loss, or the deadline.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
+        match (&mut self.stage, event) {
+            (Stage::Reading(round), event) => {
+                let state = round.on(event, site);
+                self.on_read(state, site)
+            }
+            (Stage::Signing, Event::Changed(changes)) => self.on_signed(changes, site),
+            (Stage::Signing | Stage::Waiting, Event::Deadline) => {
+                // The local replica may still sign it.
+                let cause = Cause::Deadline {
+                    needed: self.need.count(),
+                    answered: 0,
+                    n: self.plan.homes.len() as u8,
+                };
+                self.finish(
+                    Outcome::Failed(Failure {
+                        cause,
+                        certainty: Certainty::Unknown,
+                    }),
+                    site,
+                )
+            }
+            (Stage::Signing, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
+                self.refused_locally(&result, site)
+            }
+            (Stage::Signing, Event::Refused(from, attempt, Refusal::WrongEpoch))
+                if from == site.id && attempt == self.attempt =>
+            {
+                self.plan_anew(site)
+            }
+            (Stage::Signing, Event::Refused(from, attempt, Refusal::Busy))
+                if from == site.id && attempt == self.attempt =>
+            {
+                self.fail(DISK_IS_BEHIND, site)
+            }
+            (Stage::Waiting, Event::Look) => self.plan_anew(site),
+            (Stage::Signing | Stage::Waiting, _) => Progress::Continue,
+            (Stage::Spreading(spread), event) => {
+                let state = spread.on(event, site);
+                self.on_spread(state, site)
+            }
+        }
+    }
+
+    fn prepare(meta: Meta, mut command: command::Put, place: RunsAt, site: &mut Site) -> Result<Self, Failure> {
+        let plan = plan_of(&command, site)?;
+        check(&command, &plan.bucket)?;
+        let need = plan.write_need(&command.options, site)?;
+        validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
+        let stands_in_for = match place {
+            RunsAt::StandIn => home_to_stand_in_for(&plan.homes, site),
+            RunsAt::Here | RunsAt::Anywhere => None,
+        };
+        // Fixed here and in what another home is handed: what is signed there ends at the same moment, and a repeat of a
+        // request id is told by what was asked for.
+        let expires_at = match &mut command.action {
+            PutAction::Value(_, ttl) => {
+                *ttl = ttl.fixed(plan.bucket.ttl_seconds, site.agreed_wall());
+                ttl.moment()
+            }
+            PutAction::Delete | PutAction::ClearPartition => None,
+        };
+        let floor = match &command.context {
+            PutContext::Seen(ClientContext::Clock(hlc)) => *hlc,
+            PutContext::Seen(ClientContext::Dots(_)) | PutContext::Blind | PutContext::ReadFirst => Hlc::ZERO,
+        };
+        let body = body_hash(&command);
+        let stage = Stage::Signing;
+        let (base, attempt, signed) = (None, 0, Signed::Nothing);
+        Ok(Self {
+            meta,
+            plan,
+            need,
+            command,
+            stands_in_for,
+            body,
+            expires_at,
+            base,
+            floor,
+            attempt,
+            signed,
+            stage,
+        })
+    }
+
+    /// A client request id may have been answered by another home; Redis SET on siblings replaces what a quorum holds; what
+    /// clears a partition must be above all that a quorum holds there.
+    fn reads_first(&self) -> bool {
+        self.command.request.is_some() || self.is_read_first() || self.is_clear()
+    }
+
+    fn is_read_first(&self) -> bool {
+        self.command.context == PutContext::ReadFirst
+    }
+
+    fn is_clear(&self) -> bool {
+        self.command.action == PutAction::ClearPartition
+    }
+
+    fn read(&mut self, site: &mut Site) -> Progress {
+        let n = self.plan.homes.len() as u8;
+        // A request may be repeated in another data centre, where fewer count.
+        let w = match self.command.options.write.unwrap_or(self.plan.bucket.w) {
+            size if size.is_local() => 1,
+            _ => self.need.count(),
+        };
+        let overlap = (n + 1).saturating_sub(w).max(1);
+        let r = match self.plan.read_size(&self.command.options, site) {
+            Ok(r) if self.command.request.is_none() => r,
+            // As many as meet any w homes, or all that can be reached: a first put must not fail for want of a lookup.
+            Ok(r) => {
+                let homes = self.plan.homes.iter();
+                let reachable = homes.filter(|home| site.is_reachable(home.node)).count() as u8;
+                let lookup = overlap.min(reachable);
+                // What it replaces it must find all the same.
+                if self.is_read_first() && r.need_or_all(&self.plan.homes, site.places.own_dc()).count() >= lookup {
+                    r
+                } else {
+                    QuorumSize::Count(lookup)
+                }
+            }
+            Err(failure) => return self.finish(Outcome::Failed(failure), site),
+        };
+        let want = ReadWant::records(vec![self.plan.key.clone()]);
+        // A lookup alone needs no homes: what it finds of a request it answers once that is spread again.
+        let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
+        let round = ReadRound::start(self.meta, &self.plan.homes, r, want, strict, site);
+        self.stage = Stage::Reading(Box::new(round));
+        let Stage::Reading(round) = &mut self.stage else {
+            return Progress::Continue;
+        };
+        let state = round.state(site);
+        self.on_read(state, site)
+    }
+
+    /// The ring has changed before anything was signed.
+    fn plan_anew(&mut self, site: &mut Site) -> Progress {
+        if self.attempt == 1 {
+            let command = Command::Put(self.command.clone());
+            site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
+            return Progress::Done;
+        }
+        // What was signed before, and outbid, is this node's to bring to its end.
+        if site.places.is_changing() {
+            self.stage = Stage::Waiting;
+            return Progress::Continue;
+        }
+        if self.stands_in_for.is_some() || !site.places.is_own(&self.plan.key) {
+            return self.fail(ring_changed(), site);
+        }
+        self.plan.homes = site.places.homes_of(&self.plan.key);
+        if self.reads_first() {
+            self.read(site)
+        } else {
+            self.sign(site)
+        }
+    }
+
+    fn on_read(&mut self, state: RoundState, site: &mut Site) -> Progress {
+        let Stage::Reading(round) = &self.stage else {
+            return Progress::Continue;
+        };
+        match state {
+            RoundState::Pending => Progress::Continue,
+            RoundState::Failed(cause) => self.fail(cause, site),
+            // No home can say whether the request was answered before: whoever keeps something for them is waited for.
+            RoundState::Ready if self.stands_in_for.is_some() && !round.is_complete() => Progress::Continue,
+            RoundState::Ready => {
+                let merged = round.merged();
+                self.base = merged.record(&self.plan.key).cloned();
+                self.floor = self.floor.max(merged.cleared_at(&self.plan.key)).max(merged.highest);
+                self.sign(site)
+            }
+        }
+    }
+
+    fn sign(&mut self, site: &mut Site) -> Progress {
+        self.stage = Stage::Signing;
+        self.attempt += 1;
+        // The clock may have jumped since the put began.
+        if !site.is_clock_sound() {
+            return self.hand_over(site);
+        }
+        let payload = match &self.command.action {
+            PutAction::Value(value, _) => Payload::Value(value.clone()),
+            PutAction::Delete | PutAction::ClearPartition => Payload::Tombstone,
+        };
+        let kind = match (&self.command.action, self.plan.bucket.conflict) {
+            (PutAction::ClearPartition, _) => PutKind::ClearPartition { floor: self.floor },
+            (_, Conflict::Lww) => PutKind::Lww {
+                floor: self.floor,
+                is_head: self.command.target.sort.is_empty(),
+                looked_up: (self.command.request.is_some()).then(|| site.clock.mint(site.now.wall, self.floor)),
+            },
+            (_, Conflict::Siblings) => PutKind::Siblings {
+                context: match &self.command.context {
+                    PutContext::ReadFirst => None,
+                    context => Some(context.dots().cloned().unwrap_or_default()),
+                },
+                siblings_max: self.plan.bucket.siblings_max,
+            },
+        };
+        let request = self.command.request.clone().map(|id| (id, self.body));
+        let put = PutToSign {
+            base: self.base.clone(),
+            payload,
+            expires_at: self.expires_at,
+            kind,
+            request,
+        };
+        let key = self.plan.key.clone();
+        let attempt = Attempt {
+            op: self.meta.id,
+            number: self.attempt,
+            epoch: self.plan.homes.epoch,
+        };
+        match self.stands_in_for {
+            Some(home) => site.ask_signature_for(home, attempt, key, Box::new(put)),
+            None => site.ask_change(
+                attempt,
+                vec![(key, Change::Put(Box::new(put)))],
+                self.space(),
+                self.meta.deadline,
+            ),
+        }
+        Progress::Continue
+    }
+
+    fn on_signed(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
+        let Some((key, changed)) = changes.into_iter().next() else {
+            return Progress::Continue;
+        };
+        let (record, signed) = match changed {
+            Changed::New { record, signed } => (record, signed),
+            Changed::Unchanged {
+                record: Some(record),
+                signed,
+            } => (record, signed),
+            Changed::Unchanged { record: None, .. } | Changed::Removed => {
+                return self.refused_locally(&WriteResult::Failed, site);
+            }
+            Changed::Refused(failure) => return self.fail(failure.cause, site),
+            Changed::Passed(_) if self.attempt > REMINTS_MAX => {
+                return self.fail(Cause::Busy { retry_after_ms: 100 }, site);
+            }
+            Changed::Passed(highest) => {
+                self.floor = self.floor.max(highest);
+                return self.read(site);
+            }
+            Changed::NotHere => return self.hand_over(site),
+        };
+        self.signed = signed;
+        let record = self.as_sent(record);
+        let spread = Spread::start(
+            self.meta,
+            self.attempt,
+            &self.plan.homes,
+            self.plan.write_size(&self.command.options),
+            match self.stands_in_for {
+                Some(home) => Signer::StandIn(home),
+                None => Signer::Home {
+                    strict: self.command.options.strict,
+                },
+            },
+            self.space(),
+            vec![(key, record)],
+            site,
+        );
+        let state = spread.state();
+        self.stage = Stage::Spreading(spread);
+        self.on_spread(state, site)
+    }
+
+    fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
+        let Stage::Spreading(spread) = &mut self.stage else {
+            return Progress::Continue;
+        };
+        match state {
+            SpreadState::Pending => Progress::Continue,
+            SpreadState::Reached => {
+                let answered = spread.answered();
+                let written = Written {
+                    context: self.context(),
+                    answered,
+                };
+                self.finish(Outcome::Written(written), site)
+            }
+            SpreadState::Outbid(stamp) if self.attempt <= REMINTS_MAX && self.command.request.is_none() => {
+                self.floor = self.floor.max(stamp.hlc);
+                site.stats.remints += 1;
+                self.sign(site)
+            }
+            // Others write faster than this put can pass them: it is one of several concurrent writes, and it lost.
+            SpreadState::Outbid(_) => {
+                let state = spread.yield_to_winner();
+                self.on_spread(state, site)
+            }
+            SpreadState::Outdated if self.attempt <= REMINTS_MAX && self.stands_in_for.is_none() => {
+                self.spread_again(site)
+            }
+            SpreadState::Outdated => {
+                let (cause, certainty) = (ring_changed(), Certainty::Unknown);
+                self.finish(Outcome::Failed(Failure { cause, certainty }), site)
+            }
+            SpreadState::Failed(failure) => self.finish(Outcome::Failed(failure), site),
+        }
+    }
+
+    fn spread_again(&mut self, site: &mut Site) -> Progress {
+        self.attempt += 1;
+        if let Stage::Spreading(spread) = &mut self.stage {
+            *spread = spread.again(self.attempt, site);
+            let state = spread.state();
+            return self.on_spread(state, site);
+        }
+        Progress::Continue
+    }
+
+    fn space(&self) -> Space {
+        Space::of_write(self.command.action.frees_space())
+    }
+
+    /// What the client has seen plus its own dot, and nothing of what it has not: its next put would replace that unread.
+    fn context(&self) -> ClientContext {
+        match (&self.signed, self.plan.bucket.conflict) {
+            (Signed::Nothing, Conflict::Siblings) => ClientContext::Dots(crate::model::causality::Context::new()),
+            (signed, _) => signed.client_context(),
+        }
+    }
+
+    /// The whole record; the mutant sends the new version alone.
+    fn as_sent(&self, record: Arc<Record>) -> Arc<Record> {
+        if active(Mutant::OnlyNewVersionSent)
+            && let (Record::Siblings(whole), Signed::Dot(dot, _)) = (&*record, &self.signed)
+        {
+            let mut alone = whole.clone();
+            alone.siblings.retain(|sibling| sibling.0 == *dot);
+            return Arc::new(Record::Siblings(alone));
+        }
+        record
+    }
+
+    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was signed here.
+    fn hand_over(&mut self, site: &mut Site) -> Progress {
+        let command = Command::Put(self.command.clone());
+        let is_first = self.attempt == 1;
+        if is_first && hand_over(self.meta.origin, command, self.meta.deadline, site) {
+            return Progress::Done;
+        }
+        self.fail(cannot_sign(site), site)
+    }
+
+    /// The local store refused: nothing was signed.
+    fn refused_locally(&mut self, result: &WriteResult, site: &mut Site) -> Progress {
+        match result {
+            WriteResult::Done { .. } => Progress::Continue,
+            WriteResult::DiskFull => self.fail(Cause::DiskFull, site),
+            WriteResult::Failed => self.fail(Cause::Unavailable("this node's store is out of service".into()), site),
+        }
+    }
+
+    fn fail(&mut self, cause: Cause, site: &mut Site) -> Progress {
+        // What was signed before it was outbid is on its way.
+        let certainty = if self.attempt > 1 {
+            Certainty::Unknown
+        } else {
+            Certainty::NotApplied
+        };
+        self.finish(Outcome::Failed(Failure { cause, certainty }), site)
+    }
+
+    fn finish(&mut self, outcome: Outcome, site: &mut Site) -> Progress {
+        site.finish(self.meta.origin, outcome);
+        Progress::Done
+    }
+}
+
+/// The home in whose place a stand-in signs: the first that is away, of this node's data centre if one is.
+fn home_to_stand_in_for(homes: &[Home], site: &Site) -> Option<NodeId> {
+    let own = site.places.own_dc();
+    let mut away = homes.iter().filter(|home| !site.is_reachable(home.node));
+    let near = away.clone().find(|home| home.dc == own);
+    near.or_else(|| away.next()).or(homes.first()).map(|home| home.node)
+}
+
+/// True if a node that stands in for a home may sign the command. A read-modify-write needs the homes that it reads, and
+/// `strict` counts homes alone.
+#[must_use]
+pub fn may_be_signed_by_stand_in(command: &Command) -> bool {
+    matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
+}
+
+/// The homes of a put's key, if it has any: where it may run. Cheaper than a plan, which follows where it does run.
+#[must_use]
+pub fn homes_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Home]> {
+    let bucket = site.catalog.bucket(command.target.bucket)?;
+    let hash = if command.action == PutAction::ClearPartition {
+        plan_of(command, site).ok()?.key.hash64()
+    } else {
+        placement_hash(&bucket.name, &command.target.key)
+    };
+    Some(site.places.homes_at(hash, bucket))
+}
+
+/// Checks a put's target, which for a partition head is the partition's number.
+///
+/// # Errors
+/// As `validate::plan`.
+pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Failure> {
+    if command.action != PutAction::ClearPartition {
+        return validate::plan(&command.target, site);
+    }
+    let bucket = validate::bucket(command.target.bucket, site)?;
+    let Ok(number) = <[u8; 2]>::try_from(&command.target.key[..]) else {
+        return Err(Failure::refused(Cause::BadRequest(
+            "a partition is named by two bytes".into(),
+        )));
+    };
+    let partition = crate::base::id::PartitionId(u16::from_be_bytes(number));
+    let partitions = site.places.partitions();
+    if !partitions.has(partition) {
+        return Err(Failure::refused(Cause::BadRequest(format!(
+            "there is no partition {}",
+            partition.0
+        ))));
+    }
+    let place = (partition, bucket.id);
+    Ok(CheckedTarget {
+        key: partitions.head(place),
+        bucket,
+        homes: site.places.homes(place),
+    })
+}
+
+/// Checks what a put writes.
+///
+/// # Errors
+/// `ValueTooLarge`, `BadRequest`, or `BadContext` for a context of the other kind of bucket.
+pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
+    if let PutAction::Value(value, _) = &command.action {
+        validate::value(value, bucket)?;
+    }
+    match (&command.context, bucket.conflict) {
+        (PutContext::Seen(ClientContext::Dots(_)), Conflict::Lww) => Err(Failure::refused(Cause::BadContext(
+            "the context is of a bucket that keeps siblings; this bucket is last-writer-wins".into(),
+        ))),
+        (PutContext::Seen(ClientContext::Clock(_)), Conflict::Siblings) => Err(Failure::refused(Cause::BadContext(
+            "the context is of a last-writer-wins bucket; this bucket keeps siblings".into(),
+        ))),
+        (PutContext::Seen(_) | PutContext::Blind | PutContext::ReadFirst, _) => Ok(()),
+    }
+}
+
+/// What was signed may stand somewhere, and was not brought to its end when the ring changed.
+pub fn ring_changed() -> Cause {
+    Cause::Unavailable("the key's homes have changed while the write was under way".into())
+}
+
+/// Why a write that has begun can't be signed here, if no other home can take it over.
+pub fn cannot_sign(site: &Site) -> Cause {
+    let why = if site.is_clock_sound() {
+        "this node's copy of the record can't be read"
+    } else {
+        "this node's clock is too far off its peers'"
+    };
+    Cause::Unavailable(format!("{why}; another home must run the write"))
+}

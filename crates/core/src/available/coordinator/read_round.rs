@@ -1,0 +1,581 @@
+//! One question put to all homes of a partition: counts who has answered, merges what they hold, writes back before a
+//! strict answer, and mends the homes that were behind once it is over. Gets, views, listings and updates all read so.
+//!
+//! ```text
+//! ask all homes ──r counted──▶ (strict: too few homes hold it ──write back──▶) ready ──all answered──▶ repair
+//! ```
+//!
+//! Slow homes are asked only if the others take long. All are asked anew if the ring has changed, or once long answers have room.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::coordinator::Meta;
+use crate::available::coordinator::held_back::{HeldBack, hold_back};
+use crate::available::coordinator::long_answers::LongAnswers;
+use crate::available::coordinator::merged::{Merged, ReadPlaces, Records, empty_record, holds, revived};
+use crate::available::coordinator::other_ring::{OtherRing, never_comes};
+use crate::base::id::{Epoch, NodeId};
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::Partitions;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::outcome::{Answered, Cause};
+use crate::model::quorum::{DcId, Home, Homes, Need, QuorumSize, Tally, Verdict};
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, ReadAnswer, Refusal, WriteResult};
+use crate::site::Site;
+use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
+use crate::site::event::Event;
+
+/// Where a round stands.
+#[derive(Clone, PartialEq, Debug)]
+pub enum RoundState {
+    /// More answers are needed.
+    Pending,
+    /// The answer may be given.
+    Ready,
+    /// It can't be given.
+    Failed(Cause),
+}
+
+#[derive(Debug)]
+struct WriteBack {
+    /// How many answers it rests on.
+    answers: usize,
+    records: Records,
+    holders: Tally,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct ReadRound {
+    meta: Meta,
+    /// The number and the epoch of what was asked last.
+    attempt: Attempt,
+    want: ReadWant,
+    partitions: Partitions,
+    /// What is asked about.
+    places: Option<ReadPlaces>,
+    /// Who is asked.
+    homes: Homes,
+    /// By name: it may ask for more or fewer when the homes change.
+    r: QuorumSize,
+    tally: Tally,
+    answers: Vec<(NodeId, ReadAnswer)>,
+    sources: Sources,
+    /// Stand-ins may be asked, and were not yet.
+    may_ask_stand_ins: bool,
+    other_ring: OtherRing,
+    long_answers: LongAnswers,
+    /// The read fails if a home has more to send. Its client then asks for less.
+    pub bytes_max: usize,
+    write_back: Option<Box<WriteBack>>,
+    /// What was not asked of slow homes yet.
+    held_back: Option<Box<HeldBack>>,
+    /// What it holds after the reply.
+    charge: Option<Charge>,
+}
+
+/// Whose answers count.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Sources {
+    /// What is answered is written back first where too few homes hold it.
+    pub strict: bool,
+    /// Stand-ins are not asked.
+    pub homes_alone: bool,
+}
+
+impl Sources {
+    /// Homes, and stand-ins unless it is strict.
+    #[must_use]
+    pub fn of(strict: bool) -> Self {
+        let homes_alone = strict;
+        Self { strict, homes_alone }
+    }
+}
+
+impl ReadRound {
+    /// Asks every reachable home but the slow ones, if the others are enough; the unreachable have failed already.
+    #[must_use]
+    pub fn start(meta: Meta, homes: &Homes, r: QuorumSize, want: ReadWant, strict: bool, site: &mut Site) -> Self {
+        Self::start_at(Sources::of(strict), meta, homes, r, want, site)
+    }
+
+    /// The same, from these sources.
+    #[must_use]
+    pub fn start_at(
+        sources: Sources,
+        meta: Meta,
+        homes: &Homes,
+        r: QuorumSize,
+        mut want: ReadWant,
+        site: &mut Site,
+    ) -> Self {
+        let long_answers = LongAnswers::expected(&mut want, homes.len(), site);
+        let partitions = site.places.partitions();
+        let (op, number, epoch) = (meta.id, 0, Epoch::default());
+        let mut round = Self {
+            meta,
+            attempt: Attempt { op, number, epoch },
+            partitions,
+            places: ReadPlaces::of(&want, partitions),
+            homes: homes.clone(),
+            r,
+            tally: Tally::new(homes, r.need_or_all(homes, site.places.own_dc())),
+            answers: Vec::with_capacity(homes.len()),
+            sources,
+            may_ask_stand_ins: false,
+            want,
+            other_ring: OtherRing::default(),
+            long_answers,
+            bytes_max: usize::MAX,
+            write_back: None,
+            held_back: None,
+            charge: None,
+        };
+        round.ask(homes.epoch, site);
+        round
+    }
+
+    /// Asks the homes of the tally, of whom nobody has answered.
+    fn ask(&mut self, epoch: Epoch, site: &mut Site) {
+        self.attempt.number = site.next_attempt();
+        self.attempt.epoch = epoch;
+        // What is kept for others is in no listing.
+        self.may_ask_stand_ins = !self.sources.homes_alone && matches!(self.want, ReadWant::Records { .. });
+        let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
+        for home in self.tally.homes() {
+            if site.is_reachable(home.node) {
+                ask.push(home.node);
+            } else {
+                self.tally.fail(home.node);
+            }
+        }
+        let is_short = ask.len() < usize::from(self.tally.n());
+        self.held_back = hold_back(&mut ask, &self.tally, self.meta, site);
+        site.ask_reads(&ask, self.attempt, &self.want);
+        if is_short {
+            self.ask_stand_ins(site);
+        }
+    }
+
+    /// Puts the question anew if the ring has changed since it was planned here: what was answered before does not count. Else
+    /// it is the homes that must learn of a change, or this node, and they are asked again.
+    fn go_on_with_ring(&mut self, site: &mut Site) {
+        if self.other_ring.is_empty() {
+            return;
+        }
+        let epoch = site.places.epoch_of(&self.want);
+        let due = self.other_ring.take_due(site);
+        // Who has refused to take what was written back has answered the question before.
+        if epoch != self.attempt.epoch || (!due.is_empty() && self.write_back.is_some()) {
+            self.begin_anew(site);
+            self.ask(epoch, site);
+        } else {
+            site.ask_reads(&due, self.attempt, &self.want);
+        }
+    }
+
+    /// What is asked, and under which epoch.
+    #[must_use]
+    pub fn question(&self) -> (&ReadWant, Epoch) {
+        (&self.want, self.attempt.epoch)
+    }
+
+    /// Nobody has answered.
+    fn begin_anew(&mut self, site: &mut Site) {
+        let homes = site.places.homes_of_want(&self.want);
+        self.other_ring = OtherRing::default();
+        self.tally = Tally::new(&homes, self.r.need_or_all(&homes, site.places.own_dc()));
+        self.homes = homes;
+        self.answers.clear();
+        self.write_back = None;
+        self.held_back = None;
+        self.may_ask_stand_ins = false;
+        self.attempt.number = site.next_attempt();
+    }
+
+    /// Asks for long answers once there is room for them.
+    fn go_on_with_room(&mut self, site: &mut Site) {
+        let copies = usize::from(self.tally.n()) + 1;
+        if let Some(bytes) = self.long_answers.find_room(copies, self.meta, site) {
+            self.want.set_bytes_max(bytes);
+            self.begin_anew(site);
+            self.ask(site.places.epoch_of(&self.want), site);
+        }
+    }
+
+    /// A home can't answer: whoever may keep something for it is asked, once. It counts only if it does.
+    fn ask_stand_ins(&mut self, site: &mut Site) {
+        let ReadWant::Records { keys, .. } = &self.want else {
+            return;
+        };
+        if !std::mem::take(&mut self.may_ask_stand_ins) {
+            return;
+        }
+        let stand_ins = keys.first().map(|key| site.stand_ins(key)).unwrap_or_default();
+        if stand_ins.is_empty() {
+            return;
+        }
+        for stand_in in &stand_ins {
+            // It may keep something for any of them: what it says counts where it stands.
+            self.tally.add_stand_in(*stand_in, stand_in.dc);
+        }
+        let ask: SmallVec<[NodeId; 3]> = stand_ins.iter().map(|stand_in| stand_in.node).collect();
+        site.ask_reads(&ask, self.attempt, &self.want);
+    }
+
+    /// Hands over an event and says where the round stands. Events that are none of its business change nothing.
+    pub fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
+        match event {
+            Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
+            Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
+            Event::Refused(from, _, reason) => match never_comes(from, site) {
+                Some(cause) if reason == Refusal::WrongEpoch && !self.is_ready() => return RoundState::Failed(cause),
+                _ => self.on_refused(from, reason, site),
+            },
+            Event::PeerDown(node) => self.on_failed(node, site),
+            Event::Look if self.long_answers.are_awaited() => self.go_on_with_room(site),
+            Event::Look => self.go_on_with_ring(site),
+            // A write-back has its round's number: an operation of several rounds must not count a late answer.
+            Event::Wrote(from, attempt, result) if attempt == self.attempt.number => {
+                self.on_written_back(from, &result)
+            }
+            Event::Deadline => return RoundState::Failed(self.deadline()),
+            Event::Read(..)
+            | Event::Wrote(..)
+            | Event::Changed(_)
+            | Event::Forwarded(..)
+            | Event::LockGranted
+            | Event::Carried(_)
+            | Event::Child(..) => {}
+        }
+        self.call_if_needed(site);
+        self.state(site)
+    }
+
+    /// Asks whom it held back, if the others take long, or have failed so that they are too few.
+    fn call_if_needed(&mut self, site: &mut Site) {
+        let Some(held_back) = &mut self.held_back else { return };
+        let mut without = self.tally.clone();
+        held_back.homes.iter().for_each(|&home| without.fail(home));
+        let is_needed = match without.verdict() {
+            Verdict::Pending => site.now.time >= held_back.until,
+            Verdict::Reached => false,
+            Verdict::Unreachable => true,
+        };
+        if is_needed {
+            let homes = std::mem::take(&mut held_back.homes);
+            site.stats.slow_homes_called += homes.len() as u64;
+            site.ask_reads(&homes, self.attempt, &self.want);
+        }
+    }
+
+    /// Where the round stands; starts the write-back when a strict answer needs one.
+    pub fn state(&mut self, site: &mut Site) -> RoundState {
+        if let LongAnswers::GivenUp(cause) = &self.long_answers {
+            return RoundState::Failed(cause.clone());
+        }
+        match self.verdict() {
+            Verdict::Pending => return RoundState::Pending,
+            Verdict::Unreachable if self.homes.is_empty() => return RoundState::Failed(Cause::NoSuchBucket),
+            Verdict::Unreachable => return RoundState::Failed(self.not_enough()),
+            Verdict::Reached => {}
+        }
+        if !self.sources.strict {
+            return RoundState::Ready;
+        }
+        if self.write_back.is_none() {
+            self.start_write_back(site);
+        }
+        let verdict = self
+            .write_back
+            .as_ref()
+            .map_or(Verdict::Reached, |back| back.holders.verdict());
+        match verdict {
+            Verdict::Reached => RoundState::Ready,
+            Verdict::Pending => RoundState::Pending,
+            Verdict::Unreachable => RoundState::Failed(self.not_enough()),
+        }
+    }
+
+    /// What the answer may show: what the homes that answered hold together. Of a strict read, only what was known when
+    /// its write-back began: what came later is not known to be held widely enough to be shown.
+    #[must_use]
+    pub fn merged(&self) -> Merged {
+        let shown = self.write_back.as_ref().map_or(self.answers.len(), |back| back.answers);
+        self.merge(&self.answers[..shown])
+    }
+
+    fn merge(&self, answers: &[(NodeId, ReadAnswer)]) -> Merged {
+        let is_range = matches!(self.want, ReadWant::Range { .. });
+        Merged::of(answers, self.partitions, |node| {
+            is_range && self.tally.has_counted(node)
+        })
+    }
+
+    /// True if nothing more is to be heard once the reply is given. What is long is not waited for, because it takes room. Nor is
+    /// anything while too many reads wait for slow homes. What those lack is left to anti-entropy.
+    pub fn is_over(&mut self, site: &Site) -> bool {
+        if self.is_complete() || (self.long_answers.have_room() && self.is_ready()) {
+            return true;
+        }
+        if self.charge.is_none() && !site.backlog.is_full(Account::Repairs) {
+            let records = self.answers.iter().flat_map(|(_, answer)| &answer.records);
+            let bytes: usize = records.map(|(key, record)| bytes_of(key, Some(record))).sum();
+            self.charge = Some(site.backlog.charge(Account::Repairs, JOB_BYTES + bytes));
+        }
+        self.charge.is_none()
+    }
+
+    /// True once every home that was asked has answered or failed.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        let is_held_back = |node: NodeId| self.held_back.as_ref().is_some_and(|held| held.homes.contains(&node));
+        self.long_answers.are_given_up() || self.tally.waiting().all(is_held_back)
+    }
+
+    /// True if this home's answer counts.
+    #[must_use]
+    pub fn has_counted(&self, node: NodeId) -> bool {
+        self.tally.has_counted(node)
+    }
+
+    /// Whose answers count so far.
+    #[must_use]
+    pub fn answered(&self) -> Answered {
+        Answered {
+            answered: self.tally.answered(),
+            n: self.tally.n(),
+            sloppy: self.tally.is_sloppy(),
+        }
+    }
+
+    /// Sends the homes that answered what they lack; nobody waits for it.
+    pub fn repair(&self, site: &mut Site) {
+        let merged = self.merge(&self.answers);
+        let agree = self
+            .answers
+            .windows(2)
+            .all(|pair| pair[0].1.cleared == pair[1].1.cleared);
+        let clears = if agree { Records::new() } else { self.clears() };
+        for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node)) {
+            let mendable = answer.damaged.iter().filter(|key| self.may_mend(key, site));
+            // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.
+            let empty: Records = mendable
+                .filter(|key| merged.record(key).is_none())
+                .filter_map(|key| Some((key.clone(), empty_record(key, site)?)))
+                .collect();
+            let lacking: Records = merged
+                .records
+                .iter()
+                .filter(|record| !self.holds(answer, record))
+                .filter(|record| !answer.damaged.contains(&record.0) || self.may_mend(&record.0, site))
+                .cloned()
+                .chain(empty)
+                .chain(clears.iter().filter(|clear| !self.holds(answer, clear)).cloned())
+                .collect();
+            let lacking = if active(Mutant::ExpiredResurrected) {
+                lacking
+                    .into_iter()
+                    .map(|record| revived(record, site.now.wall))
+                    .collect()
+            } else {
+                lacking
+            };
+            if !lacking.is_empty() {
+                site.stats.read_repairs += 1;
+                site.ask_merge(&[*node], None, lacking, Space::NotNeeded);
+            }
+        }
+    }
+
+    fn holds(&self, answer: &ReadAnswer, record: &(RecordKey, Arc<Record>)) -> bool {
+        holds(answer, record, self.partitions)
+    }
+
+    fn clears(&self) -> Records {
+        let places = self.places.as_ref();
+        places.map_or_else(Records::new, |places| places.clears(&self.answers))
+    }
+
+    /// A damaged record is mended only from all other homes together: until then what its home had acknowledged is unknown.
+    /// Homes whose record is damaged too have nothing to add, but one home at least must know the record.
+    fn may_mend(&self, key: &RecordKey, site: &Site) -> bool {
+        let speaks_of = |answer: &ReadAnswer| {
+            let end = answer.complete_up_to.as_ref();
+            !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
+        };
+        let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node));
+        let mut answers = of_homes.map(|(_, answer)| answer);
+        answers.clone().count() >= site.places.living(&self.homes)
+            && answers.clone().all(speaks_of)
+            && answers.any(|answer| !answer.damaged.contains(key))
+    }
+
+    /// True if the answer may be given: what comes now is for repairs alone.
+    fn is_ready(&self) -> bool {
+        let is_held = |back: &WriteBack| back.holders.verdict() == Verdict::Reached;
+        self.verdict() == Verdict::Reached && (!self.sources.strict || self.write_back.as_deref().is_some_and(is_held))
+    }
+
+    fn verdict(&self) -> Verdict {
+        if active(Mutant::QuorumOfOne) && self.tally.answered() > 0 {
+            return Verdict::Reached;
+        }
+        self.tally.verdict()
+    }
+
+    fn on_answer(&mut self, from: NodeId, answer: ReadAnswer, site: &mut Site) {
+        if !self.tally.waiting().any(|node| node == from) {
+            return;
+        }
+        if answer.withheld_bytes > 0 {
+            // What was answered without it stays. Whoever withholds what there is room for will not send it.
+            if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
+                return self.tally.fail(from);
+            }
+            if answer.withheld_bytes > self.bytes_max {
+                let limit = self.bytes_max as u64;
+                self.long_answers = LongAnswers::GivenUp(Cause::ResultTooLarge { limit });
+            } else {
+                self.long_answers.want(answer.withheld_bytes, self.meta, site);
+            }
+            self.begin_anew(site);
+            return self.go_on_with_room(site);
+        }
+        let rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
+        let keeps_nothing = self.tally.is_stand_in(from) && answer.records.is_empty();
+        if rebuilding || keeps_nothing || !answer.damaged.is_empty() {
+            self.tally.fail(from);
+        } else {
+            self.tally.count(from);
+        }
+        let partitions = self.partitions;
+        if let Some(back) = &mut self.write_back
+            && back.records.iter().all(|record| holds(&answer, record, partitions))
+        {
+            back.holders.count(from);
+        }
+        self.answers.push((from, answer));
+    }
+
+    fn on_failed(&mut self, node: NodeId, site: &mut Site) {
+        if self.tally.waiting().any(|waiting| waiting == node) {
+            self.ask_stand_ins(site);
+        }
+        self.tally.fail(node);
+        if let Some(back) = &mut self.write_back {
+            back.holders.fail(node);
+        }
+    }
+
+    fn on_refused(&mut self, from: NodeId, reason: Refusal, site: &mut Site) {
+        if reason == Refusal::WrongEpoch && !self.is_ready() {
+            self.other_ring.note(from, self.meta, site);
+            return self.go_on_with_ring(site);
+        }
+        match (&mut self.write_back, reason) {
+            // The receiver has rotated its token since we last heard of it; this operation is live, so it may go again.
+            (Some(back), Refusal::StaleSession) => {
+                let records = back.records.clone();
+                site.ask_merge(&[from], Some(self.attempt), records, Space::NotNeeded);
+            }
+            _ => self.on_failed(from, site),
+        }
+    }
+
+    fn on_written_back(&mut self, from: NodeId, result: &WriteResult) {
+        if let Some(back) = &mut self.write_back {
+            match result {
+                WriteResult::Done { .. } => back.holders.count(from),
+                WriteResult::DiskFull | WriteResult::Failed => back.holders.fail(from),
+            }
+        }
+    }
+
+    /// A tally of homes that hold something: N−R+1 of them meet every later read, on both sides of a change.
+    fn holders(&self, local: DcId) -> Tally {
+        let r = |side: &[Home]| self.r.need_or_all(side, local).count();
+        let need = |side: &[Home]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
+        if active(Mutant::WriteBackOneSide) {
+            return Tally::new(&self.homes, need(&self.homes));
+        }
+        Tally::of_sides(&self.homes, need)
+    }
+
+    /// At least N−R+1 homes must hold what a strict read returns, and what hides what it does not.
+    fn start_write_back(&mut self, site: &mut Site) {
+        let merged = self.merged();
+        let clears = self.clears();
+        let nobody = self.holders(site.places.own_dc());
+        let is_short = |record: &(RecordKey, Arc<Record>)| {
+            let mut holders = nobody.clone();
+            let held = self.answers.iter().filter(|(_, answer)| self.holds(answer, record));
+            held.for_each(|(node, _)| holders.count(*node));
+            holders.verdict() != Verdict::Reached
+        };
+        let short: Records = merged
+            .records
+            .into_iter()
+            .filter(|record| !record.0.is_partition_head())
+            .chain(clears)
+            .filter(is_short)
+            .collect();
+        if short.is_empty() {
+            self.write_back = Some(Box::new(WriteBack {
+                answers: self.answers.len(),
+                records: short,
+                holders: Tally::new(&self.homes, Need::Any(0)),
+            }));
+            return;
+        }
+        let mut tally = nobody;
+        let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
+        for home in self.homes.writers() {
+            let answer = self.answers.iter().find(|answer| answer.0 == home.node);
+            if answer.is_some_and(|answer| short.iter().all(|record| self.holds(&answer.1, record))) {
+                tally.count(home.node);
+            } else if site.is_reachable(home.node) {
+                to.push(home.node);
+            } else {
+                tally.fail(home.node);
+            }
+        }
+        site.stats.write_backs += 1;
+        site.ask_merge(&to, Some(self.attempt), short.clone(), Space::NotNeeded);
+        self.write_back = Some(Box::new(WriteBack {
+            answers: self.answers.len(),
+            records: short,
+            holders: tally,
+        }));
+    }
+
+    /// It is refused as soon as too few can answer: those that still may are counted, as they are for a put that is refused
+    /// before anything is sent.
+    fn not_enough(&self) -> Cause {
+        let (needed, answered, n) = self.counts();
+        let waiting = match &self.write_back {
+            Some(back) => back.holders.waiting().count(),
+            None => self.tally.waiting().count(),
+        };
+        let answered = (answered + waiting as u8).min(needed.saturating_sub(1));
+        Cause::NotEnoughReplicas { needed, answered, n }
+    }
+
+    fn deadline(&self) -> Cause {
+        let (needed, answered, n) = self.counts();
+        Cause::Deadline { needed, answered, n }
+    }
+
+    /// What is short: answers, or holders of what was answered.
+    fn counts(&self) -> (u8, u8, u8) {
+        match &self.write_back {
+            Some(back) => (back.holders.needed(), back.holders.answered(), back.holders.n()),
+            None => (self.tally.needed(), self.tally.answered(), self.tally.n()),
+        }
+    }
+}

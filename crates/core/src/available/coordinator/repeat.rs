@@ -1,0 +1,58 @@
+//! When a put is a repeat of another: it carries the same client request id, and asks for the same.
+
+use twox_hash::XxHash3_64;
+
+use crate::base::id::ClientRequestId;
+use crate::base::mutants::{Mutant, active};
+use crate::model::causality::ClientContext;
+use crate::model::command::{Put, PutAction, PutContext, Ttl};
+
+/// What a repeated request id must repeat: the action, the value, the context, and the expiry as it was asked for: a time
+/// to live that is counted from now ends later when it is asked for again, and is the same. The command's is fixed.
+#[must_use]
+pub fn body_hash(command: &Put) -> u64 {
+    if command.request.is_none() {
+        return 0;
+    }
+    let mut bytes = Vec::new();
+    match &command.action {
+        PutAction::Value(value, ttl) => {
+            bytes.push(1);
+            for part in [&value.content_type, &value.data] {
+                bytes.extend_from_slice(&(part.len() as u32).to_le_bytes());
+                bytes.extend_from_slice(part);
+            }
+            let (code, ms) = match *ttl {
+                Ttl::At(at) => (2, at.0),
+                Ttl::AfterMs(ms) | Ttl::Counted { after_ms: ms, .. } => (1, ms),
+                Ttl::BucketDefault | Ttl::Never => (0, 0),
+            };
+            bytes.push(code);
+            bytes.extend_from_slice(&ms.to_le_bytes());
+        }
+        PutAction::Delete => bytes.push(2),
+        PutAction::ClearPartition => bytes.push(3),
+    }
+    match &command.context {
+        PutContext::Seen(ClientContext::Dots(context)) => {
+            // Or an entry of the one part could be one of the other.
+            bytes.extend_from_slice(&(context.vector().len() as u32).to_le_bytes());
+            let singles = context.dots().iter().map(|dot| (dot.actor, dot.counter));
+            for (actor, counter) in context.vector().iter().copied().chain(singles) {
+                for number in [actor.life.0, actor.birth, counter] {
+                    bytes.extend_from_slice(&number.to_le_bytes());
+                }
+            }
+        }
+        PutContext::Seen(ClientContext::Clock(hlc)) => bytes.extend_from_slice(&hlc.0.to_le_bytes()),
+        PutContext::Blind => bytes.push(1),
+        PutContext::ReadFirst => bytes.push(2),
+    }
+    XxHash3_64::oneshot(&bytes)
+}
+
+/// True if a retry of this put at another home can be told from a second put.
+#[must_use]
+pub fn is_idempotent(request: Option<&ClientRequestId>) -> bool {
+    request.is_some() || active(Mutant::ForwardMintedTwice)
+}

@@ -1,0 +1,201 @@
+//! Whether a command may run at all: sizes, bucket, mode, quorums. What fails here was certainly not applied.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::coordinator::Meta;
+use crate::base::id::BucketId;
+use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::model::bucket::{Bucket, Conflict, Mode};
+use crate::model::causality::Value;
+use crate::model::command::{Options, Target};
+use crate::model::key::RecordKey;
+use crate::model::keyspace::Want;
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::quorum::{Home, Homes, Need, QuorumSize, QuorumTooLarge, Tally, Verdict, take_stand_ins};
+use crate::site::Site;
+
+/// A checked target: its bucket, its name, its homes.
+#[derive(Clone, Debug)]
+pub struct CheckedTarget {
+    /// The bucket.
+    pub bucket: Arc<Bucket>,
+    /// The record's name.
+    pub key: RecordKey,
+    /// The homes in preference order.
+    pub homes: Homes,
+}
+
+impl CheckedTarget {
+    /// The request's or the bucket's r.
+    ///
+    /// # Errors
+    /// `BadRequest` if r can never be met.
+    pub fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
+        let size = options.read.unwrap_or(self.bucket.r);
+        need("r", size, &self.homes, site).map(|_| size)
+    }
+
+    /// What the request's or the bucket's w asks of the homes.
+    ///
+    /// # Errors
+    /// `BadRequest` if w can never be met.
+    pub fn write_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
+        need("w", self.write_size(options), &self.homes, site)
+    }
+
+    /// The request's or the bucket's w.
+    #[must_use]
+    pub fn write_size(&self, options: &Options) -> QuorumSize {
+        options.write.unwrap_or(self.bucket.w)
+    }
+}
+
+/// The bucket, if data commands may use it.
+///
+/// # Errors
+/// `NoSuchBucket`, or `WrongMode` for a consistent bucket.
+pub fn bucket(id: BucketId, site: &Site) -> Result<Arc<Bucket>, Failure> {
+    let bucket = site.bucket(id).ok_or_else(|| Failure::refused(Cause::NoSuchBucket))?;
+    match bucket.mode {
+        Mode::Available => Ok(bucket),
+        Mode::Consistent => Err(Failure::refused(Cause::WrongMode(format!(
+            "bucket '{}' is consistent, and has no contexts, siblings or copies that differ; use an available bucket for this",
+            bucket.name
+        )))),
+    }
+}
+
+/// Checks a target.
+///
+/// # Errors
+/// As [`bucket`], and `KeyTooLarge`.
+pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
+    let bucket = bucket(target.bucket, site)?;
+    key_fits(&target.key, PARTITION_KEY_BYTES_MAX)?;
+    if target.key.is_empty() {
+        return Err(Failure::refused(Cause::BadRequest(
+            "the key is empty; a key has 1 to 2,048 bytes".into(),
+        )));
+    }
+    key_fits(&target.sort, SORT_KEY_BYTES_MAX)?;
+    let key = site.record_key(&bucket, &target.key, &target.sort);
+    let homes = site.places.homes_of(&key);
+    Ok(CheckedTarget { bucket, key, homes })
+}
+
+/// What a quorum asks of these homes.
+///
+/// # Errors
+/// `BadRequest` if it can never be met.
+pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result<Need, Failure> {
+    size.need(homes, site.places.own_dc())
+        .map_err(|QuorumTooLarge { asked, n }| {
+            let place = if size.is_local() {
+                " in the data centre that was asked"
+            } else {
+                ""
+            };
+            let text = format!(
+                "{name}={} asks for {asked} answers, but the bucket has {n} copies{place}",
+                size.as_text()
+            );
+            Failure::refused(Cause::BadRequest(text))
+        })
+}
+
+/// Refuses at once a write with a quorum that can't be reached: nothing is sent.
+///
+/// # Errors
+/// `NotEnoughReplicas`.
+pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
+    let tally = Tally::of_write(&plan.homes, size, site.places.own_dc());
+    reachable(plan, tally, strict, site)
+}
+
+/// Refuses at once if fewer nodes can be reached than a tally needs. Unless it is `strict`, others stand in for homes that are away.
+///
+/// # Errors
+/// `NotEnoughReplicas`.
+pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
+    let is_away = |home: &Home| !site.is_reachable(home.node);
+    let away: SmallVec<[Home; 3]> = plan.homes.writers().filter(is_away).collect();
+    let mut reachable = plan.homes.iter().filter(|home| !is_away(home)).count() as u8;
+    away.iter().for_each(|home| tally.fail(home.node));
+    if !strict && !away.is_empty() {
+        for (stand_in, home) in take_stand_ins(&mut site.stand_ins(&plan.key), &away) {
+            tally.hire(stand_in, home);
+            reachable += 1;
+        }
+    }
+    match tally.verdict() {
+        Verdict::Unreachable => Err(Failure::refused(Cause::NotEnoughReplicas {
+            needed: tally.needed(),
+            answered: reachable.min(tally.needed().saturating_sub(1)),
+            n: plan.homes.len() as u8,
+        })),
+        Verdict::Pending | Verdict::Reached => Ok(()),
+    }
+}
+
+/// Refuses Redis updates and views where records are not registers.
+///
+/// # Errors
+/// `WrongMode`.
+pub fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
+    match bucket.conflict {
+        Conflict::Lww => Ok(()),
+        Conflict::Siblings => Err(Failure::refused(Cause::WrongMode(format!(
+            "{what} needs a last-writer-wins bucket; bucket '{}' keeps siblings: use GET, SET, DEL, TORC.GET and TORC.PUT",
+            bucket.name
+        )))),
+    }
+}
+
+/// Refuses what names more fields than one step may read or write.
+///
+/// # Errors
+/// `BadRequest`.
+pub fn one_step(want: &Want) -> Result<(), Failure> {
+    match want {
+        Want::Fields(fields) if fields.len() > STEP_RECORDS_MAX as usize => {
+            let (count, limit) = (fields.len(), STEP_RECORDS_MAX);
+            let text = format!("{count} fields are named; {limit} are allowed at a time: name them in parts");
+            Err(Failure::refused(Cause::BadRequest(text)))
+        }
+        Want::Fields(_) | Want::Head | Want::AllFields(_) => Ok(()),
+    }
+}
+
+/// Ends an operation that has not begun.
+pub fn fail<T>(meta: Meta, failure: Failure, site: &mut Site) -> Option<T> {
+    site.finish(meta.origin, Outcome::Failed(failure));
+    None
+}
+
+fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
+    if bytes.len() > limit {
+        return Err(Failure::refused(Cause::KeyTooLarge {
+            limit: limit as u64,
+            actual: bytes.len() as u64,
+        }));
+    }
+    Ok(())
+}
+
+/// A value is within its bucket's limits.
+///
+/// # Errors
+/// `ValueTooLarge`, or `BadRequest` for its content type.
+pub fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
+    let (limit, actual) = (u64::from(bucket.value_bytes_max), value.data.len() as u64);
+    if actual > limit {
+        return Err(Failure::refused(Cause::ValueTooLarge { limit, actual }));
+    }
+    if value.content_type.len() > CONTENT_TYPE_BYTES_MAX {
+        let text = format!("the content type is longer than {CONTENT_TYPE_BYTES_MAX} bytes");
+        return Err(Failure::refused(Cause::BadRequest(text)));
+    }
+    Ok(())
+}

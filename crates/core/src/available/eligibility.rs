@@ -1,0 +1,118 @@
+//! Whether this node may coordinate a write, and which other node would do it better.
+
+use crate::base::id::NodeId;
+use crate::base::time::Time;
+use crate::model::command::{Command, PutAction};
+use crate::model::quorum::Home;
+use crate::model::storage::Space;
+use crate::protocol::message::Refusal;
+use crate::site::Site;
+use crate::site::local::Origin;
+
+/// What may keep a command waiting at a node that could run it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Drawback {
+    /// Nothing that is known.
+    Nothing,
+    /// It says that its syncs are slow.
+    Slow,
+    /// It says nothing.
+    Silent,
+}
+
+/// See [`Drawback`].
+#[must_use]
+pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
+    let is_slow = if node == site.id {
+        site.health.slow
+    } else {
+        site.circuits.says_slow(node)
+    };
+    match (site.peers.is_silent(node), is_slow) {
+        (true, _) => Drawback::Silent,
+        (false, true) => Drawback::Slow,
+        (false, false) => Drawback::Nothing,
+    }
+}
+
+/// True if this node may sign what the command writes: its store takes it and its clock is near its peers'. On a full
+/// disk deletes pass.
+#[must_use]
+pub fn can_sign_promptly(command: &Command, site: &Site) -> bool {
+    !site.health.slow && is_able_to_sign(command, site)
+}
+
+/// The same at one of these homes of the key. A node whose syncs are slow signs if no other home is known to be better:
+/// a write is refused only if too few can take it.
+#[must_use]
+pub fn can_sign(command: &Command, homes: &[Home], site: &Site) -> bool {
+    is_able_to_sign(command, site) && is_fast_enough(homes, site)
+}
+
+/// True unless this node's syncs are slow, and another of these homes is known to be better.
+#[must_use]
+pub fn is_fast_enough(homes: &[Home], site: &Site) -> bool {
+    let is_better = |home: &Home| {
+        home.node != site.id && site.peers.is_up(home.node) && drawback_of(home.node, site) == Drawback::Nothing
+    };
+    !site.health.slow || !homes.iter().any(is_better)
+}
+
+/// True if nothing but slow syncs keeps this node from signing.
+#[must_use]
+pub fn is_merely_slow(command: &Command, site: &Site) -> bool {
+    site.health.slow && is_able_to_sign(command, site)
+}
+
+/// True if this node may sign what the command writes, be its syncs slow or not.
+#[must_use]
+pub fn is_able_to_sign(command: &Command, site: &Site) -> bool {
+    let has_room = site.health.room.takes(Space::of_write(command.frees_space()));
+    has_room
+        && !site.out_of_service
+        && !site.is_unsettled
+        && site.is_clock_sound()
+        && !is_unreadable_here(command, site)
+}
+
+/// True if what the command changes is known to be damaged on this node, and other homes have copies.
+#[must_use]
+pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
+    if site.damage.is_empty() {
+        return false;
+    }
+    let is_clear = matches!(command, Command::Put(put) if put.action == PutAction::ClearPartition);
+    let Some((target, _)) = command.write().filter(|_| !is_clear) else {
+        return false;
+    };
+    let Some(bucket) = site.catalog.bucket(target.bucket) else {
+        return false;
+    };
+    let key = site.record_key(bucket, &target.key, &target.sort);
+    // The only copy is written anew, or the write is refused where it runs.
+    if site.is_only_copy(&key) {
+        return false;
+    }
+    // An update writes a head and fields together.
+    let is_update = matches!(command, Command::Update(_));
+    if is_update {
+        site.damage.is_known_under(&key)
+    } else {
+        site.damage.is_known(&key)
+    }
+}
+
+/// A command of which nothing was done here goes to another home. False if none is known to be better.
+pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
+    let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
+    if is_better_elsewhere {
+        site.plan_anew(Refusal::CannotMint, origin, command, deadline);
+    }
+    is_better_elsewhere
+}
+
+/// True if this node may sign a put as a stand-in: slow syncs are better than no write.
+#[must_use]
+pub fn can_stand_in(command: &Command, site: &Site) -> bool {
+    is_able_to_sign(command, site)
+}

@@ -1,0 +1,88 @@
+//! Hints by place: what reaping, moves and boots must know of them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Hint, Hints, RETRY_MS};
+use crate::base::id::Place;
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::Phase;
+use crate::model::key::RecordKey;
+use crate::model::quorum::Home;
+use crate::site::Site;
+
+impl Hints {
+    /// True if there may be a hint for a place: what it says may be older than what its homes agree on.
+    #[must_use]
+    pub fn has_for(&self, place: Place, site: &Site) -> bool {
+        let is_of_it = |key: &RecordKey| site.places.place_of(key) == place;
+        let head = site.places.partitions().head(place);
+        let mut firsts = self.kept.values().filter_map(|of_home| of_home.range(&head..).next());
+        firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
+    }
+
+    /// True if nothing is kept for a place, and what was sent can't be taken any more: it carries a session token that
+    /// has gone by now. Of what it sent before it was started a node knows nothing, only how long ago that is at least.
+    #[must_use]
+    pub fn is_clear(&self, place: Place, site: &Site) -> bool {
+        let sent_at = self.sent_at.get(&place).copied().unwrap_or(self.started);
+        let may_be_taken_until = sent_at.max(self.started).plus_ms(site.reap_age_ms);
+        !self.has_for(place, site) && may_be_taken_until <= site.now.time
+    }
+
+    /// Places of which something was kept when this node started.
+    #[must_use]
+    pub fn old_places(&self, site: &Site) -> BTreeSet<Place> {
+        let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
+        kept.map(|(key, _)| site.places.place_of(key)).collect()
+    }
+
+    /// The ring has changed: hints that could not be sent may have other homes now.
+    pub fn on_ring(&mut self, site: &Site) {
+        self.look_at = self.look_at.min(site.now.time.plus_ms(RETRY_MS));
+        for home in self.resting.clone() {
+            self.look_soon(home, site.now.time);
+        }
+    }
+
+    /// This node works on an older disk: what it kept then may long have been delivered, since been deleted, and forgotten
+    /// by all homes. Nothing of places where they have forgotten anything is delivered again.
+    pub fn drop_old(&mut self, is_reaped: impl Fn(Place) -> bool, site: &mut Site) {
+        self.drop_if(|place, hint| hint.is_old && is_reaped(place), site);
+    }
+
+    /// Drops hints of places that don't name this node, since reaping would not ask for them. Their bucket was dropped; or this
+    /// node has delivered them, has said so, and works on an older disk now.
+    pub(super) fn drop_strays(&mut self, site: &mut Site) {
+        let (ring, own) = (Arc::clone(site.places.ring()), site.id);
+        let must_go = |place, hint: &Hint| {
+            let Some(part) = ring.part(place) else { return true };
+            // Removed homes never answer, and their successor may be this node, once it has cleared out. It will read all others.
+            let is_removed = |home: &Home| ring.member(home.node).is_none();
+            let (homes, (epoch, confirmed)) = (ring.homes(place), &hint.confirmed);
+            let is_served = |home: Home| is_removed(&home) || (*epoch == homes.epoch && confirmed.contains(&home.node));
+            // Without a living home the hint is the only copy: it waits while another node can become the successor.
+            let may_get_home =
+                part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Wished { .. } | Phase::Aborted);
+            let waits =
+                may_get_home && homes.writers().all(|home| is_removed(&home)) && !active(Mutant::LastHintDropped);
+            let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed) && !waits;
+            !part.names(own) || (is_in_the_way && homes.writers().all(is_served))
+        };
+        self.drop_if(must_go, site);
+    }
+
+    fn drop_if(&mut self, must_go: impl Fn(Place, &Hint) -> bool, site: &mut Site) {
+        let mut going = Vec::new();
+        for (&home, hints) in &self.kept {
+            let of_home = hints
+                .iter()
+                .filter(|(key, hint)| must_go(site.places.place_of(key), hint));
+            going.extend(of_home.map(|(key, hint)| (home, key.clone(), Arc::clone(&hint.record))));
+        }
+        for (home, key, record) in going {
+            self.forget(home, &key, &record, site);
+            site.stats.hints_dropped += 1;
+        }
+    }
+}

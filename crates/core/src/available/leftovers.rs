@@ -1,0 +1,218 @@
+//! Leftovers: what lies on this node's disk and must not be used, because others have forgotten it since, or have it now. It is
+//! removed page by page, beside all that goes on; a place is clear once a look at all of it finds nothing.
+//!
+//! ```text
+//! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear
+//! ```
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::available::reaping::Copies;
+use crate::base::id::{Place, Token};
+use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::causality::codec::record_hash;
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskRoom, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::site::Site;
+
+/// Records of a page.
+const PAGE_RECORDS_MAX: u32 = 250;
+/// Payload bytes of a page.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+/// How soon to look whether a page is removed, in milliseconds. Clients have the node's thread meanwhile.
+const AGAIN_MS: u64 = 4;
+/// How soon a page that could not be read or removed is tried again, in milliseconds.
+const RETRY_MS: u64 = 1_000;
+
+/// How much of a place must go.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Extent {
+    /// All records, but for what cleared the partition: that rises only, and without it what it covers would show.
+    Records,
+    /// All there is: this node is no home any more.
+    Everything,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Leftovers {
+    left: BTreeMap<Place, Extent>,
+    /// Where the first of them is to be read on; `None`: from its beginning.
+    next: Option<Bytes>,
+    has_found_some: bool,
+    /// A record of the page that is being removed.
+    removing: Option<RecordKey>,
+    reading: Option<(Place, Token)>,
+    due: Time,
+}
+
+impl Leftovers {
+    /// What is held of a place must go.
+    pub fn add(&mut self, place: Place, extent: Extent) {
+        let known = self.left.entry(place).or_insert(extent);
+        *known = extent.max(*known);
+        if self.left.keys().next() == Some(&place) {
+            (self.next, self.reading) = (None, None);
+        }
+    }
+
+    /// True if nothing is left of a place.
+    #[must_use]
+    pub fn is_clear(&self, place: Place) -> bool {
+        !self.left.contains_key(&place)
+    }
+
+    /// When something is due.
+    #[must_use]
+    pub fn due(&self) -> Time {
+        let is_waiting = self.reading.is_some() || self.left.is_empty();
+        if is_waiting { Time::NEVER } else { self.due }
+    }
+
+    /// Asks for the next page if it is time for it.
+    pub fn go_on(&mut self, is_busy_with: impl Fn(&RecordKey) -> bool, site: &mut Site) {
+        let Some(&place) = self.left.keys().next() else {
+            return;
+        };
+        if self.due() > site.now.time {
+            return;
+        }
+        self.removing.take_if(|key| !is_busy_with(key));
+        let is_stuck = site.out_of_service || site.health.room == DiskRoom::Gone;
+        if is_stuck || self.removing.is_some() {
+            self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
+            return;
+        }
+        // A node with old records serves nobody until they are gone. A partition that it has left can wait.
+        let (records_max, bytes_max) = if site.traffic.has_clients && !site.is_unsettled {
+            self.due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
+            SHORT_PAGE
+        } else {
+            (PAGE_RECORDS_MAX, PAGE_BYTES_MAX)
+        };
+        let whole = site.places.partitions().range(place);
+        let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
+        let scan = StoreOp::Scan {
+            range: Range { start, ..whole },
+            class: site.class_of(place.1),
+            records_max,
+            bytes_max,
+            is_background: true,
+        };
+        self.reading = Some((place, site.ask_store(scan)));
+    }
+
+    /// A store effect is answered; gives it back if it was not asked for here.
+    pub fn on_stored(
+        &mut self,
+        token: Token,
+        reply: StoreReply,
+        copies: &mut impl Copies,
+        site: &mut Site,
+    ) -> Option<StoreReply> {
+        let Some((place, _)) = self.reading.take_if(|reading| reading.1 == token) else {
+            return Some(reply);
+        };
+        if reply == StoreReply::Failed(StoreError::Damaged) {
+            site.damage.note_somewhere();
+        }
+        match reply {
+            StoreReply::Page(page) => self.on_page(place, page, copies, site),
+            StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_)
+            | StoreReply::Failed(_) => {
+                self.due = site.now.time.plus_ms(RETRY_MS);
+            }
+        }
+        self.go_on(|key| copies.is_busy_with(key), site);
+        None
+    }
+
+    fn on_page(&mut self, place: Place, page: ScanPage, copies: &mut impl Copies, site: &mut Site) {
+        let Some((_, &extent)) = self.left.first_key_value().filter(|left| *left.0 == place) else {
+            return;
+        };
+        let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
+        let records = page.records.iter().filter(|entry| is_old(&entry.0));
+        // What is damaged has no hash, and goes only with everything else.
+        let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
+        let old: Vec<_> = records
+            .map(|(key, record)| (key.clone(), record_hash(key, record)))
+            .chain(damaged.map(|key| (key.clone(), 0)))
+            .collect();
+        if !old.is_empty() && !active(Mutant::NoQuarantine) {
+            self.has_found_some = true;
+            self.removing = Some(old[0].0.clone());
+            site.stats.quarantined_records += old.len() as u64;
+            copies.reap(old, site);
+        }
+        self.next = page.next;
+        if self.next.is_some() {
+            return;
+        }
+        if std::mem::take(&mut self.has_found_some) {
+            self.due = site.now.time.plus_ms(AGAIN_MS);
+        } else {
+            self.left.remove(&place);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::available::reaping::tests::NoCopies;
+    use crate::base::id::{BucketId, PartitionId};
+    use crate::model::causality::{LwwRecord, Record};
+    use crate::site::tests::alone;
+
+    /// It was asked for again in the same step, and in every other while the store could not read it.
+    #[test]
+    fn a_page_that_can_not_be_read_is_asked_for_again_after_a_while() {
+        let mut site = alone();
+        let mut leftovers = Leftovers::default();
+        leftovers.add((PartitionId(3), BucketId(1)), Extent::Records);
+        let mut asked = 0;
+        for _ in 0..100 {
+            leftovers.go_on(|_| false, &mut site);
+            if let Some((_, token)) = leftovers.reading {
+                asked += 1;
+                let failed = StoreReply::Failed(StoreError::Unreadable);
+                leftovers.on_stored(token, failed, &mut NoCopies, &mut site);
+            }
+            site.now.time = site.now.time.plus_ms(20);
+        }
+        assert_eq!(asked, 2);
+    }
+
+    #[test]
+    fn a_place_is_clear_once_a_look_at_it_finds_nothing() {
+        let mut site = alone();
+        let place = (PartitionId(3), BucketId(1));
+        let key = site.places.partitions().head(place).with_sort_key(b"s");
+        let mut leftovers = Leftovers::default();
+        leftovers.add(place, Extent::Records);
+        for is_there in [true, false] {
+            assert!(!leftovers.is_clear(place));
+            leftovers.go_on(|_| false, &mut site);
+            let (_, token) = leftovers.reading.expect("a page is read");
+            let record = (key.clone(), Arc::new(Record::Lww(LwwRecord::default())));
+            let records = if is_there { vec![record] } else { Vec::new() };
+            let page = StoreReply::Page(ScanPage {
+                records,
+                ..ScanPage::default()
+            });
+            leftovers.on_stored(token, page, &mut NoCopies, &mut site);
+            site.now.time = site.now.time.plus_ms(AGAIN_MS);
+        }
+        assert!(leftovers.is_clear(place));
+    }
+}

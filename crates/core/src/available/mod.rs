@@ -1,0 +1,12 @@
+//! Available buckets, after Dynamo (DeCandia et al., 2007): quorum reads and writes, read repair, hinted handoff,
+//! anti-entropy and tombstone GC. These protocols do not import one another; they meet in `node`.
+
+pub mod anti_entropy;
+mod apply;
+pub(crate) mod coordinator;
+pub(crate) mod eligibility;
+pub mod hints;
+pub(crate) mod leftovers;
+pub(crate) mod operations;
+pub mod reaping;
+pub(crate) mod replica;

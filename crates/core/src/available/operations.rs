@@ -1,0 +1,129 @@
+//! The operations that this node coordinates, by id. An id names a slot and a generation that starts at a random number
+//! at every boot, so that a late answer to an earlier boot's operation finds nobody (delays can outlast a reboot).
+
+use crate::available::coordinator::Operation;
+use crate::base::id::OpId;
+use crate::base::limits::PARTS_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
+
+const SLOT_BITS: u32 = PARTS_MAX.trailing_zeros();
+const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
+
+/// A slab of operations.
+#[derive(Debug)]
+pub struct Operations {
+    slots: Vec<(u64, Option<Operation>)>,
+    free: Vec<u32>,
+    generation: u64,
+}
+
+impl Operations {
+    /// No operations; ids start at a random generation.
+    #[must_use]
+    pub fn new(random: &mut Random) -> Self {
+        let start = random.next_u64() >> SLOT_BITS;
+        let generation = if active(Mutant::OperationIdsRestart) { 0 } else { start };
+        Self {
+            slots: Vec::new(),
+            free: Vec::new(),
+            generation,
+        }
+    }
+
+    /// Reserves an id; `None` if there are as many operations, or as many as ids tell apart.
+    pub fn reserve(&mut self, operations_max: usize) -> Option<OpId> {
+        if self.len() >= operations_max.min(PARTS_MAX) {
+            return None;
+        }
+        self.generation = (self.generation + 1) & (u64::MAX >> SLOT_BITS);
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push((0, None));
+            (self.slots.len() - 1) as u32
+        });
+        self.slots[slot as usize].0 = self.generation;
+        Some(OpId((self.generation << SLOT_BITS) | u64::from(slot)))
+    }
+
+    /// Puts an operation under its reserved id.
+    pub fn insert(&mut self, id: OpId, operation: Operation) {
+        self.slots[(id.0 & SLOT_MASK) as usize].1 = Some(operation);
+    }
+
+    /// The operation of this id, if it is still there.
+    pub fn find(&mut self, id: OpId) -> Option<&mut Operation> {
+        let slot = self.slots.get_mut((id.0 & SLOT_MASK) as usize)?;
+        if slot.0 != id.0 >> SLOT_BITS {
+            return None;
+        }
+        slot.1.as_mut()
+    }
+
+    /// Forgets an operation and frees its id.
+    pub fn remove(&mut self, id: OpId) {
+        let index = (id.0 & SLOT_MASK) as usize;
+        if let Some(slot) = self.slots.get_mut(index)
+            && slot.0 == id.0 >> SLOT_BITS
+        {
+            slot.0 = u64::MAX;
+            slot.1 = None;
+            self.free.push(index as u32);
+        }
+    }
+
+    /// Ids of all operations, for events that concern every one.
+    #[must_use]
+    pub fn ids(&self) -> Vec<OpId> {
+        let live = self.slots.iter().enumerate().filter(|(_, slot)| slot.1.is_some());
+        live.map(|(index, slot)| OpId((slot.0 << SLOT_BITS) | index as u64))
+            .collect()
+    }
+
+    /// All of them.
+    pub fn all(&self) -> impl Iterator<Item = &Operation> {
+        self.slots.iter().filter_map(|slot| slot.1.as_ref())
+    }
+
+    /// How many there are.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::available::coordinator::put_alone::PutAlone;
+    use crate::base::id::RequestId;
+    use crate::base::time::Hlc;
+    use crate::site::local::Origin;
+
+    /// The parts of large batches were more than the slots that an id could name: one was handed the answers of another.
+    #[test]
+    fn an_id_names_one_operation_however_many_there_are() {
+        let mut operations = Operations::new(&mut Random::new(1));
+        let numbers = 0..(1_u64 << 20) + 2;
+        let ids: Vec<OpId> = numbers
+            .map(|number| {
+                let id = operations.reserve(usize::MAX).expect("there is room");
+                let (request, signed) = (RequestId(number), Hlc::ZERO);
+                operations.insert(
+                    id,
+                    Operation::PutAlone(PutAlone {
+                        origin: Origin::Client(request),
+                        signed,
+                    }),
+                );
+                id
+            })
+            .collect();
+        for (number, id) in (0..).zip(ids) {
+            let found = operations.find(id);
+            assert!(
+                matches!(found, Some(Operation::PutAlone(put)) if put.origin == Origin::Client(RequestId(number))),
+                "{number}"
+            );
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! A node that works on an older disk than it had (a restored backup) may hold records that were deleted since, and that
+//! all homes have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the reap
+//! generations of the other homes; what it holds of places whose generation it had not reached are leftovers.
+//!
+//! ```text
+//! regressed ──every place: one complete other home has said its generation──▶ known ──what is behind is removed──▶ settled
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::available::leftovers::{Extent, Leftovers};
+use crate::base::id::{Epoch, NodeId, Place};
+use crate::cluster::ring::Ring;
+use crate::model::bucket::Mode;
+use crate::model::storage::Generation;
+use crate::protocol::message::Generations;
+use crate::site::Site;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Quarantine {
+    is_open: bool,
+    /// The directory is new: nothing in it is older than anything, and nothing is removed.
+    is_new: bool,
+    /// Places of which no complete home has said anything, with the homes that have said nothing at all.
+    unknown: BTreeMap<Place, BTreeSet<NodeId>>,
+    /// Places of which others have said that they have a generation.
+    heard: BTreeSet<Place>,
+    /// Places whose records here are older than what was reaped, with the generation to take over.
+    behind: BTreeMap<Place, Generation>,
+    /// Places of which this node kept hints when it started.
+    kept: BTreeSet<Place>,
+}
+
+impl Quarantine {
+    /// This node has forgotten something: everything that it holds with others is in doubt, and what it keeps for them, of
+    /// these places.
+    pub fn open(&mut self, is_new: bool, kept: BTreeSet<Place>, site: &Site) {
+        self.is_open = true;
+        self.is_new = is_new;
+        self.kept = kept;
+        self.ask_about(|_| true, site);
+    }
+
+    /// The disk's ring was an old one too: the homes of today are asked about the places that have changed.
+    pub fn on_ring(&mut self, before: &Ring, site: &Site) {
+        if self.is_open {
+            let has_changed = |place| before.epoch_of(place) != site.places.ring().epoch_of(place);
+            self.unknown.retain(|place, homes| {
+                homes.retain(|home| site.peers.is_known(*home));
+                !has_changed(*place) && !homes.is_empty()
+            });
+            self.ask_about(has_changed, site);
+        }
+    }
+
+    fn ask_about(&mut self, is_asked: impl Fn(Place) -> bool, site: &Site) {
+        for bucket in site.catalog.iter() {
+            if bucket.mode != Mode::Available {
+                continue;
+            }
+            for partition in site.places.partitions().all() {
+                let place = (partition, bucket.id);
+                let homes = site.places.homes(place);
+                let others = homes
+                    .iter()
+                    .map(|home| home.node)
+                    .filter(|&node| site.peers.is_known(node));
+                let others: BTreeSet<NodeId> = others.collect();
+                // Also in a memory bucket: this node may have handed an old hint to itself.
+                let is_concerned = site.places.is_to_hold(place) || self.kept.contains(&place);
+                if is_concerned && is_asked(place) && !others.is_empty() {
+                    self.unknown.insert(place, others);
+                }
+            }
+        }
+    }
+
+    /// True while this node does not know what was reaped.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    /// Homes that have yet to say what was reaped, while it matters.
+    #[must_use]
+    pub fn waits_for(&self) -> BTreeSet<NodeId> {
+        self.unknown.values().flatten().copied().collect()
+    }
+
+    /// Another home says what was reaped.
+    pub fn on_generations(&mut self, from: NodeId, reaped: &Generations, leftovers: &mut Leftovers, site: &Site) {
+        // It is asked again once this node knows who is a home today.
+        let theirs = site.peers.ring_number_of(from);
+        if !self.is_open || theirs > site.places.ring_epoch().number {
+            return;
+        }
+        let epochs: BTreeMap<Place, Epoch> = reaped
+            .epochs
+            .iter()
+            .map(|&(p, b, epoch)| ((p, b), Epoch(epoch)))
+            .collect();
+        for &(partition, bucket, generation) in &reaped.known {
+            let place = (partition, bucket);
+            // Of a place with one home nobody else can say what it holds: those who stand in for it have promised as well.
+            if !site.places.is_home(from, place) {
+                continue;
+            }
+            self.heard.insert(place);
+            let known = self.behind.get(&place).copied();
+            let known = known.unwrap_or(site.generation(partition, bucket)).pinned;
+            if generation > known && is_concerned(place, site) {
+                let epoch = epochs.get(&place).copied().unwrap_or_default();
+                let (pinned, reaped) = (generation, generation);
+                self.behind.insert(place, Generation { pinned, reaped, epoch });
+                if !self.is_new {
+                    leftovers.add(place, Extent::Records);
+                }
+            }
+        }
+        let rebuilding: BTreeSet<Place> = reaped.rebuilding.iter().copied().collect();
+        self.unknown.retain(|place, homes| {
+            let was_there = theirs >= site.places.epoch_at(*place).0 && homes.remove(&from);
+            let is_known = was_there && !rebuilding.contains(place);
+            !is_known && !homes.is_empty()
+        });
+    }
+
+    /// True if another home has said that something of the place was forgotten.
+    #[must_use]
+    pub fn is_reaped(&self, place: Place) -> bool {
+        self.heard.contains(&place)
+    }
+
+    /// Once nothing is left to learn or remove: the generations to take over.
+    pub fn take_known(&mut self, leftovers: &Leftovers, site: &Site) -> Option<BTreeMap<Place, Generation>> {
+        // Also a peer whose connection has broken since: its ring may name homes that this node has not asked.
+        let mut members = site.places.members().iter().map(|member| member.id);
+        let is_ahead = |peer| site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
+        let is_clear = self.behind.keys().all(|place| leftovers.is_clear(*place));
+        if !self.is_open || !self.unknown.is_empty() || !is_clear || members.any(is_ahead) {
+            return None;
+        }
+        self.is_open = false;
+        Some(std::mem::take(&mut self.behind))
+    }
+}
+
+/// True if this node holds a place, or may keep hints of it: then it has promised, or would have.
+fn is_concerned(place: Place, site: &Site) -> bool {
+    site.places.part(place).is_some_and(|part| part.names(site.id))
+}

@@ -1,0 +1,47 @@
+//! The operation that waits for an answer of the replica.
+
+use crate::base::id::{Epoch, NodeId, OpId};
+use crate::protocol::message::{Attempt, Refusal};
+use crate::site::Site;
+use crate::site::event::Event;
+
+/// Who asked the replica for something.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Asker {
+    /// This node or another.
+    pub node: NodeId,
+    /// Its operation.
+    pub op: OpId,
+    /// Which of the operation's reads or writes.
+    pub attempt: u16,
+    /// Of the partition, when that was planned.
+    pub epoch: Epoch,
+}
+
+impl Asker {
+    /// An operation of `node`.
+    #[must_use]
+    pub fn new(node: NodeId, Attempt { op, number, epoch }: Attempt) -> Self {
+        Self {
+            node,
+            op,
+            attempt: number,
+            epoch,
+        }
+    }
+
+    /// Says that nothing was done, and that it is to be planned anew: as a rule the ring has changed since, or here not yet.
+    pub fn refuse(self, site: &mut Site) {
+        self.refuse_as(Refusal::WrongEpoch, site);
+    }
+
+    /// Says that nothing was done, and why.
+    pub fn refuse_as(self, reason: Refusal, site: &mut Site) {
+        let Self { node, op, attempt, .. } = self;
+        if node == site.id {
+            site.notify(op, Event::Refused(node, attempt, reason));
+        } else {
+            site.refuse(node, Some(op), attempt, reason);
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! What clears whole partitions (FLUSHDB), and what a clear must be signed above. A clear hides every record of
+//! its partition up to its clock, so it has to be above all that was acknowledged before, on whatever clock. The first
+//! clear since the boot therefore reads the partition once; from then on every write is noted.
+//!
+//! ```text
+//! unknown ──asked for──▶ counting ──last page──▶ known ──a record is written──▶ known
+//!    ▲────────────────────────┘ a record was damaged: its clock is unknown; or the store failed
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::available::replica::held::{CommitId, Current, JobId};
+use crate::available::replica::reads::ReadJob;
+use crate::available::replica::service::{Awaited, Replica};
+use crate::base::id::{PartitionId, Place};
+use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::map::FastMap;
+use crate::base::time::Hlc;
+use crate::cluster::ring::Partitions;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::storage::{Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::site::Site;
+use crate::site::change::{Change, PutKind};
+
+#[derive(Debug)]
+struct Clear {
+    /// Everything up to this is gone.
+    at: Hlc,
+    /// The commit that brought it; 0: it was there at the boot.
+    commit: CommitId,
+}
+
+#[derive(Debug)]
+struct Survey {
+    highest: Hlc,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Counting {
+        range: Range,
+        waiting: Vec<JobId>,
+        is_sound: bool,
+    },
+    Known,
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Cleared {
+    partitions: Partitions,
+    clears: BTreeMap<Place, Clear>,
+    surveys: FastMap<Place, Survey>,
+}
+
+impl Cleared {
+    /// What the disk holds.
+    #[must_use]
+    pub fn new(heads: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
+        let clears = heads
+            .iter()
+            .map(|(key, at)| (partitions.place_of(key), Clear { at: *at, commit: 0 }));
+        Self {
+            partitions,
+            clears: clears.collect(),
+            surveys: FastMap::default(),
+        }
+    }
+
+    /// Everything of the key's partition and bucket up to this is gone.
+    #[must_use]
+    pub fn at(&self, key: &RecordKey) -> Hlc {
+        self.clear_of(key).map_or(Hlc::ZERO, |clear| clear.at)
+    }
+
+    /// The commit that must be answered before that is durable.
+    #[must_use]
+    pub fn commit_of(&self, key: &RecordKey) -> CommitId {
+        self.clear_of(key).map_or(0, |clear| clear.commit)
+    }
+
+    /// The clears of the partitions that a range touches, in their order.
+    pub fn of_range(&self, range: &Range) -> impl Iterator<Item = (PartitionId, Hlc, CommitId)> + '_ {
+        let bucket = range.bucket;
+        let touched = self.partitions.touched(range).into_iter();
+        let clears = touched.flat_map(move |(first, last)| self.clears.range((first, bucket)..=(last, bucket)));
+        let of_bucket = clears.filter(move |entry| entry.0.1 == bucket);
+        of_bucket.map(|(place, clear)| (place.0, clear.at, clear.commit))
+    }
+
+    /// The range without the partitions at its beginning in which all is gone: there is nothing to read there.
+    #[must_use]
+    pub fn without_gone(&self, mut range: Range) -> Range {
+        let Some((first, last)) = self.partitions.touched(&range) else {
+            return range;
+        };
+        let gone = (first.0..=last.0).take_while(|&partition| self.is_all_gone((PartitionId(partition), range.bucket)));
+        let last = gone
+            .last()
+            .map(|last| self.partitions.range((PartitionId(last), range.bucket)));
+        range.start = last.and_then(|last| last.end).unwrap_or(range.start);
+        range
+    }
+
+    fn is_all_gone(&self, place: Place) -> bool {
+        let is_known = |survey: &&Survey| matches!(survey.state, State::Known);
+        let highest = self.surveys.get(&place).filter(is_known).map(|survey| survey.highest);
+        let cleared_at = self.clears.get(&place).map(|clear| clear.at);
+        highest.is_some_and(|highest| Some(highest) <= cleared_at)
+    }
+
+    /// A partition's head was written.
+    pub fn note_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
+        let clear = self.clears.entry(self.partitions.place_of(key)).or_insert(Clear {
+            at: Hlc::ZERO,
+            commit: 0,
+        });
+        if at > clear.at {
+            *clear = Clear { at, commit };
+        }
+    }
+
+    /// The partition is no more on this node, and what cleared it neither.
+    pub fn forget(&mut self, head: &RecordKey) {
+        self.clears.remove(&self.partitions.place_of(head));
+    }
+
+    /// A record was written.
+    pub fn note_record(&mut self, key: &RecordKey, record: &Record) {
+        if !self.surveys.is_empty()
+            && let Some(survey) = self.surveys.get_mut(&self.partitions.place_of(key))
+        {
+            survey.highest = survey.highest.max(record.highest_hlc());
+        }
+    }
+
+    fn clear_of(&self, key: &RecordKey) -> Option<&Clear> {
+        if self.clears.is_empty() {
+            return None;
+        }
+        self.clears.get(&self.partitions.place_of(key))
+    }
+}
+
+impl Replica {
+    /// If the head of a page's partition is damaged, puts in what this node knows of it. A node that copies the partition would
+    /// otherwise show what was cleared.
+    pub fn add_damaged_head(&self, page: &mut ScanPage) {
+        let head = page.damaged.iter().find(|key| key.is_partition_head());
+        if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
+            let record = Record::partition_head(self.cleared.at(head));
+            page.records.insert(0, (head.clone(), record.into()));
+        }
+    }
+
+    /// Adds to an answer the highest clock of a partition's records, as soon as that is known.
+    pub(super) fn survey(&mut self, id: JobId, job: &mut ReadJob, place: Place, site: &mut Site) {
+        match self.cleared.surveys.get_mut(&place) {
+            Some(Survey {
+                highest,
+                state: State::Known,
+            }) => job.answer.highest = *highest,
+            Some(Survey {
+                state: State::Counting { waiting, .. },
+                ..
+            }) => {
+                waiting.push(id);
+                job.awaited += 1;
+            }
+            None => {
+                job.awaited += 1;
+                self.begin_survey(id, place, site);
+            }
+        }
+    }
+
+    fn begin_survey(&mut self, id: JobId, place: Place, site: &mut Site) {
+        let partitions = site.places.partitions();
+        let range = partitions.range(place);
+        // What is being written may not be in the store's pages.
+        let held = self.held.iter().filter(|(key, _)| partitions.place_of(key) == place);
+        let highest = held.filter_map(|(_, held)| match &held.current {
+            Current::Known(record) => record.as_ref().map(|record| record.highest_hlc()),
+            Current::Loading | Current::Damaged | Current::Unreadable => None,
+        });
+        let survey = Survey {
+            highest: highest.max().unwrap_or(Hlc::ZERO),
+            state: State::Counting {
+                range: range.clone(),
+                waiting: vec![id],
+                is_sound: true,
+            },
+        };
+        self.cleared.surveys.insert(place, survey);
+        self.ask_survey_page(place, range, site);
+    }
+
+    fn ask_survey_page(&mut self, place: Place, range: Range, site: &mut Site) {
+        let token = site.ask_store(StoreOp::Scan {
+            class: site.class_of(range.bucket),
+            range,
+            records_max: STEP_RECORDS_MAX,
+            bytes_max: PAGE_BYTES_MAX,
+            is_background: false,
+        });
+        self.awaited.insert(token, Awaited::Survey(place));
+    }
+
+    pub(super) fn on_survey_page(&mut self, place: Place, reply: StoreReply, site: &mut Site) {
+        let Some(Survey {
+            highest,
+            state: State::Counting { range, is_sound, .. },
+        }) = self.cleared.surveys.get_mut(&place)
+        else {
+            return;
+        };
+        let page = match reply {
+            StoreReply::Page(page) => page,
+            StoreReply::Failed(StoreError::Damaged) => {
+                site.damage.note_somewhere();
+                return self.end_survey(place, true, site);
+            }
+            StoreReply::Failed(_)
+            | StoreReply::Record(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_) => {
+                return self.end_survey(place, true, site);
+            }
+        };
+        // Other homes may hold what is damaged here, and give it back. Where there are none it is lost.
+        let has_others = site.places.homes(place).len() > 1;
+        *is_sound &= page.damaged.is_empty() || !has_others;
+        page.damaged.iter().for_each(|key| site.note_damage(key));
+        let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();
+        *highest = (*highest).max(found.unwrap_or(Hlc::ZERO));
+        match page.next {
+            Some(next) => {
+                range.start = next;
+                let range = range.clone();
+                self.ask_survey_page(place, range, site);
+            }
+            None => self.end_survey(place, false, site),
+        }
+    }
+
+    fn end_survey(&mut self, place: Place, has_failed: bool, site: &mut Site) {
+        let Some(Survey {
+            highest,
+            state: State::Counting { waiting, is_sound, .. },
+        }) = self.cleared.surveys.remove(&place)
+        else {
+            return;
+        };
+        if is_sound && !has_failed {
+            let state = State::Known;
+            self.cleared.surveys.insert(place, Survey { highest, state });
+        }
+        for id in waiting {
+            self.progress_read(id, site, |job| {
+                job.answer.highest = highest;
+                // It holds a record of which nobody knows the clock: it counts for no r.
+                job.answer.rebuilding |= !is_sound;
+                job.failed |= has_failed;
+            });
+        }
+    }
+}
+
+/// A put is signed above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
+/// it: an older one would take the place of the note on the disk, and the other homes would never learn of the clear.
+pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
+    if let Change::Put(put) = &mut change
+        && let PutKind::Lww { floor, .. } = &mut put.kind
+    {
+        *floor = (*floor).max(cleared_at);
+    } else if let Change::Merge(record) = &mut change
+        && key.is_partition_head()
+        && let Record::Lww(head) = Arc::make_mut(record)
+    {
+        head.cleared_at = head.cleared_at.max(cleared_at);
+    }
+    change
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::BucketId;
+
+    /// After a FLUSHDB every read of a range carried the clears of all partitions.
+    #[test]
+    fn a_range_is_told_what_clears_its_own_partitions() {
+        let (bucket, partitions) = (BucketId(2), Partitions::new(16));
+        let of_bucket = |bucket| partitions.all().map(move |partition| (partition, bucket));
+        let places = [1, 2, 3].map(BucketId).into_iter().flat_map(of_bucket);
+        let heads: Vec<_> = places.map(|place| (partitions.head(place), Hlc(5))).collect();
+        let cleared = Cleared::new(&heads, partitions);
+        let of = |partition| partitions.range((PartitionId(partition), bucket));
+        let range = Range {
+            end: of(5).end,
+            ..of(3)
+        };
+        let told: Vec<u16> = cleared.of_range(&range).map(|(partition, ..)| partition.0).collect();
+        assert_eq!(told, [3, 4, 5]);
+    }
+}

@@ -1,0 +1,101 @@
+//! The records that writes hold in memory: loaded once, changed by every write in turn, kept until the last commit that
+//! touches them is answered. A write therefore never works on a state that another one has already replaced.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+pub use crate::base::id::CommitId;
+use crate::base::map::{FastMap, tighten};
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+
+/// A write or read of the replica that waits for something.
+pub type JobId = u64;
+
+/// What is known of a held record.
+#[derive(Clone, Default, Debug)]
+pub enum Current {
+    /// Being read from the store.
+    #[default]
+    Loading,
+    /// The latest state, durable or not.
+    Known(Option<Arc<Record>>),
+    /// The stored record is damaged: unknown, not absent.
+    Damaged,
+    /// The store could not say; it may say another time.
+    Unreadable,
+}
+
+/// One held record.
+#[derive(Default, Debug)]
+pub struct Held {
+    /// The latest state.
+    pub current: Current,
+    /// Jobs that rely on the entry.
+    pub users: u32,
+    /// The last commit that wrote the record; 0 if none did since it is held.
+    pub last_commit: CommitId,
+    /// Writes that wait for the record to be loaded.
+    pub waiting: SmallVec<[JobId; 1]>,
+}
+
+/// All held records.
+#[derive(Debug, Default)]
+pub struct HeldRecords {
+    held: FastMap<RecordKey, Held>,
+}
+
+impl HeldRecords {
+    /// The entry, if the record is held.
+    #[must_use]
+    pub fn find(&self, key: &RecordKey) -> Option<&Held> {
+        self.held.get(key)
+    }
+
+    /// The entry, if the record is held.
+    pub fn find_mut(&mut self, key: &RecordKey) -> Option<&mut Held> {
+        self.held.get_mut(key)
+    }
+
+    /// Holds a record for one more job. True if it must be loaded: nobody held it.
+    pub fn hold(&mut self, key: &RecordKey) -> bool {
+        let held = self.held.entry(key.clone()).or_default();
+        held.users += 1;
+        held.users == 1
+    }
+
+    /// Holds for one more job a record that a commit has just written.
+    pub fn hold_written(&mut self, key: &RecordKey, record: &Arc<Record>, commit: CommitId) {
+        let held = self.held.entry(key.clone()).or_default();
+        held.users += 1;
+        held.current = Current::Known(Some(Arc::clone(record)));
+        held.last_commit = commit;
+    }
+
+    /// One job less; the last one lets go of the record.
+    pub fn release(&mut self, key: &RecordKey) {
+        if let Some(held) = self.held.get_mut(key) {
+            held.users -= 1;
+            if held.users == 0 {
+                self.held.remove(key);
+            }
+        }
+    }
+
+    /// See [`tighten`].
+    pub fn tighten(&mut self) {
+        tighten(&mut self.held);
+    }
+
+    /// Every entry.
+    pub fn iter(&self) -> impl Iterator<Item = (&RecordKey, &Held)> {
+        self.held.iter()
+    }
+
+    /// How many records are held.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.held.len()
+    }
+}

@@ -1,0 +1,310 @@
+//! One read at a replica: collects the records asked for, each in a durable state. A read that meets a commit in flight
+//! keeps the state of that moment and answers when it has become durable: what was shown must outlast a crash.
+
+use std::sync::Arc;
+
+use crate::available::replica::Asker;
+use crate::available::replica::held::{CommitId, Current, Held, JobId};
+use crate::available::replica::service::{Awaited, Job, Replica};
+use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Hlc;
+use crate::model::bucket::Bucket;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::read::{AnswerLimit, ReadWant};
+use crate::model::storage::{AtHand, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
+use crate::site::Site;
+use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
+use crate::site::event::Event;
+
+/// A read that waits for the store or for commits.
+#[derive(Debug)]
+pub struct ReadJob {
+    /// Who asked.
+    pub asker: Asker,
+    /// What is known so far.
+    pub answer: ReadAnswer,
+    /// Records, pages and commits still awaited.
+    pub awaited: u32,
+    /// The store could not say: the read is refused as a whole.
+    pub failed: bool,
+    /// The copy was handed over while a record was loaded: the asker has to ask the new homes.
+    pub is_late: bool,
+    /// Of a range: records without a clock above this are left out.
+    pub above: Hlc,
+    /// What the answer may have.
+    pub limit: AnswerLimit,
+    /// What it holds, but for records that writes hold too.
+    pub charge: Charge,
+}
+
+impl ReadJob {
+    /// A read of which nothing is known yet.
+    #[must_use]
+    pub fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
+        Self {
+            asker,
+            answer: ReadAnswer::default(),
+            awaited: 0,
+            failed: false,
+            is_late: false,
+            above: Hlc::ZERO,
+            limit,
+            charge,
+        }
+    }
+
+    /// Adds one record, or its absence.
+    pub fn add(&mut self, key: RecordKey, record: Option<Arc<Record>>) {
+        if let Some(record) = record {
+            self.answer.records.push((key, record));
+        }
+    }
+
+    /// Adds what the store said of one record.
+    pub fn add_result(&mut self, key: RecordKey, result: Result<Option<Arc<Record>>, StoreError>) {
+        match result {
+            Ok(record) => {
+                self.charge.add(bytes_of(&key, record.as_deref()));
+                self.add(key, record);
+            }
+            Err(StoreError::Damaged) if active(Mutant::DamagedIsAbsent) => {}
+            Err(StoreError::Damaged) => self.answer.damaged.push(key),
+            Err(StoreError::Unreadable) if active(Mutant::UnreadableIsAbsent) => {}
+            Err(StoreError::Unreadable | StoreError::DiskFull | StoreError::OutOfService) => self.failed = true,
+        }
+    }
+}
+
+impl Replica {
+    /// Reads; answers the asker with a `ReadAnswer` or refuses.
+    pub fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
+        // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
+        if site.health.slow && site.backlog.is_full(Account::Reads) {
+            return asker.refuse_as(Refusal::Busy, site);
+        }
+        let mut job = ReadJob::new(asker, want.limit(), site.backlog.charge(Account::Reads, JOB_BYTES));
+        let id = self.new_job_id();
+        match want {
+            ReadWant::Records { keys, .. } => {
+                for key in keys {
+                    self.note_bucket(id, &mut job, &key, site);
+                    if key.is_partition_head() {
+                        self.survey(id, &mut job, site.places.place_of(&key), site);
+                    }
+                    self.read_record(id, &mut job, key, site);
+                }
+            }
+            ReadWant::Range {
+                range,
+                records_max,
+                bytes_max,
+                above,
+            } => {
+                job.above = above;
+                let class = site.class_of(range.bucket);
+                // A partition in it may have another home by now.
+                job.answer.rebuilding =
+                    !site.places.is_own_range(&range) || !site.holdings.are_complete(&range, site.places.partitions());
+                job.awaited = 1;
+                let clears: Vec<_> = self.cleared.of_range(&range).collect();
+                for (partition, at, commit) in clears {
+                    job.answer.cleared.push((partition, range.bucket, at));
+                    self.wait_if_unanswered(id, &mut job, commit);
+                }
+                // A step, and the head of its key. Of a peer that asks for more, one has a bug.
+                let records_max = records_max.min(STEP_RECORDS_MAX + 1);
+                let bytes_max = (bytes_max as usize).min(PAGE_BYTES_MAX);
+                let token = site.ask_store(StoreOp::Scan {
+                    range: self.cleared.without_gone(range),
+                    class,
+                    records_max,
+                    bytes_max,
+                    is_background: false,
+                });
+                self.awaited.insert(token, Awaited::ReadPage(id));
+            }
+        }
+        if job.awaited == 0 {
+            self.answer_read(job, site);
+        } else {
+            self.jobs.insert(id, Job::Read(job));
+        }
+    }
+
+    pub(super) fn read_record(&mut self, id: JobId, job: &mut ReadJob, key: RecordKey, site: &mut Site) {
+        if let Some(held) = self.held.find(&key)
+            && let Current::Known(record) = &held.current
+        {
+            let commit = self.unanswered_commit_of(held);
+            job.add(key, record.clone());
+            if let Some(commit) = commit {
+                job.awaited += 1;
+                self.waiting_for_commit.entry(commit).or_default().push(id);
+            }
+            return;
+        }
+        let class = site.class_of(key.bucket());
+        job.awaited += 1;
+        let token = site.ask_store(StoreOp::Get {
+            key: key.clone(),
+            class,
+        });
+        self.awaited.insert(token, Awaited::ReadRecord(id, key));
+    }
+
+    /// The durable record, if it is at hand and this copy of its bucket is complete. While a write holds the record, only
+    /// [`Self::read`] can tell what of it is durable.
+    pub fn at_hand<'a>(
+        &self,
+        key: &RecordKey,
+        bucket: &Bucket,
+        site: &Site,
+        storage: &'a mut impl AtHand,
+    ) -> Option<Option<&'a Arc<Record>>> {
+        let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
+        // What clears the partition must be durable before it hides anything.
+        let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
+        if site.out_of_service || is_held || !site.holdings.is_complete(site.places.place_of(key)) {
+            return None;
+        }
+        storage.at_hand(key, bucket.storage)
+    }
+
+    /// Everything of the key's partition and bucket up to this is gone.
+    #[must_use]
+    pub fn cleared_at(&self, key: &RecordKey) -> Hlc {
+        self.cleared.at(key)
+    }
+
+    /// The commit that the held state waits for, if it is not durable.
+    pub(super) fn unanswered_commit_of(&self, held: &Held) -> Option<CommitId> {
+        let commit = held.last_commit;
+        (self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable)).then_some(commit)
+    }
+
+    /// Makes a read wait for one thing more.
+    pub(super) fn wait_for_commit(&mut self, id: JobId, commit: Option<CommitId>) {
+        if let (Some(commit), Some(Job::Read(job))) = (commit, self.jobs.get_mut(&id)) {
+            job.awaited += 1;
+            self.waiting_for_commit.entry(commit).or_default().push(id);
+        }
+    }
+
+    /// What the answer must say of the partition and bucket that it touches.
+    fn note_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
+        let place = site.places.place_of(key);
+        job.answer.rebuilding |= !site.holdings.is_complete(place);
+        let at = self.cleared.at(key);
+        if at == Hlc::ZERO {
+            return;
+        }
+        let entry = (place.0, place.1, at);
+        if let Err(at) = job.answer.cleared.binary_search(&entry) {
+            job.answer.cleared.insert(at, entry);
+            self.wait_if_unanswered(id, job, self.cleared.commit_of(key));
+        }
+    }
+
+    /// A clear that is not durable may be shown to nobody: who reads what it hides waits for it.
+    fn wait_if_unanswered(&mut self, id: JobId, job: &mut ReadJob, commit: CommitId) {
+        if self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable) {
+            job.awaited += 1;
+            self.waiting_for_commit.entry(commit).or_default().push(id);
+        }
+    }
+
+    /// A page comes from a snapshot, but a single record does not: its copy must still be complete when it has been loaded.
+    pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
+        let result = match reply {
+            StoreReply::Record(record) => Ok(record),
+            StoreReply::Failed(error) => Err(error),
+            StoreReply::Page(_) | StoreReply::Done | StoreReply::Entries(_) | StoreReply::Scrubbed(_) => {
+                Err(StoreError::OutOfService)
+            }
+        };
+        if result == Err(StoreError::Damaged) {
+            site.note_damage(&key);
+        }
+        let place = site.places.place_of(&key);
+        if !site.holdings.is_complete(place)
+            && let Some(Job::Read(job)) = self.jobs.get_mut(&id)
+        {
+            job.answer.rebuilding = true;
+            job.is_late |= !site.places.is_in_time(job.asker.epoch, place);
+        }
+        // A write may have begun while the store was looking: what it found may not be durable yet.
+        let commit = self.held.find(&key).and_then(|held| self.unanswered_commit_of(held));
+        self.wait_for_commit(id, commit);
+        self.progress_read(id, site, |job| job.add_result(key, result));
+    }
+
+    pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
+        // Commits of one bucket are answered in order: the last one speaks for all that the page may show.
+        let records = page.iter().flat_map(|page| &page.records);
+        let held = records.filter_map(|record| self.held.find(&record.0));
+        let commit = held.filter_map(|held| self.unanswered_commit_of(held)).max();
+        let Some(Job::Read(job)) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        let Some(page) = page else {
+            job.failed = true;
+            self.progress_read(id, site, |_| {});
+            return;
+        };
+        job.answer.complete_up_to = page.next;
+        for key in page.damaged {
+            site.note_damage(&key);
+            if !active(Mutant::DamagedIsAbsent) {
+                job.answer.damaged.push(key);
+            }
+        }
+        for (key, record) in page.records {
+            // As the answer says it: a clear that came since may never become durable.
+            let cleared = &job.answer.cleared;
+            let at = cleared.binary_search_by_key(&site.places.place_of(&key).0, |entry| entry.0);
+            let cleared_at = at.map_or(Hlc::ZERO, |at| cleared[at].2);
+            let hidden_up_to = cleared_at.max(job.above);
+            let is_gone = record.as_lww().is_some_and(|lww| lww.highest() <= hidden_up_to);
+            if !is_gone || key.is_partition_head() {
+                job.charge.add(bytes_of(&key, Some(&record)));
+                job.answer.records.push((key, record));
+            }
+        }
+        self.wait_for_commit(id, commit);
+        self.progress_read(id, site, |_| {});
+    }
+
+    /// One awaited part of a read has come.
+    pub(super) fn progress_read(&mut self, id: JobId, site: &mut Site, add: impl FnOnce(&mut ReadJob)) {
+        let Some(Job::Read(job)) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        add(job);
+        job.awaited = job.awaited.saturating_sub(1);
+        if job.awaited == 0
+            && let Some(Job::Read(job)) = self.jobs.remove(&id)
+        {
+            self.answer_read(job, site);
+        }
+    }
+
+    pub(super) fn answer_read(&self, mut job: ReadJob, site: &mut Site) {
+        if job.is_late {
+            return job.asker.refuse(site);
+        }
+        let Asker { node, op, attempt, .. } = job.asker;
+        if job.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
+            return job.asker.refuse_as(Refusal::CannotMint, site);
+        }
+        job.answer.records.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        let answer = job.answer.within(job.limit);
+        if node == site.id {
+            site.notify(op, Event::Read(node, attempt, answer));
+        } else {
+            site.send(&[node], Message::ReadReply(ReadReply { op, attempt, answer }));
+        }
+    }
+}

@@ -1,0 +1,552 @@
+//! The replica: everything one node does to its own records, for local operations and for other nodes alike. It keeps
+//! two rules: what it answers is durable, and a write works on the latest state, durable or not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::apply;
+use crate::available::replica::Asker;
+use crate::available::replica::backpressure::Patience;
+use crate::available::replica::clears::{Cleared, above_clear};
+use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
+use crate::available::replica::reads::ReadJob;
+use crate::available::replica::writes::{
+    Purpose, WriteJob, answer_write, holds_up_move, is_cleared_out, is_in_time, is_stray, may_have_held_dots,
+    sent_stamp,
+};
+use crate::base::id::{OpId, Place, Token};
+use crate::base::map::{FastMap, tighten};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Time};
+use crate::cluster::ring::Partitions;
+use crate::model::bucket::{Durability, StorageClass};
+use crate::model::causality::{Record, Stamp};
+use crate::model::key::RecordKey;
+use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
+use crate::protocol::message::{Attempt, WriteResult};
+use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
+use crate::site::change::{Change, Changed};
+use crate::site::damage::Mended;
+use crate::site::event::Event;
+use crate::site::merkle::trees::Delta;
+use crate::site::{Site, is_of_a_write};
+
+/// What a store effect was for.
+#[derive(Debug)]
+pub(super) enum Awaited {
+    Load(RecordKey),
+    ReadRecord(JobId, RecordKey),
+    ReadPage(JobId),
+    Commit(CommitId, Committer, Charge),
+    Survey(Place),
+}
+
+/// Who waits for a commit.
+#[derive(Debug)]
+pub(super) enum Committer {
+    Job(JobId),
+    /// A put of one record, signed when it came: its operation is answered, and the record no longer held.
+    Put(OpId, RecordKey),
+}
+
+#[derive(Debug)]
+pub(super) enum Job {
+    Read(ReadJob),
+    Write(WriteJob),
+}
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Replica {
+    pub(super) held: HeldRecords,
+    pub(super) awaited: FastMap<Token, Awaited>,
+    pub(super) jobs: FastMap<JobId, Job>,
+    pub(super) next_job: JobId,
+    pub(super) last_commit: CommitId,
+    /// Commits that are not answered. Those of buffered buckets are answered before older ones of synced buckets are
+    /// durable, so the newest answer says nothing of the others.
+    pub(super) unanswered: BTreeSet<CommitId>,
+    /// Jobs that wait for a commit to become durable.
+    pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
+    /// Writes that wait for room to be signed, in the order in which they came.
+    pub(super) unsigned: BTreeMap<JobId, WriteJob>,
+    /// None of them has waited too long before this.
+    pub(super) unsigned_due: Option<Time>,
+    /// What clears each partition of each `lww` bucket.
+    pub(super) cleared: Cleared,
+    /// Pages of rebuilds that are not durable yet.
+    pub(super) merging: BTreeMap<Place, usize>,
+    /// Places whose rebuilds brought something that could not be merged: it may stand here, or on this disk, as it was.
+    pub(super) missed: BTreeSet<Place>,
+}
+
+impl Replica {
+    /// A replica with what its disk holds.
+    #[must_use]
+    pub fn new(cleared: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
+        Self {
+            cleared: Cleared::new(cleared, partitions),
+            ..Self::default()
+        }
+    }
+
+    /// Merges records from another replica or from a local operation's write-back.
+    pub fn merge(
+        &mut self,
+        asker: Option<Asker>,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+        site: &mut Site,
+    ) {
+        let is_put = asker.is_some_and(|asker| is_of_a_write(asker.attempt));
+        let change = if is_put { Change::TakePut } else { Change::Merge };
+        let changes = records.into_iter().map(|(key, record)| (key, change(record))).collect();
+        let purpose = if asker.is_some() {
+            Purpose::Merge
+        } else {
+            Purpose::Repair
+        };
+        self.write(asker, purpose, changes, space, site);
+    }
+
+    /// True if a read or write of the record is under way here: what the store shows of it may not be all.
+    #[must_use]
+    pub fn is_busy_with(&self, key: &RecordKey) -> bool {
+        self.held.find(key).is_some()
+    }
+
+    /// Makes changes for a local operation: tells it what was signed as soon as that is known, and again when durable.
+    pub fn change(
+        &mut self,
+        attempt: Attempt,
+        changes: Vec<(RecordKey, Change)>,
+        space: Space,
+        deadline: Time,
+        site: &mut Site,
+    ) {
+        let asker = Asker::new(site.id, attempt);
+        let mut job = WriteJob::new(Some(asker), Purpose::Sign, changes, space);
+        job.patience = Patience::of(site.now.time, deadline);
+        let id = self.new_job_id();
+        self.begin(id, job, site);
+    }
+
+    /// A store effect is answered; false if it was not asked for here.
+    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        let Some(awaited) = self.awaited.remove(&token) else {
+            return Some(reply);
+        };
+        match awaited {
+            Awaited::Load(key) => self.on_loaded(&key, reply, site),
+            Awaited::ReadRecord(id, key) => self.on_record(id, key, reply, site),
+            Awaited::ReadPage(id) => {
+                if reply == StoreReply::Failed(StoreError::Damaged) {
+                    site.damage.note_somewhere();
+                }
+                let page = match reply {
+                    StoreReply::Page(page) => Some(page),
+                    StoreReply::Record(_)
+                    | StoreReply::Done
+                    | StoreReply::Entries(_)
+                    | StoreReply::Scrubbed(_)
+                    | StoreReply::Failed(_) => None,
+                };
+                self.on_page(id, page, site);
+            }
+            Awaited::Commit(commit, committer, charge) => {
+                drop(charge);
+                self.on_committed(commit, committer, &reply, site);
+            }
+            Awaited::Survey(place) => self.on_survey_page(place, reply, site),
+        }
+        self.sign_waiting(site);
+        None
+    }
+
+    /// Jobs and held records: zero on an idle node.
+    #[must_use]
+    pub fn in_flight(&self) -> usize {
+        self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unsigned.len()
+    }
+
+    /// See [`tighten`].
+    pub fn tighten(&mut self) {
+        self.held.tighten();
+        tighten(&mut self.awaited);
+        tighten(&mut self.jobs);
+    }
+
+    pub(super) fn new_job_id(&mut self) -> JobId {
+        self.next_job += 1;
+        self.next_job
+    }
+
+    pub(super) fn write(
+        &mut self,
+        asker: Option<Asker>,
+        purpose: Purpose,
+        changes: Vec<(RecordKey, Change)>,
+        space: Space,
+        site: &mut Site,
+    ) {
+        let id = self.new_job_id();
+        self.begin(id, WriteJob::new(asker, purpose, changes, space), site);
+    }
+
+    /// Checks a write, and loads its records.
+    pub(super) fn begin(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
+        let (asker, purpose, changes) = (job.asker, job.purpose, &job.changes);
+        if let Some(asker) = asker.filter(|asker| !is_in_time(*asker, changes, site)) {
+            return asker.refuse(site);
+        }
+        if is_stray(purpose, changes, site) {
+            return self.drop_stray(purpose, changes, site);
+        }
+        let is_closed = site.out_of_service || is_cleared_out(purpose, changes, site);
+        if is_closed || !site.health.room.takes(job.space) {
+            let full = !is_closed;
+            let result = if full {
+                WriteResult::DiskFull
+            } else {
+                WriteResult::Failed
+            };
+            if purpose == Purpose::Rebuild
+                && let Some((key, _)) = changes.first()
+            {
+                self.missed.insert(site.places.place_of(key));
+                self.end_merge(key, site);
+            }
+            answer_write(asker, result, site);
+            return;
+        }
+        if !self.may_begin(id, purpose, site) {
+            return self.push_back(id, job, site);
+        }
+        let mut bytes = JOB_BYTES;
+        for (key, change) in &job.changes {
+            bytes += bytes_of(key, None) + change.weight();
+            job.held.push(key.clone());
+            if self.held.hold(key) {
+                let class = site.class_of(key.bucket());
+                let token = site.ask_store(StoreOp::Get {
+                    key: key.clone(),
+                    class,
+                });
+                self.awaited.insert(token, Awaited::Load(key.clone()));
+            }
+            if let Some(entry) = self.held.find_mut(key)
+                && matches!(entry.current, Current::Loading)
+            {
+                entry.waiting.push(id);
+                job.loading += 1;
+            }
+        }
+        let account = match purpose.account() {
+            Account::Copied => Account::Copied,
+            _ => Account::Loading,
+        };
+        job.charge = Some(site.backlog.charge(account, bytes));
+        if job.loading == 0 {
+            self.perform(id, job, site);
+        } else {
+            self.jobs.insert(id, Job::Write(job));
+        }
+    }
+
+    fn on_loaded(&mut self, key: &RecordKey, reply: StoreReply, site: &mut Site) {
+        let Some(held) = self.held.find_mut(key) else { return };
+        held.current = match reply {
+            StoreReply::Record(record) => Current::Known(record),
+            StoreReply::Failed(StoreError::Damaged) if active(Mutant::DamagedIsAbsent) => Current::Known(None),
+            StoreReply::Failed(StoreError::Unreadable) if active(Mutant::UnreadableIsAbsent) => Current::Known(None),
+            StoreReply::Failed(StoreError::Damaged) => {
+                site.note_damage(key);
+                Current::Damaged
+            }
+            StoreReply::Failed(_)
+            | StoreReply::Page(_)
+            | StoreReply::Done
+            | StoreReply::Entries(_)
+            | StoreReply::Scrubbed(_) => Current::Unreadable,
+        };
+        for id in std::mem::take(&mut held.waiting) {
+            let Some(Job::Write(job)) = self.jobs.get_mut(&id) else {
+                continue;
+            };
+            job.loading -= 1;
+            if job.loading == 0
+                && let Some(Job::Write(mut job)) = self.jobs.remove(&id)
+            {
+                // The ring may have changed since, and others rely on it that nothing of before comes behind that.
+                let is_late = |asker: &Asker| !is_in_time(*asker, &job.changes, site) && !active(Mutant::CheckedOnce);
+                match job.asker.filter(is_late) {
+                    Some(asker) => {
+                        self.complete(job, true, site);
+                        asker.refuse(site);
+                    }
+                    None if is_stray(job.purpose, &job.changes, site) => self.complete(job, true, site),
+                    None if self.may_commit(id, job.purpose, site) => self.perform(id, job, site),
+                    None => {
+                        job.held.drain(..).for_each(|key| self.held.release(&key));
+                        job.charge = None;
+                        self.push_back(id, job, site);
+                    }
+                }
+            }
+        }
+    }
+
+    /// All records are loaded: change them, commit what changed, and answer when all of it is durable.
+    fn perform(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
+        let mut writes = Vec::with_capacity(job.changes.len());
+        let mut deltas: SmallVec<[Delta; 1]> = SmallVec::new();
+        let mut durability = Durability::Buffered;
+        let mut wait_for = 0;
+        let mut results = Vec::with_capacity(if job.purpose == Purpose::Sign {
+            job.changes.len()
+        } else {
+            0
+        });
+        let mut lost_dots = false;
+        if job.purpose == Purpose::Sign && !self.can_sign(&job.changes, site) {
+            self.refuse_to_sign(job, site);
+            return;
+        }
+        for (key, change) in std::mem::take(&mut job.changes) {
+            let Some(held) = self.held.find_mut(&key) else { continue };
+            let is_damaged = matches!(held.current, Current::Damaged);
+            let is_leftover = is_damaged
+                && job.purpose == Purpose::Reap
+                && site.holdings.clearing().contains(&site.places.place_of(&key));
+            let current = match &held.current {
+                Current::Known(record) => record.clone(),
+                Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
+                Current::Damaged if job.purpose == Purpose::Sign || holds_up_move(job.purpose, &key, site) => {
+                    site.note_only_copy_replaced(&key);
+                    None
+                }
+                Current::Damaged | Current::Loading | Current::Unreadable => {
+                    if job.purpose == Purpose::Rebuild {
+                        self.missed.insert(site.places.place_of(&key));
+                    }
+                    job.result = WriteResult::Failed;
+                    continue;
+                }
+            };
+            lost_dots |= is_damaged && may_have_held_dots(&key, site);
+            let sent = sent_stamp(&change);
+            let change = above_clear(&key, change, self.cleared.at(&key));
+            let changed = if is_leftover {
+                site.damage.on_mended(&key, Mended::Readable, site.now.time);
+                Changed::Removed
+            } else {
+                apply::apply(&key, change, current.as_ref(), site)
+            };
+            match &changed {
+                Changed::New { record, .. } => {
+                    self.cleared.note_record(&key, record);
+                    site.stats.mended_records += u64::from(is_damaged && job.purpose != Purpose::Sign);
+                    let old = (!is_damaged).then_some(current.as_deref());
+                    deltas.extend(site.trees.delta(&key, old, Some(record)));
+                    held.current = Current::Known(Some(Arc::clone(record)));
+                    held.last_commit = self.last_commit + 1;
+                    let bucket = site.bucket(key.bucket());
+                    if bucket
+                        .as_ref()
+                        .is_some_and(|bucket| bucket.durability == Durability::Synced)
+                    {
+                        durability = Durability::Synced;
+                    }
+                    let class = bucket.map_or(StorageClass::Disk, |bucket| bucket.storage);
+                    writes.push(Write {
+                        key: key.clone(),
+                        record: Some(Arc::clone(record)),
+                        class,
+                    });
+                    self.note_winner(&mut job, &key, sent, record);
+                }
+                // What others still hold may have come from a file that was given up since: on disk it is no more.
+                Changed::Unchanged {
+                    record: Some(record), ..
+                } if job.purpose == Purpose::Rebuild && held.users > 1 && held.last_commit == 0 => {
+                    held.last_commit = self.last_commit + 1;
+                    let bucket = site.bucket(key.bucket());
+                    durability = Durability::Synced;
+                    writes.push(Write {
+                        key: key.clone(),
+                        record: Some(Arc::clone(record)),
+                        class: bucket.map_or(StorageClass::Disk, |bucket| bucket.storage),
+                    });
+                }
+                Changed::Unchanged { record, .. } => {
+                    wait_for = wait_for.max(held.last_commit);
+                    if let Some(record) = record {
+                        self.note_winner(&mut job, &key, sent, record);
+                    }
+                }
+                Changed::Removed => {
+                    let old = current.as_deref();
+                    deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
+                    if let Some(old) = old {
+                        site.minter.note_reaped(old);
+                    }
+                    site.stats.reaped_records += 1;
+                    if key.is_partition_head() {
+                        self.cleared.forget(&key);
+                    }
+                    held.current = Current::Known(None);
+                    held.last_commit = self.last_commit + 1;
+                    durability = Durability::Synced;
+                    writes.push(Write {
+                        class: site.class_of(key.bucket()),
+                        key: key.clone(),
+                        record: None,
+                    });
+                }
+                Changed::Refused(_) | Changed::Passed(_) | Changed::NotHere => job.result = WriteResult::Failed,
+            }
+            if job.purpose == Purpose::Sign {
+                results.push((key, changed));
+            }
+        }
+        if lost_dots {
+            // What the others hold of it may lack a dot of this life that nobody else ever got: none is minted again.
+            site.new_life("a damaged record was replaced");
+        }
+        let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));
+        if job.purpose == Purpose::Sign
+            && let Some(asker) = job.asker
+        {
+            site.notify(asker.op, Event::Changed(results));
+        }
+        if matches!(job.result, WriteResult::Done { .. }) {
+            job.result = WriteResult::Done { winner: job.winner };
+        }
+        if writes.is_empty() {
+            if self.unanswered.contains(&wait_for) {
+                let names: usize = job.held.iter().map(|key| bytes_of(key, None)).sum();
+                job.charge = Some(site.backlog.charge(job.purpose.account(), JOB_BYTES + names));
+                self.waiting_for_commit.entry(wait_for).or_default().push(id);
+                self.jobs.insert(id, Job::Write(job));
+            } else {
+                self.complete(job, refused, site);
+            }
+            return;
+        }
+        site.trees.on_asked(self.last_commit + 1, deltas);
+        self.commit(id, job, writes, durability, site);
+    }
+
+    /// Asks the store to commit what a job wrote; the job is answered when that is done.
+    pub(super) fn commit(
+        &mut self,
+        id: JobId,
+        mut job: WriteJob,
+        writes: Vec<Write>,
+        durability: Durability,
+        site: &mut Site,
+    ) {
+        job.charge = None;
+        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, site);
+        if active(Mutant::AcknowledgeBeforeDurable) {
+            answer_write(job.asker.take(), job.result.clone(), site);
+        }
+        self.jobs.insert(id, Job::Write(job));
+    }
+
+    pub(super) fn ask_commit(
+        &mut self,
+        committer: Committer,
+        purpose: Purpose,
+        writes: Vec<Write>,
+        durability: Durability,
+        site: &mut Site,
+    ) {
+        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
+        let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
+        let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
+        self.last_commit += 1;
+        self.unanswered.insert(self.last_commit);
+        let token = site.ask_store(StoreOp::Commit {
+            writes,
+            durability,
+            is_cold: false,
+        });
+        self.awaited
+            .insert(token, Awaited::Commit(self.last_commit, committer, charge));
+        site.stats.commits += 1;
+    }
+
+    fn note_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Stamp>, record: &Arc<Record>) {
+        let Some(lww) = record.as_lww() else { return };
+        if key.is_partition_head() {
+            self.cleared.note_head(key, lww.cleared_at, self.last_commit + 1);
+            return;
+        }
+        let Some(sent) = sent else { return };
+        if lww.stamp > sent {
+            job.winner = job.winner.max(Some(lww.stamp));
+        }
+        // What cleared the partition hides what was sent, although it may have been acknowledged before this began.
+        let cleared_at = self.cleared.at(key);
+        if sent.hlc <= cleared_at && sent != Stamp::ZERO {
+            let dot = Stamp::ZERO.dot;
+            job.winner = job.winner.max(Some(Stamp { hlc: cleared_at, dot }));
+        }
+    }
+
+    fn on_committed(&mut self, commit: CommitId, committer: Committer, reply: &StoreReply, site: &mut Site) {
+        if matches!(reply, StoreReply::Failed(_)) {
+            site.on_commit_failed();
+        }
+        self.unanswered.remove(&commit);
+        site.trees.on_answered(commit, !site.out_of_service);
+        match committer {
+            Committer::Job(id) => self.on_commit_reached(id, site),
+            Committer::Put(op, key) => {
+                self.held.release(&key);
+                let result = if site.out_of_service {
+                    WriteResult::Failed
+                } else {
+                    WriteResult::Done { winner: None }
+                };
+                site.notify(op, Event::Wrote(site.id, 1, result));
+            }
+        }
+        for waiting in self.waiting_for_commit.remove(&commit).unwrap_or_default() {
+            self.on_commit_reached(waiting, site);
+        }
+    }
+
+    fn on_commit_reached(&mut self, id: JobId, site: &mut Site) {
+        match self.jobs.get(&id) {
+            Some(Job::Read(_)) => self.progress_read(id, site, |_| {}),
+            Some(Job::Write(_)) => {
+                if let Some(Job::Write(mut job)) = self.jobs.remove(&id) {
+                    if site.out_of_service {
+                        job.result = WriteResult::Failed;
+                    }
+                    self.complete(job, false, site);
+                }
+            }
+            None => {}
+        }
+    }
+
+    pub(super) fn complete(&mut self, job: WriteJob, refused: bool, site: &mut Site) {
+        for key in &job.held {
+            self.held.release(key);
+        }
+        if job.purpose == Purpose::Rebuild
+            && let Some(key) = job.held.first()
+        {
+            self.end_merge(key, site);
+        }
+        // A refused signature was already told, with its reason.
+        if !refused {
+            answer_write(job.asker, job.result, site);
+        }
+    }
+}

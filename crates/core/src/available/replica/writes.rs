@@ -1,0 +1,294 @@
+//! One write at a replica: waits until its records are loaded, changes them, commits, and answers when that is durable
+//! (or applied, in buffered buckets).
+
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::apply;
+use crate::available::replica::Asker;
+use crate::available::replica::backpressure::Patience;
+use crate::available::replica::held::{Current, JobId};
+use crate::available::replica::service::{Committer, Replica};
+use crate::base::id::{CommitId, OpId, Place};
+use crate::base::mutants::{Mutant, active};
+use crate::model::bucket::{Bucket, Conflict};
+use crate::model::causality::{Lives, Record, Stamp};
+use crate::model::key::RecordKey;
+use crate::model::storage::{AtHand, Space, Write};
+use crate::protocol::message::{Message, WriteReply, WriteResult};
+use crate::site::Site;
+use crate::site::backlog::Charge;
+use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::event::Event;
+use crate::site::life::Lineage;
+
+/// What a write is for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Purpose {
+    /// A local operation signs: it is told what was signed before that is durable, so that it can send the record to the
+    /// other homes in parallel.
+    Sign,
+    /// Another replica's record, for an operation that counts it.
+    Merge,
+    /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other homes.
+    Repair,
+    /// A page of a rebuild: the copy is complete only once all of them are durable.
+    Rebuild,
+    /// All homes have agreed that the record may go.
+    Reap,
+}
+
+/// A write that waits for its records or for its commit.
+#[derive(Debug)]
+pub struct WriteJob {
+    /// Who asked; without an operation nobody waits for the answer.
+    pub asker: Option<Asker>,
+    /// What it is for.
+    pub purpose: Purpose,
+    /// What to do; taken when it is done.
+    pub changes: Vec<(RecordKey, Change)>,
+    /// Records held for this job.
+    pub held: SmallVec<[RecordKey; 1]>,
+    /// Records still being loaded.
+    pub loading: u32,
+    /// The greatest stamp that stands above what was sent.
+    pub winner: Option<Stamp>,
+    /// What to answer once everything is durable.
+    pub result: WriteResult,
+    /// What it asks of a full disk.
+    pub space: Space,
+    /// How long it may wait to be signed.
+    pub patience: Patience,
+    /// What it holds while it has no commit of its own.
+    pub charge: Option<Charge>,
+}
+
+impl WriteJob {
+    /// A write of which nothing is done yet.
+    #[must_use]
+    pub fn new(asker: Option<Asker>, purpose: Purpose, changes: Vec<(RecordKey, Change)>, space: Space) -> Self {
+        Self {
+            asker,
+            purpose,
+            changes,
+            held: SmallVec::new(),
+            loading: 0,
+            winner: None,
+            result: WriteResult::Done { winner: None },
+            space,
+            patience: Patience::default(),
+            charge: None,
+        }
+    }
+}
+
+impl Replica {
+    /// Merges a page of a rebuild.
+    pub fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
+        let Some((first, _)) = records.first() else { return };
+        *self.merging.entry(site.places.place_of(first)).or_default() += 1;
+        let changes = records
+            .into_iter()
+            .map(|(key, record)| (key, Change::Merge(record)))
+            .collect();
+        self.write(None, Purpose::Rebuild, changes, Space::NotNeeded, site);
+    }
+
+    /// A page, of which this is the first record, is durable, or could not be made so.
+    pub(super) fn end_merge(&mut self, first: &RecordKey, site: &Site) {
+        if let Entry::Occupied(mut pages) = self.merging.entry(site.places.place_of(first)) {
+            *pages.get_mut() -= 1;
+            if *pages.get() == 0 {
+                pages.remove();
+            }
+        }
+    }
+
+    /// Pages of rebuilds that are not durable.
+    #[must_use]
+    pub fn pages_merging(&self) -> usize {
+        self.merging.values().sum()
+    }
+
+    /// True while a page of a place's rebuild is not durable.
+    #[must_use]
+    pub fn is_merging(&self, place: Place) -> bool {
+        self.merging.contains_key(&place)
+    }
+
+    /// True if something that a place's rebuild brought since this was last asked could not be merged.
+    pub fn take_missed(&mut self, place: Place) -> bool {
+        self.missed.remove(&place)
+    }
+
+    /// The last commit that was asked for.
+    #[must_use]
+    pub fn last_commit(&self) -> CommitId {
+        self.last_commit
+    }
+
+    /// True if this commit and all before it are answered.
+    #[must_use]
+    pub fn is_answered_up_to(&self, commit: CommitId) -> bool {
+        self.unanswered.first().is_none_or(|first| *first > commit)
+    }
+
+    pub(super) fn drop_stray(&mut self, purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) {
+        if purpose == Purpose::Rebuild
+            && let Some((first, _)) = changes.first()
+        {
+            self.end_merge(first, site);
+        }
+    }
+
+    /// Removes records that are still exactly what was agreed upon; nobody waits.
+    pub fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        let changes = records
+            .into_iter()
+            .map(|(key, hash)| (key, Change::Reap(hash)))
+            .collect();
+        self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
+    }
+
+    /// Takes the entries of lives that are over out of records that are still exactly what was agreed upon; nobody waits.
+    pub fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site) {
+        let changes = records
+            .into_iter()
+            .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(lives))))
+            .collect();
+        self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
+    }
+
+    /// Signs a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
+    /// record is loaded. `Event::Wrote` comes when it is durable, with attempt 1. `None`: nothing was done.
+    pub fn sign_at_hand(
+        &mut self,
+        op: OpId,
+        key: &RecordKey,
+        mut put: PutToSign,
+        bucket: &Bucket,
+        site: &mut Site,
+        storage: &mut dyn AtHand,
+    ) -> Option<Stamp> {
+        if !self.may_commit(JobId::MAX, Purpose::Sign, site) {
+            return None;
+        }
+        let current = match self.held.find(key).map(|held| &held.current) {
+            Some(Current::Known(record)) => record.clone(),
+            Some(Current::Loading | Current::Damaged | Current::Unreadable) => return None,
+            None => storage.at_hand(key, bucket.storage)?.cloned(),
+        };
+        // A record of another kind is refused, which is left to the operation.
+        if current.as_ref().is_some_and(|record| record.as_lww().is_none()) {
+            return None;
+        }
+        if let PutKind::Lww { floor, .. } = &mut put.kind {
+            *floor = (*floor).max(self.cleared.at(key));
+        }
+        let Changed::New {
+            record,
+            signed: Signed::Stamp(stamp),
+        } = apply::signed(key, put, current.as_ref(), Lineage::Record, site)
+        else {
+            unreachable!("a put without a request id is new, and a register's signature is a stamp")
+        };
+        self.cleared.note_record(key, &record);
+        // Other partitions of the bucket may have a second home already.
+        if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
+            site.trees.on_asked(self.last_commit + 1, [delta].into());
+        }
+        self.held.hold_written(key, &record, self.last_commit + 1);
+        let write = Write {
+            key: key.clone(),
+            record: Some(Arc::clone(&record)),
+            class: bucket.storage,
+        };
+        let committer = Committer::Put(op, key.clone());
+        self.ask_commit(committer, Purpose::Sign, vec![write], bucket.durability, site);
+        Some(stamp)
+    }
+
+    /// An operation's changes are signed whole or not at all. The clock may have jumped while their records were loaded.
+    pub(super) fn can_sign(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+        site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
+    }
+
+    /// True if what a change works on is known here, or if nobody will ever know it and the change needs nothing of it.
+    fn can_change(&self, (key, change): &(RecordKey, Change), site: &Site) -> bool {
+        match self.held.find(key).map(|held| &held.current) {
+            Some(Current::Known(_)) | None => true,
+            Some(Current::Damaged) => site.is_only_copy(key) && change.reads_nothing(),
+            Some(Current::Loading | Current::Unreadable) => false,
+        }
+    }
+
+    pub(super) fn refuse_to_sign(&mut self, mut job: WriteJob, site: &mut Site) {
+        let changes = std::mem::take(&mut job.changes);
+        if let Some(asker) = job.asker {
+            let refused = changes.into_iter().map(|(key, _)| (key, Changed::NotHere));
+            site.notify(asker.op, Event::Changed(refused.collect()));
+        }
+        self.complete(job, true, site);
+    }
+}
+
+/// True if nobody has asked for it, and this node is not to hold it any more: nobody would ever remove it.
+pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let is_unasked = matches!(purpose, Purpose::Repair | Purpose::Rebuild);
+    let place = changes.first().map(|change| site.places.place_of(&change.0));
+    is_unasked && place.is_some_and(|place| !site.places.is_to_hold(place))
+}
+
+/// True for a hint that must replace a damaged record: no other home is left to mend that, and a node can't clear out of the
+/// partition before its hints are delivered.
+pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
+    let part = site.places.part(site.places.place_of(key));
+    let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
+    purpose == Purpose::Merge && is_awaited && site.places.living(&site.places.homes_of(key)) == 1
+}
+
+/// True if the place is being cleared out: what is written now would go with the leftovers.
+pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let clearing = site.holdings.clearing();
+    let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.places.place_of(&change.0));
+    !clearing.is_empty() && purpose != Purpose::Reap && changes.first().is_some_and(is_there)
+}
+
+/// True if this life may have signed a dot for the record.
+pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
+    let bucket = site.catalog.bucket(key.bucket());
+    site.minter.has_signed_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
+}
+
+/// The stamp of the value that a change brings.
+pub(super) fn sent_stamp(change: &Change) -> Option<Stamp> {
+    match change {
+        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.stamp),
+        // An expiry alone has no value that could lose.
+        Change::Registers(registers) => Some(registers.registers.stamp).filter(|stamp| *stamp != Stamp::ZERO),
+        Change::Put(_) | Change::Reap(_) | Change::Fold(..) => None,
+    }
+}
+
+/// True if the partition is as it was when the changes were planned, and this node takes its writes.
+pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    let place = changes.first().map(|change| site.places.place_of(&change.0));
+    place.is_none_or(|place| {
+        site.places.is_in_time(asker.epoch, place)
+            && (site.places.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
+    })
+}
+
+/// Tells whoever waits for a write what became of it.
+pub(super) fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {
+    let Some(Asker { node, op, attempt, .. }) = asker else {
+        return;
+    };
+    if node == site.id {
+        site.notify(op, Event::Wrote(node, attempt, result));
+    } else {
+        site.send(&[node], Message::WriteReply(WriteReply { op, attempt, result }));
+    }
+}

@@ -1,0 +1,193 @@
+//! Every bound of the system, with its reason. A request that meets one is told its name and value.
+
+/// Bytes of records that a node keeps for homes that are away; with more it refuses to stand in.
+pub const HINTS_BYTES_MAX: usize = 64 << 20;
+/// How long a hint waits for a home that is away, in milliseconds, before it goes as soon as w other homes hold it: three
+/// hours. From then on comparing the homes costs less than what is kept.
+pub const HINT_AGE_MS_MAX: u64 = 3 * 60 * 60 * 1_000;
+
+/// Bytes of other nodes' writes that wait for the store, if the driver says nothing else: what a fast disk takes in eight syncs.
+/// The bounds of other unfinished work follow from it.
+pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
+
+/// Longest partition key, in bytes: long enough for URLs, short enough for an index block.
+pub const PARTITION_KEY_BYTES_MAX: usize = 2_048;
+/// Longest sort key, in bytes.
+pub const SORT_KEY_BYTES_MAX: usize = 1_024;
+/// Longest value of a bucket that says nothing else, in bytes. Torc is tuned for values under 10 KB.
+pub const VALUE_BYTES_MAX: u32 = 1 << 20;
+/// The most that a bucket may allow, in bytes: a frame between nodes has to hold the value and its siblings' names.
+pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
+/// The most siblings that a bucket may allow: every read and write of the key handles all of them.
+pub const SIBLINGS_MAX_MAX: u32 = 10_000;
+/// Most buckets of a cluster: a node keeps a mark for each partition of each, and a move copies them one by one.
+pub const BUCKETS_MAX: usize = 256;
+/// How many databases a Redis client can `SELECT`: as many as Redis has by default.
+pub const DATABASES_MAX: u8 = 16;
+/// Most placements of a cluster: each lists all partitions in the cluster's state, and has Merkle trees of its own.
+pub const PLACEMENTS_MAX: usize = 32;
+/// Highest capacity of a member: enough to give it in gigabytes.
+pub const CAPACITY_MAX: u32 = 1_000_000;
+/// Longest content type, in bytes.
+pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
+/// A client put that would leave more siblings than this is refused (riak_kv #1648).
+pub const SIBLINGS_MAX: u32 = 100;
+/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Homes that sign at the same time each
+/// allow so many, and what they merge must still fit into a frame.
+pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
+/// Context entries past which a key is reported and, on client puts only, pruned.
+pub const CONTEXT_ENTRIES_MAX: usize = 50;
+/// Entries that a pruned context may have beside those of live siblings, if these alone are near the limit.
+pub const CONTEXT_ENTRIES_SPARE: usize = 10;
+/// With more entries than this a context says when each of them grew: five times before pruning needs to know it, and far
+/// above what a key has whose nodes seldom crash.
+pub const CONTEXT_ENTRIES_TIMED_FROM: usize = 10;
+/// With more entries than this a context is worth the proof that folding takes.
+pub const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
+/// Longest context token, in characters.
+pub const CONTEXT_TOKEN_CHARS_MAX: usize = 4_096;
+/// Client requests that a record remembers whole, beside those whose writes stand: about 60 bytes each.
+pub const REQUEST_MARKS_MAX: usize = 16;
+/// Older ones of which it knows that they were replaced: about 10 bytes each.
+pub const REPLACED_REQUESTS_MAX: usize = 128;
+/// How long a repeated client request id answers the first result, in milliseconds.
+pub const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
+/// Deadline of a request that names none, in milliseconds.
+pub const TIMEOUT_MS_DEFAULT: u32 = 5_000;
+/// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so they must hear
+/// before then that it may have run. It lies above [`JOB_MS_MAX`], so that a script that is stopped gets its own error.
+pub const TIMEOUT_MS_REDIS: u32 = 4_400;
+/// Longest deadline a request may ask for: one session-token rotation, so that no write outlives the token that it carries.
+pub const TIMEOUT_MS_MAX: u32 = 60_000;
+/// Longest time to live, in seconds: ten years.
+pub const TTL_SECONDS_MAX: u64 = 315_360_000;
+/// Most items of one page of a listing.
+pub const PAGE_ITEMS_MAX: u32 = 1_000;
+/// Items of a page when the client names no limit.
+pub const PAGE_ITEMS_DEFAULT: u32 = 100;
+/// Most payload bytes of one page.
+pub const PAGE_BYTES_MAX: usize = 1 << 20;
+/// A cursor of SCAN leaves out so many low bits of a key's hash. Keys that differ only in those are on one page.
+pub const CURSOR_DROPPED_BITS: u32 = 24;
+/// Most operations of one batch.
+pub const BATCH_ITEMS_MAX: usize = 1_000;
+/// Most bytes of one batch request.
+pub const BATCH_BYTES_MAX: usize = 8 << 20;
+/// Most bytes of one imported record: with room to spare in one frame between nodes.
+pub const IMPORT_BYTES_MAX: usize = 24 << 20;
+/// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their homes. What is
+/// larger runs step by step, and others have their turn between the steps.
+pub const STEP_RECORDS_MAX: u32 = 512;
+/// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
+pub const FIELDS_BYTES_MAX: usize = 4 << 20;
+/// Bytes that a home answers to a read for which no room was taken: as many as a client's connection may hold whatever the others
+/// do.
+pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
+/// Bytes of an usual record, for reads of many: a guess at how long their answers are.
+pub const RECORD_BYTES_EXPECTED: usize = 256;
+/// How long a read waits for room for long answers, in milliseconds: as long as a request waits to begin.
+pub const ROOM_WAIT_MS_MAX: u64 = 500;
+/// How soon it looks again whether others have left some, in milliseconds.
+pub const ROOM_WAIT_MS: u64 = 20;
+/// Most payload bytes of the answer to one command that shows a whole key or bucket (HGETALL, KEYS).
+pub const GATHER_BYTES_MAX: usize = 64 << 20;
+/// A node whose clock is further than this off the median of its peers neither mints nor expires, in milliseconds.
+pub const CLOCK_SKEW_MS_MAX: u64 = 10_000;
+/// A reading further ahead than this is merged but does not move the local clock, in milliseconds.
+pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
+/// How often one put may mint anew above a winning stamp that it had not seen: with more others write faster than it can pass them.
+pub const REMINTS_MAX: u16 = 8;
+/// How soon a home is asked again that does not know a change of the ring yet, or knows one that the asker does not, in
+/// milliseconds.
+pub const RING_WAIT_MS: u64 = 20;
+/// Operations in flight that one node coordinates; one more is answered `busy`.
+pub const OPERATIONS_MAX: usize = 65_536;
+/// The same with the parts of batches: as many as ids tell apart. A part that is one too many is answered `busy`.
+pub const PARTS_MAX: usize = 1 << 24;
+/// Client requests that run at a time on a node whose configuration says nothing else: enough to fill every sync of a fast
+/// disk, few enough that each is answered in time. More wait to begin.
+pub const RUNNING_MAX_DEFAULT: usize = 4_096;
+/// The longest that a client request waits to begin where the configuration says nothing else, in milliseconds: a tenth
+/// of the default deadline, so that who is turned away can still go elsewhere.
+pub const WAITING_MS_MAX_DEFAULT: u64 = 500;
+/// A queue that has not been empty for this long is no burst, in milliseconds.
+pub const STANDING_QUEUE_MS: u64 = 2_000;
+/// The longest wait in such a queue, in milliseconds: what is served is served at the same rate, and sooner.
+pub const WAITING_MS_STANDING: u64 = 100;
+/// Client requests that may wait to begin. Their bytes are bounded by the shell.
+pub const WAITING_MAX: usize = 16_384;
+/// Reads in flight to one peer at first, at least and at most; between these the limit follows how soon it answers.
+pub const PEER_READS_START: f64 = 256.0;
+/// See [`PEER_READS_START`].
+pub const PEER_READS_MIN: f64 = 8.0;
+/// See [`PEER_READS_START`].
+pub const PEER_READS_MAX: f64 = 16_384.0;
+/// A peer that answers none of several reads for this long is stalled, in milliseconds: long for a network, short for a
+/// person.
+pub const PEER_STALL_MS: u64 = 250;
+/// A read that still has too few answers after this long asks whom it held back, in milliseconds: as long as a stall, so
+/// that homes which are merely busy don't make every read ask a home that answers none.
+pub const HOLD_BACK_MS_MAX: u64 = 250;
+/// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost or is
+/// late. With more the lowest is closed, and what was missing there is not run any more.
+pub const FORWARD_GAPS_MAX: usize = 1 << 14;
+/// How often a receiver changes the session token that writes must carry, in milliseconds: what is older than two of these can't
+/// bring back what was forgotten since.
+pub const SESSION_ROTATION_MS: u64 = 60_000;
+/// Largest frame between nodes, in bytes: a batch of whole records fits.
+pub const FRAME_BYTES_MAX: usize = 32 << 20;
+/// The same for consistent buckets: the largest job, entry or reply fits. None is that long before all members have
+/// [`crate::base::features::LARGE_JOBS`].
+pub const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
+/// Records of a page that one home pulls from another: the node's thread merges so many in about a millisecond.
+pub const PULL_RECORDS_MAX: u32 = 250;
+/// Payload bytes of such a page.
+pub const PULL_BYTES_MAX: usize = 1 << 20;
+/// Records and payload bytes of a page that is copied, counted or cleared out beside clients. It takes about as long as a request.
+pub const SHORT_PAGE: (u32, usize) = (64, 24 << 10);
+/// Such pages are counted or cleared out so many microseconds apart.
+pub const SHORT_GAP_US: u64 = 8_000;
+/// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
+pub const PULLS_MAX: usize = 4;
+/// The same for a rebuild. The node counts for no read meanwhile, and even an empty partition takes a round trip.
+pub const PULLS_MAX_REBUILDING: usize = 16;
+/// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
+pub const PULLS_GIVEN_MAX: usize = 32;
+/// Fewest and most partitions of a ring.
+pub const PARTITIONS_MIN: u32 = 1;
+/// See [`PARTITIONS_MIN`]: the partition is two bytes of the key on disk.
+pub const PARTITIONS_MAX: u32 = 16_384;
+/// Partitions of a cluster whose configuration says nothing else.
+pub const PARTITIONS_DEFAULT: u32 = 256;
+/// Most copies of a key.
+pub const REPLICAS_MAX: u8 = 9;
+/// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next beat is not late.
+pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;
+/// Bytes of entries under way to one member of a Raft group: what a fast disk takes in a few syncs.
+pub const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
+/// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. One entry may reach beyond.
+pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
+/// Most voters of a Raft group: nine copies, and as many that come before these go.
+pub const RAFT_VOTERS_MAX: usize = 18;
+/// Bytes of entries that the consistent buckets of a node keep in memory for members that lag. One that lags more copies the records.
+/// As much may wait for the disk, and as much again as jobs.
+pub const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
+/// If one of so many parts of `memory_max` is less, that is the limit.
+pub const GROUP_MEMORY_PARTS: u64 = 4;
+/// The disk keeps one of so many parts of that: little of a segment of the store, which writes them again with each segment.
+pub const GROUP_LOG_DISK_PARTS: u64 = 16;
+/// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
+pub const CALLS_MAX: usize = 16_384;
+/// The same for calls that may wait for an element.
+pub const WAITERS_MAX: usize = 65_536;
+/// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the default deadline.
+pub const JOB_MS_MAX: u64 = 4_000;
+/// Most members of a cluster: its state still fits one message, and a plan for all of them takes seconds.
+pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
+/// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.
+pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
+
+/// How long all homes must have held a record before it may be forgotten, in milliseconds: an operation that has read
+/// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
+/// by now. Clocks that run at different speeds are given some seconds.
+pub const REAP_AGE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;

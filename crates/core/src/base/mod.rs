@@ -1,0 +1,13 @@
+//! What everything else is built from: ids, time, randomness, limits, codecs and planted bugs. It imports nothing of the core.
+
+pub(crate) mod cursor;
+pub(crate) mod deadlines;
+pub mod features;
+pub mod id;
+pub mod limits;
+pub mod map;
+pub mod mutants;
+pub(crate) mod numbers;
+pub(crate) mod packed;
+pub mod random;
+pub mod time;

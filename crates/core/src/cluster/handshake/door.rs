@@ -1,0 +1,145 @@
+//! A member's side of the handshake. Of two members, the one with the smaller id makes the link. The other one calls too
+//! while there is none: so it tells where it is now, and hears if it was removed.
+
+use crate::base::id::NodeId;
+use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
+use crate::cluster::{Arrival, Cluster, Command, Member, Page, Refusal};
+use crate::model::seal::Seals;
+
+/// What a member judges by.
+#[derive(Clone, Copy, Debug)]
+pub struct Door<'a> {
+    /// Its id.
+    pub id: NodeId,
+    /// What it says of itself.
+    pub own: &'a Hello,
+    /// The cluster as it knows it.
+    pub cluster: &'a Cluster,
+    /// Its secrets.
+    pub seals: &'a Seals,
+}
+
+/// What to do with a caller.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DoorDecision {
+    /// The connection becomes the link to this member.
+    Link(NodeId),
+    /// Say who answers here, and no more.
+    Note,
+    /// Give it the page: it is behind, or was removed.
+    Tell,
+    /// It has a newer ring, and has joined since this node's. It may be called back for the page.
+    Ahead,
+    /// It has an empty directory and is a member: give it the page.
+    Admit,
+    /// It is a newcomer: propose this, and judge again.
+    Propose(Box<Command>),
+}
+
+/// What a page in a reply means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Lesson {
+    /// It is old, or not to be believed.
+    Nothing,
+    /// It is newer than this node's.
+    News,
+    /// This node is no member any more.
+    Removed,
+}
+
+impl Door<'_> {
+    /// Judges a caller.
+    ///
+    /// # Errors
+    /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
+    pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<DoorDecision, Rejection> {
+        check(self.own, caller, self.seals, origin)?;
+        match caller.standing {
+            Some(standing) => self.judge_member(caller, standing),
+            None => self.judge_newcomer(&caller.member),
+        }
+    }
+
+    fn judge_member(&self, caller: &Hello, standing: Standing) -> Result<DoorDecision, Rejection> {
+        if standing.cluster != self.cluster.id() {
+            return Err(Rejection::OtherCluster);
+        }
+        if self.cluster.was_removed(standing.node) {
+            return Ok(DoorDecision::Tell);
+        }
+        if self.cluster.features() & !caller.member.features != 0 {
+            return Err(Rejection::TooOld);
+        }
+        if caller.process == self.own.process {
+            return Ok(DoorDecision::Note);
+        }
+        if self.cluster.member(standing.node).is_none() && standing.ring > self.cluster.epoch() {
+            let has_secret = self.seals.takes(caller.seals);
+            return has_secret.then_some(DoorDecision::Ahead).ok_or(Rejection::OtherSecret);
+        }
+        let peer = self.peer(caller).ok_or(Rejection::OtherMember)?;
+        Ok(match caller.to {
+            Some(to) if to == self.id && peer < self.id => DoorDecision::Link(peer),
+            None if standing.ring < self.cluster.epoch() => DoorDecision::Tell,
+            Some(_) | None => DoorDecision::Note,
+        })
+    }
+
+    fn judge_newcomer(&self, member: &Member) -> Result<DoorDecision, Rejection> {
+        match self.cluster.admit(member) {
+            Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit),
+            Arrival::New(command) => Ok(DoorDecision::Propose(Box::new(command))),
+            Arrival::Known(_) | Arrival::Refused(Refusal::NameTaken) => {
+                let holder = self.cluster.members().find(|(_, other)| other.name == member.name);
+                let address = holder.map_or("", |(_, holder)| &holder.address);
+                Err(Rejection::NameTaken(member.name.to_string(), address.to_owned()))
+            }
+            Arrival::Refused(Refusal::TooOld) => Err(Rejection::TooOld),
+            Arrival::Refused(_) => Err(Rejection::Unsound),
+        }
+    }
+
+    /// The other member that says this, if it is one.
+    #[must_use]
+    pub fn peer(&self, hello: &Hello) -> Option<NodeId> {
+        let Standing { cluster, node, .. } = hello.standing?;
+        let member = self.cluster.member(node).filter(|member| !member.is_gone)?;
+        (cluster == self.cluster.id() && node != self.id && member.name == hello.member.name).then_some(node)
+    }
+
+    /// Judges the page of a node that this one has called.
+    #[must_use]
+    pub fn learn(&self, teller: &Hello, page: &Page) -> Lesson {
+        // After two rescues each side has removed the other. Neither may end the other.
+        let has_a_say = teller.standing.is_some_and(|its| !self.cluster.was_removed(its.node));
+        if !has_a_say || page.cluster.id() != self.cluster.id() {
+            Lesson::Nothing
+        } else if page.cluster.was_removed(self.id) {
+            Lesson::Removed
+        } else if page.cluster.epoch() > self.cluster.epoch() && page.cluster.member(self.id).is_some() {
+            Lesson::News
+        } else {
+            Lesson::Nothing
+        }
+    }
+
+    /// True if this node is leaving and no partition needs it. Only then is its removal an orderly end.
+    #[must_use]
+    pub fn has_handed_over(&self) -> bool {
+        let is_leaving = self.cluster.member(self.id).is_some_and(Member::is_leaving);
+        is_leaving && !self.cluster.parts().any(|part| part.names(self.id))
+    }
+
+    /// What to propose if the cluster knows this node by another address or release.
+    #[must_use]
+    pub fn description(&self) -> Option<Command> {
+        let known = self.cluster.member(self.id).filter(|known| !known.is_gone)?;
+        let member = Member {
+            address: self.own.member.address.clone(),
+            features: self.own.member.features,
+            ..known.clone()
+        };
+        let (expected, id) = (self.cluster.epoch(), self.id);
+        (member != *known).then_some(Command::Describe { expected, id, member })
+    }
+}

@@ -1,0 +1,142 @@
+//! A node without a cluster. It calls all addresses of its list, round after round, until a member admits it or it may found.
+//!
+//! A node *follows* the process that answers at the first address of its list. A node founds only if it is that process itself
+//! and all others on its list follow it. So lists that differ never make two clusters with a common member, and a first node
+//! that has lost its disk founds nothing while another one knows the cluster or is silent.
+//!
+//! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
+
+use crate::base::id::NodeId;
+use crate::cluster::handshake::{Hello, Origin, Reply, check, is_sound};
+use crate::cluster::{Arrival, Member, Page};
+use crate::model::seal::Seals;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Entrance {
+    own: Hello,
+    follows: Option<u64>,
+    seeker: Option<Member>,
+}
+
+/// What follows from a round.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Next {
+    /// It is this member of this cluster.
+    Join(NodeId, Box<Page>),
+    /// It founds a cluster of these members. It is the first of them.
+    Found(Vec<Member>),
+    /// It asks again. The text says what it waits for.
+    Wait(String),
+    /// It ends. The text says why.
+    GiveUp(String),
+}
+
+impl Entrance {
+    /// Of a node that says this of itself.
+    #[must_use]
+    pub fn new(own: Hello) -> Self {
+        Self {
+            own,
+            follows: None,
+            seeker: None,
+        }
+    }
+
+    /// What it says to a caller. It refuses nobody for good: without a cluster, nothing says which of the two is wrong.
+    pub fn reply(&mut self, caller: &Hello, seals: &Seals, origin: Origin) -> Reply {
+        match check(&self.own, caller, seals, origin) {
+            Err(rejection) => Reply::Wait(rejection.to_string()),
+            Ok(()) if caller.standing.is_some() => {
+                if caller.to.is_some() && seals.takes(caller.seals) {
+                    self.seeker = Some(caller.member.clone());
+                }
+                Reply::Wait("it has not joined yet".into())
+            }
+            Ok(()) => Reply::NoCluster(self.own.clone(), self.follows),
+        }
+    }
+
+    /// The last member that has looked for a peer here. It is to be asked after those of the list.
+    #[must_use]
+    pub fn seeker(&self) -> Option<&Member> {
+        self.seeker.as_ref()
+    }
+
+    /// The id that a reply gives to this node, and the page that says so.
+    #[must_use]
+    pub fn admission<'a>(&self, reply: &'a Reply) -> Option<(NodeId, &'a Page)> {
+        let Reply::Page(_, page) = reply else { return None };
+        match page.cluster.admit(&self.own.member) {
+            Arrival::Known(id) => Some((id, page)),
+            Arrival::New(_) | Arrival::Refused(_) => None,
+        }
+    }
+
+    /// Judges a round: each address in the order of the list, with its reply or with the reason why there is none.
+    pub fn on_round(&mut self, round: &[(String, Result<Reply, String>)]) -> Next {
+        let replies = || {
+            round
+                .iter()
+                .filter_map(|(address, reply)| Some((address, reply.as_ref().ok()?)))
+        };
+        if let Some((id, page)) = replies().find_map(|(_, reply)| self.admission(reply)) {
+            return Next::Join(id, Box::new(page.clone()));
+        }
+        self.follows = match round.first() {
+            Some((_, Ok(Reply::NoCluster(first, _)))) => Some(first.process),
+            Some(_) => None,
+            None => Some(self.own.process),
+        };
+        // Another member may have proposed this node already.
+        let has_hope = replies().any(|(_, reply)| matches!(reply, Reply::Wait(_)));
+        for (address, reply) in replies() {
+            if let (Reply::Refused(why), false) = (reply, has_hope) {
+                return Next::GiveUp(format!("{address} refuses this node: {why}"));
+            }
+        }
+        let mut founders = vec![&self.own];
+        let mut waits = Vec::new();
+        for (address, reply) in round {
+            if let Err(why) = self.count(reply, &mut founders) {
+                waits.push(format!("{address}: {why}"));
+            }
+        }
+        if let Some(Member { name, .. }) = &self.seeker {
+            waits.push(format!("'{name}', whose cluster has a member at this node's address"));
+        }
+        if waits.is_empty() {
+            Next::Found(founders.iter().map(|hello| hello.member.clone()).collect())
+        } else {
+            Next::Wait(waits.join("; "))
+        }
+    }
+
+    /// Counts a node among the founders, or says why this node can't found with it.
+    fn count<'a>(&self, reply: &'a Result<Reply, String>, founders: &mut Vec<&'a Hello>) -> Result<(), String> {
+        let (hello, follows) = match reply {
+            Ok(Reply::NoCluster(hello, follows)) if is_sound(&hello.member) => (hello, *follows),
+            Ok(Reply::Wait(why) | Reply::Refused(why)) | Err(why) => return Err(why.clone()),
+            Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Page(..) | Reply::NoCluster(..)) => {
+                return Err("its answer does not fit the question".into());
+            }
+        };
+        if founders.iter().any(|other| other.process == hello.process) {
+            return Ok(());
+        }
+        if self.follows != Some(self.own.process) {
+            return Err("it has no cluster yet".into());
+        }
+        if follows != self.follows {
+            return Err("it has not called this node as the first of its `join` yet (if that lasts, see that all have the same list)".into());
+        }
+        if let Some(other) = founders.iter().find(|other| other.member.name == hello.member.name) {
+            let Member { name, address, .. } = &other.member;
+            return Err(format!(
+                "it is called '{name}', like the node at {address} (each needs its own --name)"
+            ));
+        }
+        founders.push(hello);
+        Ok(())
+    }
+}

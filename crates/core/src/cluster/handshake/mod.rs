@@ -1,0 +1,193 @@
+//! The first words on a connection between nodes. The caller says a [`Hello`], and the other node gives one [`Reply`].
+//! Only after [`Reply::Linked`] does the connection stay open for messages.
+//!
+//! `door.rs` decides what a member replies, and what a member believes of a reply. `entrance.rs` decides for a node that has no
+//! cluster yet. A caller never brings a page, so a node learns of its own removal only from a node that it has called.
+
+mod door;
+mod entrance;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::net::IpAddr;
+
+pub use self::door::{Door, DoorDecision, Lesson};
+pub use self::entrance::{Entrance, Next};
+use crate::base::id::NodeId;
+use crate::cluster::{Member, Page};
+use crate::model::seal::Seals;
+
+/// The version of what nodes say to one another. It rises when commands of the cluster group are judged by other rules.
+pub const PROTOCOL: u32 = 6;
+/// The oldest version that this release works with.
+const PROTOCOL_MIN: u32 = 6;
+
+/// What a node says of itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Hello {
+    /// The name of its cluster, as configured.
+    pub cluster: String,
+    /// Its name, address, place and features, as configured.
+    pub member: Member,
+    /// Its [`PROTOCOL`].
+    pub version: u32,
+    /// The fingerprint of its secret.
+    pub seals: u64,
+    /// Drawn when its process starts. A node that calls itself under another name recognises this number.
+    pub process: u64,
+    /// `None`: it has no cluster, and asks to join.
+    pub standing: Option<Standing>,
+    /// The member that it means to call. `None`: it asks any member for news.
+    pub to: Option<NodeId>,
+}
+
+/// Where a member stands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Standing {
+    /// The id that its cluster got when it was founded.
+    pub cluster: u64,
+    /// Its own id.
+    pub node: NodeId,
+    /// The number of its ring.
+    pub ring: u64,
+}
+
+/// What a node that was called says.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Reply {
+    /// Messages follow.
+    Linked(Hello),
+    /// It is a member of the caller's cluster, and has nothing more to say.
+    Noted(Hello),
+    /// The cluster as it knows it: for a caller that has joined, is behind, or was removed.
+    Page(Hello, Box<Page>),
+    /// It has no cluster either. The number is the process that may found one for it, if it has found that one.
+    NoCluster(Hello, Option<u64>),
+    /// The caller may ask again. The text is for its operator.
+    Wait(String),
+    /// Asking again won't help. The text is for the caller's operator.
+    Refused(String),
+}
+
+impl Reply {
+    /// What the caller may believe. An older node can't know that it is too old, so the caller must see to that.
+    #[must_use]
+    pub fn checked(self) -> Self {
+        match &self {
+            Self::Linked(its) | Self::Noted(its) | Self::Page(its, _) | Self::NoCluster(its, _)
+                if its.version < PROTOCOL_MIN =>
+            {
+                Self::Wait(format!(
+                    "it speaks protocol {}, and this release needs {PROTOCOL_MIN} or later; upgrade that node",
+                    its.version
+                ))
+            }
+            _ => self,
+        }
+    }
+}
+
+/// Where a connection comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// From a loopback address.
+    ThisMachine,
+    /// From any other address.
+    Network,
+}
+
+/// Why a caller is turned away. Nothing has changed. The words are read at both nodes.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Rejection {
+    /// The cluster has this name, and the caller has named another.
+    #[error("the cluster is called '{0}', and the caller names another; correct its `cluster` or its `join`")]
+    OtherName(String),
+    /// The names are equal, and the ids are not.
+    #[error(
+        "the two nodes belong to different clusters of the same name; to move a node, start it with an empty directory and --join"
+    )]
+    OtherCluster,
+    /// A newcomer lacks the secret.
+    #[error("the two nodes have different secrets; give every node the same `secret`")]
+    OtherSecret,
+    /// A member has this name, at this address.
+    #[error(
+        "the name '{0}' is taken by the member with the base address {1}; choose another --name (a lost member's name is free after `torc cluster remove`)"
+    )]
+    NameTaken(String, String),
+    /// The caller lacks a protocol or a feature that is in use.
+    #[error(
+        "the caller's release of Torc is older than what the cluster uses; install the release that the members run"
+    )]
+    TooOld,
+    /// The node of this name advertises this address.
+    #[error(
+        "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they can reach"
+    )]
+    Loopback(String, String),
+    /// The cluster group would refuse the newcomer.
+    #[error(
+        "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc or rack is not valid"
+    )]
+    Unsound,
+    /// The caller has an id that is not its own.
+    #[error("the caller's id belongs to another member; start it with an empty directory and --join")]
+    OtherMember,
+}
+
+/// The host and the port of `host:port`. An IPv6 address loses its brackets.
+#[must_use]
+pub fn split_address(address: &str) -> Option<(&str, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    let host = match host.strip_prefix('[') {
+        Some(inner) => inner.strip_suffix(']')?,
+        None if host.contains(':') => return None,
+        None => host,
+    };
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:%".contains(&byte);
+    (!host.is_empty() && host.bytes().all(is_plain)).then_some((host, port.parse().ok()?))
+}
+
+/// True for 1 to 64 letters, digits, dots, hyphens or underscores. A node's name goes into file names, metrics and dots.
+#[must_use]
+pub fn is_node_name(name: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=64).contains(&name.len()) && name.bytes().all(is_plain)
+}
+
+/// The highest base port. A node may use the five ports above it.
+pub const BASE_PORT_MAX: u16 = 65_530;
+
+fn is_sound(member: &Member) -> bool {
+    let has_ports = split_address(&member.address).is_some_and(|(_, port)| port <= BASE_PORT_MAX);
+    let has_place = !member.dc.is_empty() && !member.rack.is_empty();
+    is_node_name(&member.name) && has_ports && has_place && member.capacity > 0
+}
+
+fn is_loopback(address: &str) -> bool {
+    let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    split_address(address).is_some_and(|(host, _)| is_local(host))
+}
+
+/// What any two nodes must have in common.
+fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(), Rejection> {
+    if caller.cluster != own.cluster {
+        return Err(Rejection::OtherName(own.cluster.clone()));
+    }
+    if caller.version < PROTOCOL_MIN {
+        return Err(Rejection::TooOld);
+    }
+    // Members may differ in their secrets for a while: a cluster gets its first one node by node.
+    if caller.standing.is_none() && !seals.takes(caller.seals) {
+        return Err(Rejection::OtherSecret);
+    }
+    if !is_sound(&caller.member) {
+        return Err(Rejection::Unsound);
+    }
+    for member in [&caller.member, &own.member] {
+        if origin == Origin::Network && is_loopback(&member.address) {
+            return Err(Rejection::Loopback(member.name.to_string(), member.address.to_string()));
+        }
+    }
+    Ok(())
+}

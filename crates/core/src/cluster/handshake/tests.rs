@@ -1,0 +1,252 @@
+//! Who founds, who is let in, and who is believed.
+
+use super::*;
+use crate::cluster::{Cluster, Command};
+use crate::model::bucket::Bucket;
+
+pub(crate) const CLUSTER_ID: u64 = 77;
+
+pub(crate) fn newcomer(number: u32) -> Hello {
+    let member = Member {
+        address: format!("10.0.0.{number}:7000").into(),
+        features: 1,
+        ..Member::named(&format!("n{number}"))
+    };
+    Hello {
+        cluster: "torc".into(),
+        member,
+        version: PROTOCOL,
+        seals: Seals::public().fingerprint(),
+        process: number.into(),
+        standing: None,
+        to: None,
+    }
+}
+
+pub(crate) fn member(number: u32, ring: u64, to: Option<u32>) -> Hello {
+    let (cluster, node) = (CLUSTER_ID, NodeId(number));
+    Hello {
+        standing: Some(Standing { cluster, node, ring }),
+        to: to.map(NodeId),
+        ..newcomer(number)
+    }
+}
+
+/// Four founders, of which these were removed.
+pub(crate) fn page(id: u64, removed: &[u32]) -> Page {
+    let members = (1..=4).map(|number| newcomer(number).member).collect();
+    let mut cluster = Cluster::found(id, 2, members, Bucket::initial());
+    for &node in removed {
+        cluster
+            .apply(cluster.epoch() + 1, Command::Remove(NodeId(node)))
+            .expect("a member");
+    }
+    Page::founding(cluster, NodeId(1), 1)
+}
+
+/// Asks n2, which knows that n4 was removed.
+fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
+    ask(Door {
+        id: NodeId(2),
+        own: &newcomer(2),
+        cluster: &page(CLUSTER_ID, &[4]).cluster,
+        seals: &Seals::public(),
+    })
+}
+
+fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<DoorDecision, Rejection> {
+    change(&mut caller);
+    at_n2(|door| door.judge(&caller, Origin::Network))
+}
+
+/// One round of the node at `at`. Places beyond `nodes` don't answer.
+fn round(nodes: &mut [Entrance], at: usize, list: &[usize]) -> Next {
+    let reply = |node: &mut Entrance| node.reply(&newcomer(9), &Seals::public(), Origin::Network);
+    let ask = |&to: &usize| {
+        (
+            format!("place {to}"),
+            nodes.get_mut(to).map(reply).ok_or("silent".to_owned()),
+        )
+    };
+    let replies: Vec<_> = list.iter().map(ask).collect();
+    nodes[at].on_round(&replies)
+}
+
+fn waits_for(next: &Next, words: &str) -> bool {
+    matches!(next, Next::Wait(why) if why.contains(words))
+}
+
+#[test]
+fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
+    let mut nodes = [1, 2, 3].map(newcomer).map(Entrance::new);
+    let list = [0, 1, 2, 1];
+    assert!(waits_for(&round(&mut nodes, 1, &list), "no cluster yet"));
+    assert!(waits_for(&round(&mut nodes, 0, &list), "place 2"));
+    assert!(waits_for(&round(&mut nodes, 2, &list), "no cluster yet"));
+    assert!(waits_for(&round(&mut nodes[..2], 0, &list), "place 2: silent"));
+    let all = [1, 2, 3].map(|number| newcomer(number).member).to_vec();
+    assert_eq!(round(&mut nodes, 0, &list), Next::Found(all));
+    // The page of its last process may still be on its way to the others.
+    nodes[0] = Entrance::new(Hello {
+        process: 11,
+        ..newcomer(1)
+    });
+    assert!(waits_for(&round(&mut nodes, 0, &list), "place 1"));
+}
+
+#[test]
+fn a_node_founds_alone_only_if_it_lists_nobody_else() {
+    let mut nodes = [Entrance::new(newcomer(1))];
+    for list in [&[][..], &[0]] {
+        assert_eq!(round(&mut nodes, 0, list), Next::Found(vec![newcomer(1).member]));
+    }
+    assert!(waits_for(&round(&mut nodes, 0, &[1]), "silent"));
+}
+
+#[test]
+fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
+    let (mut entrance, caller) = (Entrance::new(newcomer(1)), member(2, 1, Some(1)));
+    entrance.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
+    assert!(matches!(entrance.on_round(&[]), Next::Found(_)));
+    entrance.reply(&caller, &Seals::public(), Origin::Network);
+    assert!(waits_for(&entrance.on_round(&[]), "'n2'"));
+}
+
+/// A leaver that was removed by force said that it had left, and its directory was taken for worthless.
+#[test]
+fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
+    let mut cluster = page(CLUSTER_ID, &[]).cluster;
+    cluster
+        .apply(cluster.epoch() + 1, Command::Join(NodeId(5), newcomer(5).member))
+        .expect("a newcomer");
+    for (number, has_handed_over) in [(2, false), (5, true)] {
+        let (id, expected) = (NodeId(number), cluster.epoch());
+        let member = Member {
+            capacity: 0,
+            ..newcomer(number).member
+        };
+        cluster
+            .apply(expected + 1, Command::Describe { expected, id, member })
+            .expect("a member");
+        let cluster = &cluster;
+        assert_eq!(
+            at_n2(|door| Door { id, cluster, ..door }.has_handed_over()),
+            has_handed_over
+        );
+    }
+}
+
+#[test]
+fn lists_in_different_orders_and_nodes_of_one_name_found_nothing() {
+    let mut nodes = [1, 2].map(newcomer).map(Entrance::new);
+    for _ in 0..2 {
+        assert!(waits_for(&round(&mut nodes, 0, &[0, 1]), "the same list"));
+        assert!(waits_for(&round(&mut nodes, 1, &[1, 0]), "the same list"));
+    }
+    nodes[1] = Entrance::new(Hello {
+        process: 2,
+        ..newcomer(1)
+    });
+    round(&mut nodes, 1, &[0, 1]);
+    assert!(waits_for(&round(&mut nodes, 0, &[0, 1]), "its own --name"));
+}
+
+#[test]
+fn a_page_admits_only_a_node_that_it_names_and_beats_a_refusal() {
+    let page = Box::new(page(CLUSTER_ID, &[]));
+    let replies = [
+        Reply::Refused("no".into()),
+        Reply::Page(member(2, 1, None), page.clone()),
+    ];
+    let replies = replies.map(|reply| (String::new(), Ok(reply)));
+    assert_eq!(
+        Entrance::new(newcomer(3)).on_round(&replies),
+        Next::Join(NodeId(3), page)
+    );
+    assert!(matches!(Entrance::new(newcomer(5)).on_round(&replies), Next::GiveUp(_)));
+}
+
+#[test]
+fn a_newcomer_is_proposed_unless_something_about_it_is_wrong() {
+    let changed = |change: fn(&mut Hello)| judge(newcomer(5), change);
+    assert!(matches!(changed(|_| {}), Ok(DoorDecision::Propose(_))));
+    assert_eq!(changed(|it| *it = newcomer(3)), Ok(DoorDecision::Admit));
+    assert!(matches!(changed(|it| *it = newcomer(2)), Err(Rejection::NameTaken(..))));
+    assert!(matches!(
+        changed(|it| it.member.name = "n3".into()),
+        Err(Rejection::NameTaken(..))
+    ));
+    assert!(matches!(
+        changed(|it| it.cluster.push('2')),
+        Err(Rejection::OtherName(_))
+    ));
+    assert_eq!(changed(|it| it.seals += 1), Err(Rejection::OtherSecret));
+    assert_eq!(changed(|it| it.version -= 1), Err(Rejection::TooOld));
+    assert_eq!(changed(|it| it.member.features = 0), Err(Rejection::TooOld));
+    assert_eq!(changed(|it| it.member.name = "a/b".into()), Err(Rejection::Unsound));
+    assert_eq!(
+        changed(|it| it.member.address = "a:65535".into()),
+        Err(Rejection::Unsound)
+    );
+}
+
+#[test]
+fn a_loopback_address_at_either_end_does_only_on_one_machine() {
+    for address in ["127.0.0.1:7000", "[::1]:7000", "localhost:7000"] {
+        let (mut local, other) = (newcomer(1), newcomer(2));
+        local.member.address = address.into();
+        for (own, caller) in [(&local, &other), (&other, &local)] {
+            let from = |origin| check(own, caller, &Seals::public(), origin);
+            assert_eq!(
+                from(Origin::Network),
+                Err(Rejection::Loopback("n1".into(), address.into()))
+            );
+            assert_eq!(from(Origin::ThisMachine), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn only_a_member_with_a_smaller_id_gets_a_link() {
+    let ring = at_n2(|door| door.cluster.epoch());
+    for (caller, verdict) in [
+        (member(1, ring, Some(2)), Ok(DoorDecision::Link(NodeId(1)))),
+        (member(1, ring, Some(3)), Ok(DoorDecision::Note)),
+        (member(3, ring, Some(2)), Ok(DoorDecision::Note)),
+        (member(3, ring, None), Ok(DoorDecision::Note)),
+        (member(3, ring - 1, None), Ok(DoorDecision::Tell)),
+        (member(4, ring, Some(2)), Ok(DoorDecision::Tell)),
+        (member(5, ring + 1, Some(2)), Ok(DoorDecision::Ahead)),
+        (member(5, ring, Some(2)), Err(Rejection::OtherMember)),
+    ] {
+        assert_eq!(judge(caller.clone(), |_| {}), verdict, "{caller:?}");
+    }
+    let elsewhere = |it: &mut Hello| it.standing.as_mut().expect("a member").cluster += 1;
+    assert_eq!(judge(member(1, ring, Some(2)), elsewhere), Err(Rejection::OtherCluster));
+    assert_eq!(
+        judge(member(5, ring + 1, None), |it| it.seals += 1),
+        Err(Rejection::OtherSecret)
+    );
+}
+
+#[test]
+fn a_removal_is_believed_only_of_the_own_cluster_and_not_from_a_removed_node() {
+    let learn = |teller, page: Page| at_n2(|door| door.learn(&member(teller, 9, None), &page));
+    assert_eq!(learn(1, page(CLUSTER_ID, &[4, 2])), Lesson::Removed);
+    assert_eq!(learn(1, page(CLUSTER_ID + 1, &[4, 2])), Lesson::Nothing);
+    assert_eq!(learn(4, page(CLUSTER_ID, &[3, 2])), Lesson::Nothing);
+    assert_eq!(learn(5, page(CLUSTER_ID, &[4, 3])), Lesson::News);
+    assert_eq!(learn(1, page(CLUSTER_ID, &[])), Lesson::Nothing);
+}
+
+#[test]
+fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
+    let mut own = newcomer(2);
+    own.member.capacity = 9;
+    assert_eq!(at_n2(|door| Door { own: &own, ..door }.description()), None);
+    own.member.features = 3;
+    let Some(Command::Describe { member, .. }) = at_n2(|door| Door { own: &own, ..door }.description()) else {
+        panic!("nothing is proposed");
+    };
+    assert_eq!((member.features, member.capacity), (3, 1));
+}

@@ -1,0 +1,266 @@
+//! Where things are, as far as this node knows: the partition of a record, its homes, and who stands in for them. Whatever is
+//! planned with an answer names its epoch, so that a home can tell whether the ring has changed since.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::base::id::{Epoch, NodeId, Place};
+use crate::base::mutants::{Mutant, active};
+use crate::cluster::ring::{Partitions, Ring, RingEpoch, RingNode};
+use crate::cluster::role::{Role, role_of};
+use crate::cluster::{Cluster, Part};
+use crate::model::bucket::Bucket;
+use crate::model::key::RecordKey;
+use crate::model::quorum::{DcId, Home, Homes};
+use crate::model::read::ReadWant;
+use crate::model::storage::Range;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Places {
+    own: NodeId,
+    ring: Arc<Ring>,
+    /// A newer one, on which this node does not act yet: what it changes is served to nobody.
+    coming: Option<Arc<Ring>>,
+}
+
+impl Places {
+    /// As seen from the node `own`.
+    #[must_use]
+    pub fn new(own: NodeId, ring: Arc<Ring>) -> Self {
+        Self {
+            own,
+            ring,
+            coming: None,
+        }
+    }
+
+    /// The ring.
+    #[must_use]
+    pub fn ring(&self) -> &Arc<Ring> {
+        &self.ring
+    }
+
+    /// If the cluster has changed, this node serves to nobody what the change concerns, until it acts on it. False if it has not.
+    pub fn hear(&mut self, cluster: &Cluster) -> bool {
+        let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
+        if is_newer {
+            self.coming = Some(Arc::new(Ring::of(Arc::new(cluster.clone()))));
+        }
+        is_newer
+    }
+
+    /// True while this node has heard of a ring on which it does not act yet.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        self.coming.is_some()
+    }
+
+    /// Acts on the ring that was heard of last; gives the one before.
+    pub fn take(&mut self) -> Option<Arc<Ring>> {
+        let ring = self.coming.take()?;
+        Some(std::mem::replace(&mut self.ring, ring))
+    }
+
+    /// True if what was planned under an epoch of a place may be done now: a plan of before a change may count on homes that have
+    /// left, or on a first home that is none any more; and of a change that is still to come here nobody knows what it asks.
+    #[must_use]
+    pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
+        self.is_of_now(planned, |ring| ring.epoch_of(place))
+    }
+
+    /// The same of a question.
+    #[must_use]
+    pub fn is_question_in_time(&self, planned: Epoch, want: &ReadWant) -> bool {
+        self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
+    }
+
+    fn is_of_now(&self, planned: Epoch, epoch: impl Fn(&Ring) -> Option<Epoch>) -> bool {
+        let Some(now) = epoch(&self.ring) else { return false };
+        let is_served =
+            self.coming.as_ref().is_none_or(|coming| epoch(coming) == Some(now)) || active(Mutant::ServesWhileChanging);
+        is_served && (planned == now || (planned < now && active(Mutant::StalePlanTaken)))
+    }
+
+    /// What every message says of the ring.
+    #[must_use]
+    pub fn ring_epoch(&self) -> RingEpoch {
+        self.ring.epoch()
+    }
+
+    /// All members, by id.
+    #[must_use]
+    pub fn members(&self) -> &[RingNode] {
+        self.ring.members()
+    }
+
+    /// The data centre of a member.
+    #[must_use]
+    pub fn dc_of(&self, node: NodeId) -> DcId {
+        self.ring.dc_of(node)
+    }
+
+    /// The data centre of this node.
+    #[must_use]
+    pub fn own_dc(&self) -> DcId {
+        self.ring.dc_of(self.own)
+    }
+
+    /// The partitions.
+    #[must_use]
+    pub fn partitions(&self) -> Partitions {
+        self.ring.partitions()
+    }
+
+    /// The partition and the bucket of a record.
+    #[must_use]
+    pub fn place_of(&self, key: &RecordKey) -> Place {
+        self.partitions().place_of(key)
+    }
+
+    /// The partitions of all available buckets that this node is home to.
+    #[must_use]
+    pub fn own_places(&self) -> Vec<Place> {
+        self.ring
+            .places()
+            .filter(|place| self.is_home(self.own, *place))
+            .collect()
+    }
+
+    /// What was decided about a place.
+    #[must_use]
+    pub fn part(&self, place: Place) -> Option<&Part> {
+        self.ring.part(place)
+    }
+
+    /// True if nothing moves in a place, and nobody has to clear out there: only then may something be forgotten.
+    #[must_use]
+    pub fn is_at_rest(&self, place: Place) -> bool {
+        let rests = |part: &Part| {
+            part.change.is_none()
+                && (part.goal.is_none() || active(Mutant::ReapUnderGoal))
+                && (part.former.is_empty() || active(Mutant::ReapBesideFormer))
+        };
+        self.part(place).is_some_and(rests) && self.is_in_time(self.epoch_at(place), place)
+    }
+
+    /// The homes of a place, in order; none of a place that there is not, which clients and peers may name.
+    #[must_use]
+    pub fn homes(&self, place: Place) -> Homes {
+        self.ring.homes(place)
+    }
+
+    /// How many of these homes can ever answer: the others were removed.
+    #[must_use]
+    pub fn living(&self, homes: &[Home]) -> usize {
+        homes
+            .iter()
+            .filter(|home| self.ring.member(home.node).is_some())
+            .count()
+    }
+
+    /// The homes of a record, in order.
+    #[must_use]
+    pub fn homes_of(&self, key: &RecordKey) -> Homes {
+        self.homes(self.place_of(key))
+    }
+
+    /// The homes of a hash in a bucket, without a copy.
+    #[must_use]
+    pub fn homes_at(&self, hash: u64, bucket: &Bucket) -> &[Home] {
+        self.ring.home_slice((self.partitions().of_hash(hash), bucket.id))
+    }
+
+    /// The only home of a hash in a bucket; none if there are several, or if that changes.
+    #[must_use]
+    pub fn only_home(&self, hash: u64, bucket: &Bucket) -> Option<&[Home]> {
+        let place = (self.partitions().of_hash(hash), bucket.id);
+        let homes = self.ring.home_slice(place);
+        let is_resting = || {
+            let part = self.ring.part(place);
+            let is_changing = part.is_some_and(|part| part.change.is_some());
+            !is_changing && (self.coming.is_none() || self.is_in_time(self.epoch_at(place), place))
+        };
+        (homes.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(homes)
+    }
+
+    /// The homes of what a read asks about: it asks of nothing that has others.
+    #[must_use]
+    pub fn homes_of_want(&self, want: &ReadWant) -> Homes {
+        let first = match want {
+            ReadWant::Records { keys, .. } => keys.first().map(|key| self.place_of(key)),
+            ReadWant::Range { range, .. } => {
+                let touched = self.partitions().touched(range);
+                touched.map(|(first, _)| (first, range.bucket))
+            }
+        };
+        first.map_or_else(Homes::default, |place| self.homes(place))
+    }
+
+    /// Which change concerned the place last.
+    #[must_use]
+    pub fn epoch_at(&self, place: Place) -> Epoch {
+        self.ring.epoch_of(place).unwrap_or_default()
+    }
+
+    /// The same of what a read asks about: of a range the sum, which grows with each change of any of its partitions.
+    #[must_use]
+    pub fn epoch_of(&self, want: &ReadWant) -> Epoch {
+        self.epoch_of_in(&self.ring, want).unwrap_or_default()
+    }
+
+    fn epoch_of_in(&self, ring: &Ring, want: &ReadWant) -> Option<Epoch> {
+        match want {
+            ReadWant::Records { keys, .. } => keys
+                .first()
+                .map_or(Some(Epoch::default()), |key| ring.epoch_of(self.place_of(key))),
+            ReadWant::Range { range, .. } => {
+                let epochs = self
+                    .partitions()
+                    .places(range)
+                    .map(|place| Some(ring.epoch_of(place)?.0));
+                epochs.sum::<Option<u64>>().map(Epoch)
+            }
+        }
+    }
+
+    /// True if this node is to hold the place: it is a home, or copies it to become one.
+    #[must_use]
+    pub fn is_to_hold(&self, place: Place) -> bool {
+        let role = self.part(place).map(|part| role_of(self.own, part));
+        !matches!(role, None | Some(Role::Former | Role::Nobody))
+    }
+
+    /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
+    #[must_use]
+    pub fn is_home(&self, node: NodeId, place: Place) -> bool {
+        self.ring.is_home(node, place)
+    }
+
+    /// True if this node is a home of all partitions that a range touches.
+    #[must_use]
+    pub fn is_own_range(&self, range: &Range) -> bool {
+        self.partitions()
+            .places(range)
+            .all(|place| self.is_home(self.own, place))
+    }
+
+    /// True if this node is a home of the record.
+    #[must_use]
+    pub fn is_own(&self, key: &RecordKey) -> bool {
+        self.is_home(self.own, self.place_of(key))
+    }
+
+    /// Who keeps records of a place for homes that are away, best first.
+    #[must_use]
+    pub fn stand_ins(&self, place: Place) -> SmallVec<[NodeId; 4]> {
+        self.ring.preference_list(place).fallbacks
+    }
+
+    /// True if this node is one of those.
+    #[must_use]
+    pub fn is_stand_in(&self, place: Place) -> bool {
+        self.stand_ins(place).contains(&self.own)
+    }
+}

@@ -1,0 +1,18 @@
+//! The ring: how partitions are placed on nodes, and how a request looks up where they are.
+
+mod balance;
+pub mod hash;
+pub mod partitions;
+pub mod placement;
+mod share;
+#[doc(hidden)] // Public for the tests of placements.
+pub mod spread;
+mod stand_ins;
+pub mod view;
+mod wanted;
+
+pub use hash::placement_hash;
+pub use partitions::Partitions;
+pub use placement::{Before, Placement};
+pub use view::{PreferenceList, Ring, RingEpoch, RingNode};
+pub use wanted::Wanted;

@@ -1,0 +1,330 @@
+//! Which members hold which partition. For one `n`, every partition gets homes on distinct nodes, spread over data
+//! centres, then racks, as evenly as there is room (`spread.rs`); each node's load is its fair share rounded up or down
+//! (`share.rs`); of all placements that do so it is one that copies the least (`balance.rs`).
+//!
+//! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
+//! a plan is the same on whichever machine it is made.
+
+use crate::base::id::{NodeId, PartitionId};
+use crate::cluster::ring::balance::{Exchange, level, save};
+use crate::cluster::ring::share::shares_of;
+use crate::cluster::ring::spread::{Balance, HomeCounts, Topology};
+use crate::cluster::ring::stand_ins::{StandIns, stand_ins_of};
+use crate::cluster::ring::{RingNode, Wanted};
+
+/// What there is of a partition before it is placed anew.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Before {
+    /// Who has a copy, the first home first.
+    pub holders: Vec<NodeId>,
+    /// Who can't get one now.
+    pub barred: Vec<NodeId>,
+}
+
+/// For each partition its homes in order, and who takes writes for those that are away.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Placement {
+    /// The members, by id; homes and stand-ins are indices into this.
+    nodes: Vec<NodeId>,
+    /// Homes of each partition: never more than there are members.
+    copies: usize,
+    /// `partitions × copies` indices.
+    homes: Vec<u16>,
+    /// By partition.
+    stand_ins: Vec<StandIns>,
+}
+
+impl Placement {
+    /// A placement from nothing.
+    ///
+    /// # Panics
+    /// As [`Placement::after`].
+    #[must_use]
+    pub fn new(members: &[RingNode], partitions: u32, wanted: &Wanted) -> Self {
+        Self::after(&vec![Before::default(); partitions as usize], members, wanted)
+    }
+
+    /// The placement for these members that copies the least. Balance and spread are those of a new placement, except where
+    /// nodes are barred. One of them is a home only if there is nobody else.
+    ///
+    /// # Panics
+    /// If there are no members, or two with one id: the cluster refuses both.
+    #[must_use]
+    pub fn after(before: &[Before], members: &[RingNode], wanted: &Wanted) -> Self {
+        let mut draft = Draft::new(before, members, wanted);
+        draft.keep();
+        draft.fill();
+        draft.finish()
+    }
+
+    /// P.
+    #[must_use]
+    pub fn partitions(&self) -> u32 {
+        self.stand_ins.len() as u32
+    }
+
+    /// The members, by id.
+    #[must_use]
+    pub fn nodes(&self) -> &[NodeId] {
+        &self.nodes
+    }
+
+    /// The homes of a partition in order, as indices into [`Placement::nodes`].
+    #[must_use]
+    pub fn homes(&self, partition: PartitionId) -> &[u16] {
+        let start = usize::from(partition.0) * self.copies;
+        &self.homes[start..start + self.copies]
+    }
+
+    /// Who takes writes for homes that are away, the first one first; as [`Placement::homes`].
+    #[must_use]
+    pub fn stand_ins(&self, partition: PartitionId) -> &[u16] {
+        &self.stand_ins[usize::from(partition.0)]
+    }
+
+    /// How many replicas of partitions each node holds.
+    #[must_use]
+    pub fn loads(&self) -> Vec<u32> {
+        let mut loads = vec![0; self.nodes.len()];
+        for &home in &self.homes {
+            loads[usize::from(home)] += 1;
+        }
+        loads
+    }
+
+    /// The fair share of each member, in replicas: proportional to capacity as far as the spread over data centres and
+    /// racks allows. Loads are this, rounded up or down.
+    #[must_use]
+    pub fn shares(members: &[RingNode], partitions: u32, wanted: &Wanted) -> Vec<f64> {
+        let topology = Topology::new(members);
+        let spread = Balance::new(&topology, wanted);
+        shares_of(&topology, &spread, partitions)
+    }
+}
+
+/// A placement in the making.
+struct Draft {
+    topology: Topology,
+    spread: Balance,
+    shares: Vec<f64>,
+    loads: Vec<u32>,
+    /// Homes of each partition, unordered until `order` has run.
+    homes: Vec<Vec<u16>>,
+    /// Who has a copy already.
+    kept: Vec<Vec<u16>>,
+    /// Who can't get one.
+    barred: Vec<Vec<u16>>,
+    tallies: Vec<HomeCounts>,
+    /// For each member, the partitions that it is home to, in no order.
+    held: Vec<Vec<u32>>,
+}
+
+impl Draft {
+    fn new(before: &[Before], members: &[RingNode], wanted: &Wanted) -> Self {
+        let topology = Topology::new(members);
+        let spread = Balance::new(&topology, wanted);
+        let shares = shares_of(&topology, &spread, before.len() as u32);
+        let indices = |nodes: &[NodeId]| nodes.iter().filter_map(|id| topology.index_of(*id)).collect();
+        Self {
+            loads: vec![0; topology.nodes.len()],
+            homes: vec![Vec::with_capacity(spread.copies); before.len()],
+            kept: before.iter().map(|before| indices(&before.holders)).collect(),
+            barred: before.iter().map(|before| indices(&before.barred)).collect(),
+            tallies: vec![HomeCounts::new(&topology); before.len()],
+            held: vec![Vec::new(); topology.nodes.len()],
+            topology,
+            spread,
+            shares,
+        }
+    }
+
+    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: first homes first,
+    /// so that no partition changes all of its homes if it can keep one.
+    fn keep(&mut self) {
+        let holders = self.kept.iter().map(Vec::len).max().unwrap_or(0);
+        for at in 0..holders {
+            for partition in 0..self.homes.len() {
+                let Some(node) = self.kept[partition].get(at).map(|&node| usize::from(node)) else {
+                    continue;
+                };
+                let has_room = f64::from(self.loads[node]) < self.shares[node];
+                if has_room && self.may_take(partition, &self.tallies[partition], node) {
+                    self.add(partition, node);
+                }
+            }
+        }
+    }
+
+    fn may_take(&self, partition: usize, tally: &HomeCounts, node: usize) -> bool {
+        let is_barred = self.barred[partition].contains(&(node as u16));
+        !is_barred && self.spread.admits(&self.topology, tally, node)
+    }
+
+    /// Gives every partition its missing homes: each time the node that is the furthest behind its share. A draw by
+    /// partition and node decides between equals, so that no two nodes share all their partitions.
+    fn fill(&mut self) {
+        for partition in 0..self.homes.len() {
+            while self.homes[partition].len() < self.spread.copies {
+                let node = self.furthest_behind(partition);
+                self.add(partition, node);
+            }
+        }
+    }
+
+    fn furthest_behind(&self, partition: usize) -> usize {
+        let tally = &self.tallies[partition];
+        let is_free = |&node: &usize| !self.homes[partition].contains(&(node as u16));
+        let progress = |node: usize| {
+            let load = f64::from(self.loads[node]) + draw(partition, self.topology.nodes[node].id);
+            load / self.shares[node].max(1e-9)
+        };
+        let best = |may_take: &dyn Fn(usize) -> bool| {
+            let nodes = (0..self.loads.len()).filter(is_free).filter(|&node| may_take(node));
+            let ranked = nodes.map(|node| (progress(node), node));
+            ranked.min_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, node)| node)
+        };
+        best(&|node| self.may_take(partition, tally, node))
+            .or_else(|| best(&|node| self.spread.admits(&self.topology, tally, node)))
+            .expect("a set of homes that the spread admits can always be completed")
+    }
+
+    fn add(&mut self, partition: usize, node: usize) {
+        self.homes[partition].push(node as u16);
+        self.tallies[partition].add(&self.topology, &self.spread, node);
+        self.held[node].push(partition as u32);
+        self.loads[node] += 1;
+    }
+
+    fn finish(mut self) -> Placement {
+        let shares = std::mem::take(&mut self.shares);
+        level(&mut self, &shares);
+        save(&mut self, &shares);
+        Primaries::order(&mut self.homes, &self.kept, &self.loads, &self.topology);
+        let stand_ins = self.homes.iter().enumerate();
+        let stand_ins =
+            stand_ins.map(|(partition, homes)| stand_ins_of(&self.topology, &self.spread, partition, homes));
+        Placement {
+            stand_ins: stand_ins.collect(),
+            nodes: self.topology.nodes.iter().map(|node| node.id).collect(),
+            copies: self.spread.copies,
+            homes: self.homes.concat(),
+        }
+    }
+}
+
+impl Exchange for Draft {
+    fn loads(&self) -> &[u32] {
+        &self.loads
+    }
+
+    fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8)) {
+        for &partition in &self.held[from] {
+            let partition = partition as usize;
+            let (homes, kept) = (&self.homes[partition], &self.kept[partition]);
+            let leaving_is_free = !kept.contains(&(from as u16));
+            let mut tally = self.tallies[partition].clone();
+            tally.remove(&self.topology, &self.spread, from);
+            for to in 0..self.loads.len() {
+                if homes.contains(&(to as u16)) || !self.may_take(partition, &tally, to) {
+                    continue;
+                }
+                let returns = kept.contains(&(to as u16));
+                visit(to, partition, u8::from(leaving_is_free) + u8::from(returns));
+            }
+        }
+    }
+
+    fn exchange(&mut self, partition: usize, from: usize, to: usize) {
+        self.tallies[partition].remove(&self.topology, &self.spread, from);
+        assert!(
+            self.spread.admits(&self.topology, &self.tallies[partition], to),
+            "a shortest chain of exchanges keeps every partition spread"
+        );
+        self.homes[partition].retain(|&home| usize::from(home) != from);
+        self.held[from].retain(|&held| held as usize != partition);
+        self.loads[from] -= 1;
+        self.add(partition, to);
+    }
+}
+
+/// Who comes first: the first home of a partition coordinates and mints for it, so that role is shared out too.
+struct Primaries<'a> {
+    homes: &'a mut [Vec<u16>],
+    loads: Vec<u32>,
+    led: Vec<Vec<u32>>,
+}
+
+impl Primaries<'_> {
+    /// Orders the homes of every partition. Homes that stay keep their order where balance allows.
+    fn order(homes: &mut [Vec<u16>], kept: &[Vec<u16>], held: &[u32], topology: &Topology) {
+        let copies = homes.first().map_or(1, Vec::len).max(1);
+        let count = topology.nodes.len();
+        let mut roles = vec![vec![0_u32; count]; copies];
+        for (partition, homes) in homes.iter_mut().enumerate() {
+            let mut left = std::mem::take(homes);
+            for role in roles.iter_mut() {
+                let was = kept[partition].get(homes.len()).copied();
+                let next = match was.and_then(|node| left.iter().position(|&home| home == node)) {
+                    Some(at) => at,
+                    None => least_served(&left, role, held, partition, topology),
+                };
+                let node = left.swap_remove(next);
+                role[usize::from(node)] += 1;
+                homes.push(node);
+            }
+        }
+        let mut led = vec![Vec::new(); count];
+        for (partition, homes) in homes.iter().enumerate() {
+            led[usize::from(homes[0])].push(partition as u32);
+        }
+        let shares: Vec<f64> = held.iter().map(|&load| f64::from(load) / copies as f64).collect();
+        let loads = roles.swap_remove(0);
+        level(&mut Primaries { homes, loads, led }, &shares);
+    }
+}
+
+fn least_served(left: &[u16], role: &[u32], held: &[u32], partition: usize, topology: &Topology) -> usize {
+    let served = |home: u16| {
+        let node = usize::from(home);
+        (f64::from(role[node]) + draw(partition, topology.nodes[node].id)) / f64::from(held[node])
+    };
+    (0..left.len())
+        .min_by(|&a, &b| served(left[a]).total_cmp(&served(left[b])))
+        .expect("a home is left")
+}
+
+impl Exchange for Primaries<'_> {
+    fn loads(&self) -> &[u32] {
+        &self.loads
+    }
+
+    fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8)) {
+        for &partition in &self.led[from] {
+            for &to in &self.homes[partition as usize][1..] {
+                visit(usize::from(to), partition as usize, 0);
+            }
+        }
+    }
+
+    fn exchange(&mut self, partition: usize, from: usize, to: usize) {
+        let homes = &mut self.homes[partition];
+        assert_eq!(usize::from(homes[0]), from, "only the first home gives up the role");
+        let at = homes
+            .iter()
+            .position(|&home| usize::from(home) == to)
+            .expect("only a home can come first");
+        homes.swap(0, at);
+        self.led[from].retain(|&led| led as usize != partition);
+        self.led[to].push(partition as u32);
+        self.loads[from] -= 1;
+        self.loads[to] += 1;
+    }
+}
+
+/// A number in `0..1` for a partition and a node: SplitMix64's finaliser over both.
+pub(super) fn draw(partition: usize, node: NodeId) -> f64 {
+    let mut z = ((partition as u64) << 32 | u64::from(node.0)).wrapping_add(0x9e37_79b9_7f4a_7c15);
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    ((z ^ (z >> 31)) >> 32) as f64 / 4_294_967_296.0
+}

@@ -1,0 +1,34 @@
+//! Who takes writes for homes that are away. The lot decides, for each partition and node alone: so a node that comes or goes
+//! changes the stand-ins of few partitions, and what a lost node had to take is shared out among all.
+
+use smallvec::SmallVec;
+
+use crate::cluster::ring::placement::draw;
+use crate::cluster::ring::spread::{Balance, Located, Topology};
+
+/// Indices of nodes, the first one to ask first.
+pub(super) type StandIns = SmallVec<[u16; 3]>;
+
+/// As many as there are homes, if there are so many other nodes. Each is where the fewest are so far: in another data centre,
+/// else another rack.
+pub(super) fn stand_ins_of(topology: &Topology, spread: &Balance, partition: usize, homes: &[u16]) -> StandIns {
+    let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(homes);
+    let place = |node: u16| &topology.nodes[usize::from(node)];
+    // Not the lot that decided between equals who is a home: whoever is none has lost there.
+    let lot = |node: &Located| draw(!partition, node.id) / f64::from(node.capacity);
+    let lots: Vec<f64> = topology.nodes.iter().map(lot).collect();
+    for _ in homes {
+        let rank = |&node: &u16| {
+            let (dc, rack) = (place(node).dc, place(node).rack);
+            let beside_in_dc = chosen.iter().filter(|&&other| place(other).dc == dc).count();
+            let beside_in_rack = chosen.iter().filter(|&&other| place(other).rack == rack).count();
+            (beside_in_dc, beside_in_rack)
+        };
+        let may_hold = |node: &u16| spread.uses(place(*node).dc) && !chosen.contains(node);
+        let free = (0..topology.nodes.len() as u16).filter(may_hold);
+        let ranked = free.map(|node| (rank(&node), lots[usize::from(node)], node));
+        let next = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+        chosen.extend(next.map(|(_, _, node)| node));
+    }
+    SmallVec::from_slice(&chosen[homes.len()..])
+}

@@ -1,0 +1,307 @@
+//! The ring as the rest of the core sees it: members, homes of each partition, preference lists. Everything a request
+//! asks is looked up in arrays made once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::base::id::{BucketId, Epoch, NodeId, PartitionId, Place};
+use crate::cluster::ring::Partitions;
+use crate::cluster::{self, Cluster, Part, PlacementId, Stage};
+use crate::model::bucket::{Catalog, Mode};
+use crate::model::quorum::{DcId, Home, Homes};
+
+/// What places copies on a node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct RingNode {
+    /// Its id.
+    pub id: NodeId,
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its data centre's name.
+    pub dc: Arc<str>,
+    /// Its rack's name.
+    pub rack: Arc<str>,
+    /// Its share of the load, relative to the others.
+    pub capacity: u32,
+}
+
+impl From<(NodeId, &cluster::Member)> for RingNode {
+    fn from((id, member): (NodeId, &cluster::Member)) -> Self {
+        Self {
+            id,
+            name: member.name.clone(),
+            dc: member.dc.clone(),
+            rack: member.rack.clone(),
+            capacity: member.capacity,
+        }
+    }
+}
+
+/// The nodes for one key: the homes in order, then stand-ins.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PreferenceList {
+    /// The N rightful owners.
+    pub homes: Homes,
+    /// Who stands in for homes that are away, the first one first: distinct other nodes, at most N.
+    pub fallbacks: SmallVec<[NodeId; 4]>,
+}
+
+/// One state of the cluster, made quick to look things up in. Clients and peers may name places that are not there: those have no
+/// homes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Ring {
+    cluster: Arc<Cluster>,
+    catalog: Arc<Catalog>,
+    partitions: Partitions,
+    /// By id, without those that were removed.
+    members: Vec<RingNode>,
+    dcs: BTreeMap<NodeId, DcId>,
+    layouts: BTreeMap<BucketId, Arc<Layout>>,
+}
+
+/// The partitions of one placement.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Layout {
+    placement: PlacementId,
+    rows: Vec<Homes>,
+}
+
+impl Ring {
+    /// The ring of a cluster.
+    #[must_use]
+    pub fn of(cluster: Arc<Cluster>) -> Self {
+        let dcs: BTreeMap<NodeId, DcId> = cluster
+            .members()
+            .map(|(id, member)| (id, cluster.dc_of(member)))
+            .collect();
+        let row = |part: &Part| homes_in(part, |node| dcs.get(&node).copied().unwrap_or_default());
+        let mut layouts = BTreeMap::new();
+        for (placement, placed) in cluster.placements() {
+            let rows = placed.parts.iter().map(row).collect();
+            let layout = Arc::new(Layout { placement, rows });
+            let buckets = cluster.buckets().filter(|bucket| bucket.1 == placement);
+            layouts.extend(buckets.map(|(bucket, _)| (bucket.id, Arc::clone(&layout))));
+            if cluster.placement_of_unused() == Some(placement) {
+                layouts.extend(cluster.unused_buckets().map(|bucket| (bucket.id, Arc::clone(&layout))));
+            }
+        }
+        let present = cluster.living();
+        Self {
+            catalog: Arc::new(cluster.catalog()),
+            partitions: Partitions::new(u32::from(cluster.partitions())),
+            members: present.map(RingNode::from).collect(),
+            dcs,
+            layouts,
+            cluster,
+        }
+    }
+
+    /// All that was decided.
+    #[must_use]
+    pub fn cluster(&self) -> &Arc<Cluster> {
+        &self.cluster
+    }
+
+    /// The buckets.
+    #[must_use]
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
+    /// Its version.
+    #[must_use]
+    pub fn epoch(&self) -> RingEpoch {
+        RingEpoch {
+            number: self.cluster.epoch(),
+            hash: self.cluster.id(),
+        }
+    }
+
+    /// The partitions.
+    #[must_use]
+    pub fn partitions(&self) -> Partitions {
+        self.partitions
+    }
+
+    /// All members, by id, without those that were removed.
+    #[must_use]
+    pub fn members(&self) -> &[RingNode] {
+        &self.members
+    }
+
+    /// The one of them with this id.
+    #[must_use]
+    pub fn member(&self, id: NodeId) -> Option<&RingNode> {
+        let index = self.members.binary_search_by_key(&id, |member| member.id);
+        index.ok().map(|index| &self.members[index])
+    }
+
+    /// The data centre of a node; of one that was removed, any.
+    #[must_use]
+    pub fn dc_of(&self, node: NodeId) -> DcId {
+        self.dcs.get(&node).copied().unwrap_or_default()
+    }
+
+    /// The available buckets.
+    pub fn available(&self) -> impl Iterator<Item = BucketId> {
+        let available = self.catalog.iter().filter(|bucket| bucket.mode == Mode::Available);
+        available.map(|bucket| bucket.id)
+    }
+
+    /// All their partitions.
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.available()
+            .flat_map(|bucket| self.partitions.all().map(move |partition| (partition, bucket)))
+    }
+
+    /// The placement of a bucket. Buckets of one placement move together.
+    #[must_use]
+    pub fn placement_of(&self, bucket: BucketId) -> Option<PlacementId> {
+        self.layouts.get(&bucket).map(|layout| layout.placement)
+    }
+
+    /// How many homes each partition of a bucket has at least.
+    #[must_use]
+    pub fn copies(&self, bucket: BucketId) -> u8 {
+        let counts = self
+            .partitions
+            .all()
+            .map(|partition| self.home_slice((partition, bucket)).len());
+        counts.min().unwrap_or(0) as u8
+    }
+
+    /// The homes of a place, in order.
+    #[must_use]
+    pub fn homes(&self, place: Place) -> Homes {
+        self.row(place).cloned().unwrap_or_default()
+    }
+
+    /// [`Ring::homes`] without a copy.
+    #[must_use]
+    pub fn home_slice(&self, place: Place) -> &[Home] {
+        self.row(place).map_or(&[], |homes| homes)
+    }
+
+    /// Which change concerned a place last.
+    #[must_use]
+    pub fn epoch_of(&self, place: Place) -> Option<Epoch> {
+        self.row(place).map(|homes| homes.epoch)
+    }
+
+    /// Homes and fallbacks.
+    #[must_use]
+    pub fn preference_list(&self, place: Place) -> PreferenceList {
+        let stand_ins = self.part(place).map(|part| part.stand_ins.iter().copied());
+        PreferenceList {
+            homes: self.homes(place),
+            fallbacks: stand_ins.into_iter().flatten().collect(),
+        }
+    }
+
+    /// What was decided about a place.
+    #[must_use]
+    pub fn part(&self, (partition, bucket): Place) -> Option<&Part> {
+        let placement = self.placement_of(bucket)?;
+        self.cluster.part(cluster::PartId { placement, partition })
+    }
+
+    /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
+    #[must_use]
+    pub fn is_home(&self, node: NodeId, place: Place) -> bool {
+        let homes = self.row(place);
+        homes.is_some_and(|homes| homes.iter().chain(homes.others()).any(|home| home.node == node))
+    }
+
+    /// The partitions of a bucket that `node` is home to.
+    pub fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
+        self.partitions
+            .all()
+            .filter(move |&partition| self.is_home(node, (partition, bucket)))
+    }
+
+    fn row(&self, (partition, bucket): Place) -> Option<&Homes> {
+        self.layouts.get(&bucket)?.rows.get(usize::from(partition.0))
+    }
+}
+
+/// The ring's version, with a hash of the ring and the buckets: two nodes that disagree about either refuse one another.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct RingEpoch {
+    /// Rises with each change.
+    pub number: u64,
+    /// The cluster's id.
+    pub hash: u64,
+}
+
+fn homes_in(part: &Part, dc_of: impl Fn(NodeId) -> DcId) -> Homes {
+    let placed = |nodes: &[NodeId]| nodes.iter().map(|&node| Home { node, dc: dc_of(node) }).collect();
+    let (nodes, others) = match part.change.map(|change| change.stage) {
+        None => (placed(&part.homes), SmallVec::new()),
+        Some(Stage::Joining) => (placed(&part.homes), placed(&part.next_homes())),
+        Some(Stage::Leaving) => (placed(&part.next_homes()), placed(&part.homes)),
+    };
+    Homes::new(Epoch(part.epoch), nodes, others)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::bucket::{Bucket, Conflict};
+
+    const DEFAULT: BucketId = BucketId(1);
+    const FIVE: BucketId = BucketId(9);
+
+    fn ring(count: usize) -> Ring {
+        let members = (1..=count).map(|number| cluster::Member::named(&format!("n{number}")));
+        let mut buckets = Bucket::initial();
+        buckets.push(Bucket {
+            n: 5,
+            ..Bucket::available(FIVE, "five", Conflict::Lww)
+        });
+        Ring::of(Arc::new(Cluster::found(1, 16, members.collect(), buckets)))
+    }
+
+    #[test]
+    fn a_bucket_has_as_many_copies_as_it_wants_or_one_on_every_node() {
+        for count in 1..=7 {
+            let ring = ring(count);
+            for (bucket, copies) in [(DEFAULT, count.min(3)), (FIVE, count.min(5))] {
+                assert_eq!(usize::from(ring.copies(bucket)), copies);
+                let held = ring
+                    .members()
+                    .iter()
+                    .flat_map(|member| ring.partitions_of(member.id, bucket));
+                assert_eq!(held.count(), copies * 16);
+            }
+        }
+    }
+
+    #[test]
+    fn a_place_that_is_not_there_has_no_homes() {
+        let ring = ring(5);
+        for place in [(PartitionId(16), DEFAULT), (PartitionId(0), BucketId(77))] {
+            assert!(ring.homes(place).is_empty());
+            assert!(ring.preference_list(place).fallbacks.is_empty());
+            assert!(!ring.is_home(NodeId(1), place));
+        }
+    }
+
+    /// Forwarded commands name a data centre by its number, and the receiver may have another ring.
+    #[test]
+    fn a_data_centre_keeps_its_number_when_another_one_comes() {
+        let before = ring(1);
+        let mut cluster = Cluster::clone(before.cluster());
+        let member = cluster::Member {
+            dc: "amsterdam".into(),
+            ..cluster::Member::named("n2")
+        };
+        cluster
+            .apply(2, cluster::Command::Join(NodeId(2), member))
+            .expect("it is new");
+        let after = Ring::of(Arc::new(cluster));
+        assert_eq!(after.dc_of(NodeId(1)), before.dc_of(NodeId(1)));
+        assert_ne!(after.dc_of(NodeId(1)), after.dc_of(NodeId(2)));
+    }
+}

@@ -1,0 +1,36 @@
+//! What a node is to a partition while that moves.
+
+use crate::base::id::NodeId;
+use crate::cluster::{Part, Stage};
+
+/// What a node is to a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Role {
+    /// It is to be a home, and takes no part in anything yet.
+    Newcomer,
+    /// It takes writes like a home, and reads don't ask it yet.
+    Joining,
+    /// A home.
+    Home,
+    /// It takes writes like a home, and reads don't ask it any more.
+    Leaving,
+    /// It may hold something old.
+    Former,
+    /// Nothing.
+    Nobody,
+}
+
+/// See [`Role`].
+#[must_use]
+pub fn role_of(node: NodeId, part: &Part) -> Role {
+    let is_named = |named: Option<NodeId>| named == Some(node);
+    match part.change {
+        Some(change) if is_named(change.takes) && change.stage == Stage::Joining => Role::Joining,
+        Some(change) if is_named(change.takes) => Role::Home,
+        Some(change) if is_named(change.gives) && change.stage == Stage::Leaving => Role::Leaving,
+        Some(_) | None if part.homes.contains(&node) => Role::Home,
+        Some(_) | None if part.former.contains(&node) => Role::Former,
+        Some(_) | None if part.goal.iter().flatten().any(|home| *home == node) => Role::Newcomer,
+        Some(_) | None => Role::Nobody,
+    }
+}

@@ -1,0 +1,273 @@
+//! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as a wish
+//! before any machine is touched, and the executor's order is read from the log. So a new leader goes on where the last stopped.
+//!
+//! ```text
+//! out: wish "wait for N nodes" ──▶ order N ──nodes join, partitions move──▶ settled
+//! in:  wish "these leave" ──partitions move, they are removed──▶ settled ──▶ order N
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::scaling::{Decision, History, Limits, Load, decide};
+use crate::cluster::{Cluster, Command, Obstacle, Phase, Survey, Wish};
+
+/// An order that failed is given again after so long, in milliseconds.
+const AGAIN_MS: u64 = 10_000;
+/// A new leader does nothing for so long, in milliseconds: it may not have applied its whole log. After a pause of that length a
+/// leader counts as new: it may have been replaced.
+const NEW_LEADER_MS: u64 = 3_000;
+
+/// What becomes of a decision.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ScalingMode {
+    /// It is only told.
+    Propose,
+    /// It is carried out.
+    Apply,
+}
+
+/// What the autoscaler is doing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum State {
+    /// Another node leads.
+    Following,
+    /// This member does not answer, or is not ready.
+    Missing(NodeId),
+    /// A change of the ring is not over. It leads to so many nodes.
+    Changing(usize),
+    /// The number of nodes is right, as far as is known.
+    Watching,
+    /// This node alone has too much to do or to keep.
+    Hot(NodeId),
+    /// There should be so many nodes, and an operator has to see to it.
+    Proposing(usize),
+}
+
+/// What the executor is told. Carrying it out twice must do no harm.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Order {
+    /// How many nodes there should be; never fewer than `members`.
+    pub nodes: usize,
+    /// These hold data, and must go on running.
+    pub members: BTreeSet<Arc<str>>,
+    /// These were members lately. A node that has just started knows of none.
+    pub removed: BTreeSet<Arc<str>>,
+}
+
+/// What the driver is to do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Action {
+    /// Propose this to the cluster group. If it gets lost, it comes again.
+    Propose(Command),
+    /// Try this with [`Wish::preview`], and propose it if there is a plan for it. It comes again only after another quiet time.
+    Drain(Wish),
+    /// Tell the executor, and call [`Scaler::on_executed`] if that succeeds.
+    Execute(Order),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Scaler {
+    mode: ScalingMode,
+    limits: Limits,
+    history: History,
+    state: State,
+    members: BTreeSet<Arc<str>>,
+    removed: BTreeSet<Arc<str>>,
+    /// The number that the executor has last taken from this leader.
+    executed: Option<usize>,
+    orders_from: Time,
+    acts_from: Time,
+    looked_at: Time,
+}
+
+impl Scaler {
+    /// One that knows nothing yet.
+    #[must_use]
+    pub fn new(mode: ScalingMode, mut limits: Limits, now: Time) -> Self {
+        if active(Mutant::NoRest) {
+            let times = &mut limits.times;
+            (times.rest_ms, times.shrink_after_ms) = (times.grow_after_ms, times.grow_after_ms);
+        }
+        Self {
+            mode,
+            limits,
+            history: History::new(limits.times),
+            state: State::Following,
+            members: BTreeSet::new(),
+            removed: BTreeSet::new(),
+            executed: None,
+            orders_from: now,
+            acts_from: now.plus_ms(NEW_LEADER_MS),
+            looked_at: now,
+        }
+    }
+
+    /// As of the last look.
+    #[must_use]
+    pub fn state(&self) -> State {
+        self.state
+    }
+
+    /// What is to be done now. Call it once a second.
+    pub fn look(&mut self, now: Time, is_leading: bool, cluster: &Cluster, survey: &Survey) -> Option<Action> {
+        let hindrance = hindrance(cluster, survey);
+        self.history.add(now, &loads(cluster, survey), hindrance.is_none());
+        self.note_members(cluster);
+        let was_paused = std::mem::replace(&mut self.looked_at, now).ms_until(now) >= NEW_LEADER_MS;
+        if !is_leading || was_paused {
+            self.acts_from = now.plus_ms(NEW_LEADER_MS);
+        }
+        if !is_leading {
+            (self.state, self.executed) = (State::Following, None);
+            // The leader has had time to name them.
+            if self.history.has_rested() {
+                self.removed.clear();
+            }
+            return None;
+        }
+        let present = self.members.len();
+        let decision = match decide(&self.history, &self.limits_of(cluster)) {
+            Decision::Scale(nodes) if nodes > present => Decision::Scale(nodes),
+            other => lacks_room(cluster).map_or(other, Decision::Look),
+        };
+        // A number does not say in which data centre nodes are to come or go.
+        let dcs: BTreeSet<_> = cluster.living().map(|(_, member)| &member.dc).collect();
+        let applies = self.mode == ScalingMode::Apply && dcs.len() == 1;
+        self.state = hindrance.unwrap_or(match decision {
+            Decision::Stay => State::Watching,
+            Decision::Look(node) => State::Hot(node),
+            Decision::Scale(nodes) if applies => State::Changing(nodes),
+            Decision::Scale(nodes) => State::Proposing(nodes),
+        });
+        match decision {
+            _ if !applies || now < self.acts_from => None,
+            Decision::Scale(nodes) if nodes > present => Some(Action::Propose(growth(nodes, cluster))),
+            Decision::Scale(nodes) => {
+                self.history = History::new(self.limits.times);
+                Some(Action::Drain(shrinkage(nodes, cluster)))
+            }
+            Decision::Stay | Decision::Look(_) => self.order(now, cluster).map(Action::Execute),
+        }
+    }
+
+    /// The executor has taken an order.
+    pub fn on_executed(&mut self, order: &Order) {
+        self.executed = Some(order.nodes);
+        self.removed.retain(|name| !order.removed.contains(name));
+        self.orders_from = Time(0);
+    }
+
+    fn note_members(&mut self, cluster: &Cluster) {
+        let members = cluster.living().map(|(_, member)| Arc::clone(&member.name)).collect();
+        self.removed.extend(std::mem::replace(&mut self.members, members));
+        self.removed.retain(|name| !self.members.contains(name));
+    }
+
+    /// Every copy of a bucket needs a node.
+    fn limits_of(&self, cluster: &Cluster) -> Limits {
+        let copies = cluster
+            .placements()
+            .map(|(_, placement)| placement.wanted.copies())
+            .max();
+        let needed = usize::from(copies.unwrap_or(0)).min(self.limits.nodes_max.max(self.members.len()));
+        Limits {
+            nodes_min: self.limits.nodes_min.max(needed),
+            ..self.limits
+        }
+    }
+
+    fn order(&mut self, now: Time, cluster: &Cluster) -> Option<Order> {
+        let (present, awaited) = (self.members.len(), cluster.nodes_awaited() as usize);
+        let nodes = (present + awaited).min(self.limits.nodes_max).max(present);
+        // Without a reason the number is told only after a rest: somebody may be starting nodes by hand.
+        let has_shrunk = cluster.is_settled() && !self.removed.is_empty();
+        let is_due = awaited > 0 || has_shrunk || self.history.has_rested();
+        let is_news = self.executed != Some(nodes) || !self.removed.is_empty();
+        if !is_due || !is_news || now < self.orders_from {
+            return None;
+        }
+        // An order that fails may still have been carried out.
+        (self.executed, self.orders_from) = (None, now.plus_ms(AGAIN_MS));
+        Some(Order {
+            nodes,
+            members: self.members.clone(),
+            removed: self.removed.clone(),
+        })
+    }
+}
+
+/// The number at the end of a node's name: 10 for `torc-10`.
+#[must_use]
+pub fn ordinal(name: &str) -> Option<usize> {
+    name.rsplit(|letter: char| !letter.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
+}
+
+/// The node for whose disk a change waits, while nothing moves. More nodes may cure that.
+fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
+    let Phase::Blocked(Obstacle::Full { node, .. }) = cluster.phase() else {
+        return None;
+    };
+    cluster.is_at_rest().then_some(node)
+}
+
+/// Why the load of this moment is no measure.
+fn hindrance(cluster: &Cluster, survey: &Survey) -> Option<State> {
+    if !cluster.is_settled() && lacks_room(cluster).is_none() {
+        let staying = cluster.living().filter(|(_, member)| member.may_hold()).count();
+        return Some(State::Changing(staying + cluster.nodes_awaited() as usize));
+    }
+    // A node with a full disk is not ready, and is a reason to grow.
+    let counts = |node| {
+        survey
+            .usage
+            .get(&node)
+            .is_some_and(|usage| usage.is_ready || survey.full.contains(&node))
+    };
+    let missing = cluster
+        .living()
+        .find(|(node, _)| survey.away.contains(node) || !counts(*node));
+    missing.map(|(node, _)| State::Missing(node))
+}
+
+fn loads(cluster: &Cluster, survey: &Survey) -> Vec<Load> {
+    let share = |percent: u8| f64::from(percent.min(100)) / 100.0;
+    let load = |(node, _)| {
+        let usage = survey.usage.get(&node)?;
+        Some(Load {
+            node,
+            busy: share(usage.busy_percent),
+            disk: share(usage.disk_percent),
+        })
+    };
+    cluster.living().filter_map(load).collect()
+}
+
+/// It is not tried first: there may be no plan until the nodes have come.
+fn growth(nodes: usize, cluster: &Cluster) -> Command {
+    let leaving = cluster.living().filter(|(_, member)| member.is_leaving()).count();
+    Command::Wish {
+        expected: cluster.epoch(),
+        capacities: Vec::new(),
+        removed: Vec::new(),
+        awaited: (nodes - leaving) as u32,
+    }
+}
+
+/// One wish for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
+fn shrinkage(nodes: usize, cluster: &Cluster) -> Wish {
+    let mut members: Vec<_> = cluster.living().collect();
+    members.sort_by_key(|(id, member)| (ordinal(&member.name), *id));
+    let leave = members.iter().skip(nodes).map(|(_, member)| member.name.to_string());
+    Wish {
+        leave: leave.collect(),
+        ..Wish::default()
+    }
+}

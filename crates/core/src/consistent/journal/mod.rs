@@ -1,0 +1,587 @@
+//! A member's log on its disk, and the way from committed entries into records.
+//!
+//! The store makes writes durable in the order in which they were asked for. Each head of the log says which entries are
+//! applied, and how far the next commit of records may reach. A restart applies that commit again. Entries hold
+//! whole records, so that does no harm.
+
+mod memory;
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::{BucketId, GroupId, Token};
+use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
+use crate::base::packed::{self, Packed, structs};
+use crate::base::time::Time;
+use crate::consistent::budget::Share;
+use crate::consistent::{records, say};
+use crate::model::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
+use crate::protocol::consistent::{Header, Word};
+use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
+use crate::site::Site;
+
+const VERSION: u8 = 2;
+/// Committed entries wait so long for their commit, in milliseconds. A record that several of them write is stored once.
+const GATHER_MS: u64 = 10;
+/// After so long they get a sync of their own, if no save has come to share one with.
+const APPLY_MS: u64 = 50;
+/// A commit takes no further entry when it has read so many bytes of them: a millisecond's work, or two.
+const APPLY_BYTES: u64 = 256 << 10;
+/// An idle leader logs an entry so often, in milliseconds. With it each member notes the group's time, and one that has missed it
+/// can't be elected with an older time. So a change of leader, or a restart of all, makes ttls end later by about that much at most.
+const NOTE_TIME_MS: u64 = 10_000;
+/// No group gets this old, in milliseconds.
+const TIME_MS_MAX: u64 = 1 << 48;
+
+/// Records that can't be relied on, by their names in the store.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Lack {
+    pub start: Bytes,
+    pub end: Bytes,
+    /// Those below this name are copied.
+    pub next: Bytes,
+    /// The copies show entries up to this one. They fit the other records once it is applied.
+    pub upto: u64,
+    /// The log began anew, so every record may be old. Otherwise some are damaged, and the rest is sound.
+    pub is_refill: bool,
+}
+
+/// What the head of the log holds.
+#[derive(Debug)]
+struct Notes {
+    head: Bytes,
+    seated_in: u64,
+    era: u64,
+    applied: u64,
+    time_ms: u64,
+    lack: Option<Lack>,
+}
+
+structs! {
+    Lack { start end next upto is_refill }
+    Notes { head seated_in era applied time_ms lack }
+}
+
+/// What follows when the store has answered.
+#[derive(Clone, Copy, Debug)]
+enum Awaited {
+    Seat,
+    Save(u64),
+    Nothing,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Journal {
+    pub bucket: BucketId,
+    /// The charter under which the log is kept; 0 before there is one.
+    pub era: u64,
+    /// No boot with a lower number has used the seat.
+    pub seated_in: u64,
+    pub raft: Raft,
+    pub lack: Option<Lack>,
+    /// No entry is applied: a page of a copy is under way.
+    pub is_paused: bool,
+    /// The disk is fast and has room, and the node is not about to stop.
+    pub is_fit: bool,
+    /// No voter is alive and out of reach. Under this member as leader, that one's clients would not be served.
+    pub reaches_all: bool,
+    /// The memory that it may take.
+    pub share: Share,
+    /// The last entry that could not be read back from the disk.
+    pub unreadable: u64,
+    /// The leader was told that there is no memory for entries.
+    said_crowded: bool,
+    /// Effects of Raft that are for the member.
+    pub news: Vec<Effect>,
+    /// What the disk was asked to hold last. The records show no entry after `head.committed`.
+    head: Head,
+    last: u64,
+    /// The store was asked to apply all entries up to here.
+    applied: u64,
+    /// It has.
+    stored: u64,
+    /// The disk knows seat and era. Until then the member says nothing.
+    is_seated: bool,
+    /// The group's time, and the moment at which it was that.
+    clock: (u64, Time),
+    /// See [`Header::shared`].
+    shared: u64,
+    awaited: FastMap<Token, Awaited>,
+    /// Commits in order, each with its last entry, and with its token until it is answered.
+    commits: VecDeque<(Option<Token>, u64)>,
+    written_at: Time,
+    /// Since when committed entries wait for a head that announces their commit.
+    unannounced_since: Time,
+}
+
+impl Journal {
+    /// An empty log with a new seat.
+    pub fn create(bucket: BucketId, era: u64, site: &mut Site) -> Self {
+        let head = Head {
+            seat: draw_seat(site),
+            ballot: Ballot::default(),
+            committed: 0,
+            start: Start::default(),
+        };
+        let mut journal = Self::of(bucket, head, Vec::new(), site).expect("it has applied nothing");
+        journal.era = era;
+        journal.write(Awaited::Seat, &[], site);
+        journal
+    }
+
+    /// The log as the disk has it; `None` if it does not go on.
+    pub fn open(bucket: BucketId, log: &GroupLog, site: &mut Site) -> Option<Self> {
+        let (notes, head, entries) = read(log)?;
+        let mut journal = Self {
+            era: notes.era,
+            seated_in: notes.seated_in.min(site.incarnation),
+            lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
+            applied: notes.applied,
+            stored: notes.applied,
+            is_seated: true,
+            clock: (notes.time_ms, site.now.time),
+            ..Self::of(bucket, head, entries, site)?
+        };
+        journal.raft.unload(notes.applied, journal.head.start.at.index);
+        journal.tell_lack(site);
+        Some(journal)
+    }
+
+    fn of(bucket: BucketId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
+        let raft = raft_of(&head, entries, site)?;
+        Some(Self {
+            bucket,
+            era: 0,
+            seated_in: site.incarnation,
+            last: raft.last().index,
+            raft,
+            lack: None,
+            is_paused: false,
+            is_fit: false,
+            reaches_all: true,
+            share: Share::default(),
+            unreadable: 0,
+            said_crowded: false,
+            news: Vec::new(),
+            head,
+            applied: 0,
+            stored: 0,
+            is_seated: false,
+            clock: (0, site.now.time),
+            shared: 0,
+            awaited: FastMap::default(),
+            commits: VecDeque::new(),
+            written_at: site.now.time,
+            unannounced_since: Time::NEVER,
+        })
+    }
+
+    /// A charter names this seat. Its log goes on with an entry that names the charter's voters.
+    pub fn found(&mut self, era: u64, voters: Vec<Seat>, site: &mut Site) {
+        let (term, vote) = (self.head.ballot.term + 1, None);
+        // A rescue takes the records as they are: there are no others.
+        (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
+        let content = Content::Voters(voters);
+        self.begin_anew(&[Entry { term, content }], site);
+    }
+
+    /// The disk may have forgotten a vote or an entry. Log and records stay, under a seat that has promised nothing.
+    pub fn change_seat(&mut self, site: &mut Site) {
+        (self.head.seat, self.seated_in) = (draw_seat(site), site.incarnation);
+        self.begin_anew(&[], site);
+    }
+
+    fn begin_anew(&mut self, more: &[Entry], site: &mut Site) {
+        let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
+        let entries = entries.chain(more).cloned().collect();
+        let unloaded = self.raft.unloaded();
+        self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
+        self.raft.unload(unloaded, self.head.start.at.index);
+        self.awaited.clear();
+        (self.is_seated, self.shared) = (false, 0);
+        self.tell_lack(site);
+        self.write(Awaited::Seat, more, site);
+    }
+
+    pub fn seat(&self) -> Seat {
+        self.head.seat
+    }
+
+    pub fn is_seated(&self) -> bool {
+        self.is_seated
+    }
+
+    pub fn is_leading(&self) -> bool {
+        self.raft.leader() == Some(self.head.seat)
+    }
+
+    /// True if another node has the records too.
+    pub fn has_others(&self) -> bool {
+        let voters = self.raft.voters();
+        voters.iter().any(|seat| seat.node != self.seat().node)
+    }
+
+    pub fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    /// Reads of the store show all entries up to this one.
+    pub fn stored(&self) -> u64 {
+        self.stored
+    }
+
+    /// They show no entry after this one.
+    pub fn touched(&self) -> u64 {
+        self.head.committed
+    }
+
+    /// The group's time. At a follower it is never ahead of the leader's.
+    pub fn time_ms(&self, now: Time) -> u64 {
+        self.clock.0 + self.clock.1.ms_until(now)
+    }
+
+    /// Lets Raft do something, and does what follows from it.
+    pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+        let mut effects = Vec::new();
+        let result = action(&mut self.raft, site.now.time, &mut effects);
+        self.perform(effects, site);
+        result
+    }
+
+    /// Another member says something.
+    pub fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
+        let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        if let raft::Talk::Append(append) = &mut message.talk
+            && self.share.for_entries().is_full(self.held().unstored)
+            && !active(Mutant::TakesWithoutRoom)
+        {
+            append.drop_entries();
+        }
+        self.raft.on_room(from, header.is_full);
+        self.raft.on(site.now.time, message, &mut effects);
+        if self.raft.leader() == Some(from) && self.raft.term() == term {
+            // The time may always go back. It goes forward only with a leader that knows all ttls in this log.
+            let is_level = self.raft.last().term == term;
+            let latest = if is_level {
+                TIME_MS_MAX
+            } else {
+                self.time_ms(site.now.time)
+            };
+            let keeps_own = active(Mutant::LogTimeIgnored)
+                || (active(Mutant::HighestClockWins) && self.time_ms(site.now.time) > header.time_ms);
+            if !keeps_own {
+                self.clock = (header.time_ms.min(latest), site.now.time);
+            }
+            self.shared = header.shared;
+            self.raft.on_held(header.held);
+        }
+        self.perform(effects, site);
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>, site: &mut Site) {
+        for effect in effects {
+            match effect {
+                Effect::Save(save) => self.save(save, site),
+                // This node had that seat before it lost its disk.
+                Effect::Send(message) if message.to.node == site.id => {}
+                Effect::Send(message) => {
+                    let (to, word) = (message.to.node, Word::Raft(self.header(site), message));
+                    say(&[to], self.bucket, word, site);
+                }
+                Effect::Leader(_) if active(Mutant::CalendarAtReignStart) && self.is_leading() => {
+                    self.clock = (site.now.wall.0, site.now.time)
+                }
+                Effect::Committed(_) | Effect::Leader(_) => {}
+                Effect::Confirmed(_) | Effect::Behind | Effect::Replaced(_) => self.news.push(effect),
+            }
+        }
+        if self.head.committed < self.raft.committed() {
+            self.unannounced_since = self.unannounced_since.min(site.now.time);
+        }
+    }
+
+    fn header(&mut self, site: &Site) -> Header {
+        self.said_crowded = self.is_crowded();
+        Header {
+            era: self.era,
+            time_ms: self.time_ms(site.now.time),
+            held: self.raft.held(),
+            shared: self.raft.shared().unwrap_or(0),
+            is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
+            is_full: site.health.room == DiskRoom::Gone || self.said_crowded,
+        }
+    }
+
+    fn save(&mut self, save: Save, site: &mut Site) {
+        if let Some(start) = save.start {
+            (self.applied, self.head.committed) = (start.at.index, start.at.index);
+            self.commits.push_back((None, start.at.index));
+            self.head.start = start;
+        }
+        (self.head.ballot, self.last) = (save.ballot, save.after);
+        self.write(Awaited::Save(save.number), &save.entries, site);
+    }
+
+    /// The leader's log does not go on from this one. This one begins anew, and lacks all records.
+    pub fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
+        let mut effects = Vec::new();
+        if !self.raft.copy(start, &mut effects) {
+            return self.tell_lack(site);
+        }
+        self.clock = (time_ms.min(TIME_MS_MAX), site.now.time);
+        self.widen_lack(records::bounds(self.bucket), true);
+        self.perform(effects, site);
+    }
+
+    /// These records can't be relied on. The token names the write that makes this durable.
+    pub fn begin_lack(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
+        self.widen_lack(range, false);
+        self.tell_lack(site);
+        self.write(Awaited::Nothing, &[], site)
+    }
+
+    fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
+        let (next, upto) = (start.clone(), 0);
+        self.lack = Some(match self.lack.take() {
+            None => Lack {
+                start,
+                end,
+                next,
+                upto,
+                is_refill,
+            },
+            Some(old) => Lack {
+                start: start.min(old.start),
+                end: end.max(old.end),
+                next: next.min(old.next),
+                upto: old.upto,
+                is_refill: is_refill || old.is_refill,
+            },
+        });
+    }
+
+    /// All records are there again.
+    pub fn end_lack(&mut self, site: &mut Site) {
+        self.lack = None;
+        self.tell_lack(site);
+        self.write(Awaited::Nothing, &[], site);
+    }
+
+    fn tell_lack(&mut self, site: &mut Site) {
+        let start = self.lack.is_some().then(|| self.head.start.clone());
+        self.act(site, |raft, _, out| match start {
+            Some(start) => drop(raft.copy(start, out)),
+            None => raft.on_copied(),
+        });
+    }
+
+    /// When `apply_announced` or `go_on` is due.
+    pub fn due(&self) -> Time {
+        if !self.is_seated {
+            Time::NEVER
+        } else if self.owes_commit() {
+            self.written_at
+        } else {
+            self.raft.deadline().min(self.write_at()).min(self.note_time_at())
+        }
+    }
+
+    /// The last head announced a commit that the store was not asked for yet.
+    fn owes_commit(&self) -> bool {
+        self.applied < self.head.committed && !self.is_paused
+    }
+
+    /// Asks the store for that commit.
+    pub fn apply_announced(&mut self, site: &mut Site) {
+        if self.is_seated && self.owes_commit() {
+            self.apply(self.head.committed, site);
+        }
+    }
+
+    fn write_at(&self) -> Time {
+        let since = if self.is_paused {
+            Time::NEVER
+        } else {
+            self.unannounced_since
+        };
+        since.plus_ms(APPLY_MS)
+    }
+
+    fn note_time_at(&self) -> Time {
+        if self.may_note_time() {
+            self.written_at.plus_ms(NOTE_TIME_MS)
+        } else {
+            Time::NEVER
+        }
+    }
+
+    /// Reads wait for the last entry. So none is added that full disks could keep from being committed.
+    fn may_note_time(&self) -> bool {
+        self.is_fit && self.raft.may_propose() && self.raft.has_room()
+    }
+
+    /// A leader logs an empty entry.
+    pub fn note_time(&mut self, site: &mut Site) {
+        if self.may_note_time() {
+            let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
+            proposed.expect("it may propose");
+        }
+    }
+
+    /// Does what waits for time.
+    pub fn go_on(&mut self, site: &mut Site) {
+        if site.now.time < self.due() {
+            return;
+        }
+        self.act(site, |raft, now, out| raft.on_time(now, out));
+        if site.now.time >= self.note_time_at() {
+            self.note_time(site);
+        }
+        if site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Somebody waits for committed entries to be in the records.
+    pub fn apply_now(&mut self, site: &mut Site) {
+        self.apply_announced(site);
+        if self.applied < self.raft.committed() && !self.is_paused {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// Asks the disk to hold the head and these entries after the last one. The head announces the next commit.
+    fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
+        let (now, after) = (site.now.time, self.last);
+        self.last += entries.len() as u64;
+        let is_save = matches!(awaited, Awaited::Save(_));
+        let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
+        let upto = if is_gathering || self.is_paused {
+            self.applied
+        } else {
+            self.next_to_apply()
+        };
+        self.head.committed = self.head.committed.max(upto);
+        self.trim();
+        let notes = Notes {
+            head: self.head.to_bytes(),
+            seated_in: self.seated_in,
+            era: self.era,
+            applied: if active(Mutant::MarkerBeforeRecords) {
+                upto
+            } else {
+                self.applied
+            },
+            time_ms: self.time_ms(now),
+            lack: self.lack.clone(),
+        };
+        let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
+            group: GroupId(self.bucket.0.into()),
+            head: packed::to_bytes(VERSION, &notes),
+            page: None,
+            start: self.head.start.at.index,
+            after,
+            entries: entries.iter().map(Entry::to_bytes).collect(),
+        })));
+        self.awaited.insert(token, awaited);
+        self.written_at = now;
+        // Clients wait for a save, so the commit waits for the next tick. The disk works meanwhile.
+        if upto > self.applied && !is_save {
+            self.apply(upto, site);
+        }
+        if upto >= self.raft.committed() {
+            self.unannounced_since = Time::NEVER;
+        }
+        token
+    }
+
+    /// The last entry of the next commit.
+    fn next_to_apply(&self) -> u64 {
+        let committed = self.raft.committed().min(self.last);
+        let is_enough = |upto: &u64| self.raft.bytes_between(self.applied, *upto) >= APPLY_BYTES;
+        (self.applied..committed).find(is_enough).unwrap_or(committed)
+    }
+
+    fn apply(&mut self, upto: u64, site: &mut Site) {
+        let mut changes = Vec::new();
+        for entry in (self.applied + 1..=upto).filter_map(|index| self.raft.entry(index)) {
+            if let Content::Data(data) = &entry.content {
+                // No leader writes a malformed entry. All members would read the same part of it.
+                let _ = records::read_entry(data, |name, value| changes.push((name, value)));
+            }
+        }
+        // The last value of each name counts. Its first bytes are a hash, and compare faster as a number.
+        changes.reverse();
+        changes.sort_by_key(|&(name, _)| (name.first_chunk().copied().map(u64::from_be_bytes), name));
+        changes.dedup_by_key(|change| change.0);
+        let changes = changes
+            .into_iter()
+            .map(|(name, value)| (records::key_of(self.bucket, name), value));
+        self.commits
+            .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
+        self.applied = upto;
+    }
+
+    /// The store has answered; true if it was asked here.
+    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let of_commit = self
+            .commits
+            .iter_mut()
+            .find_map(|commit| commit.0.take_if(|asked| *asked == token));
+        let Some(awaited) = self.awaited.remove(&token).or(of_commit.map(|_| Awaited::Nothing)) else {
+            return false;
+        };
+        if !is_done {
+            site.on_commit_failed();
+            return true;
+        }
+        while let Some((_, upto)) = self.commits.pop_front_if(|commit| commit.0.is_none()) {
+            self.stored = upto;
+        }
+        match awaited {
+            Awaited::Seat => self.is_seated = true,
+            Awaited::Save(number) => self.act(site, |raft, now, out| raft.on_saved(now, number, out)),
+            Awaited::Nothing => {}
+        }
+        true
+    }
+}
+
+/// A leader speaks to seat 0 of a node whose seat it does not know, so no member has that number.
+fn draw_seat(site: &mut Site) -> Seat {
+    let (node, number) = (site.id, site.random.next_u64() | 1);
+    let number = if active(Mutant::SeatReused) { 1 } else { number };
+    Seat { node, number }
+}
+
+/// True if head and entries are as this release writes them.
+pub fn can_read(log: &GroupLog) -> bool {
+    read(log).is_some()
+}
+
+/// The last entry that is in the records for certain.
+pub fn applied_in(log: &GroupLog) -> Option<u64> {
+    packed::from_bytes(VERSION, &log.head).map(|notes: Notes| notes.applied)
+}
+
+fn read(log: &GroupLog) -> Option<(Notes, Head, Vec<Entry>)> {
+    let notes: Notes = packed::from_bytes(VERSION, &log.head)?;
+    let head = Head::from_bytes(&notes.head)?;
+    let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
+    Some((notes, head, entries))
+}
+
+fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
+    let stored = Stored {
+        ballot: head.ballot,
+        start: head.start.clone(),
+        entries,
+        applied: head.committed,
+        copying: None,
+    };
+    Raft::new(head.seat, stored, site.random.next_u64(), site.now.time)
+}

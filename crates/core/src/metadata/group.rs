@@ -1,0 +1,383 @@
+//! This node in the cluster group. A few members vote (`raft`). Every node asks for news: at once when a message names a newer
+//! ring, and once a second at random. So news reach a thousand nodes quickly, and cost the leader little.
+
+use std::fmt;
+
+use crate::base::id::CLUSTER_GROUP;
+use crate::base::id::{NodeId, Token};
+use crate::base::limits::FRAME_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
+use crate::base::time::Time;
+use crate::cluster::rescue::era_of;
+use crate::cluster::{Cluster, Command, NoRescue, Page};
+use crate::gossip::liveness::Liveness;
+use crate::metadata::gathering::Gathering;
+use crate::metadata::ledger::Ledger;
+use crate::model::storage::{BootState, GroupLog, LogChange, StoreOp};
+use crate::protocol::message::Message;
+use crate::protocol::metadata::ClusterTalk;
+use crate::raft::{self, Raft};
+use crate::site::Site;
+
+/// How often a node asks another one what was decided, in milliseconds.
+const ASK_MS: u64 = 1_000;
+/// A node that hears of news repeats its question after so long, in milliseconds: requests wait for the answer.
+const ASK_AGAIN_MS: u64 = 20;
+/// A node tells so many peers at once that it has a new ring. Each of them does the same.
+const TOLD_MAX: usize = 16;
+/// A longer proposal of a peer is dropped. Its entry might fit into no frame, and nothing could be decided after it.
+const PROPOSAL_BYTES_MAX: usize = FRAME_BYTES_MAX / 2;
+/// A voter that is dead for this long is replaced, in milliseconds: most nodes are back before.
+const AWAY_MS: u64 = 600_000;
+/// A group may be rescued when no leader was heard of for so long, in milliseconds: several elections.
+const LEADERLESS_MS: u64 = 10_000;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Group {
+    random: Random,
+    ledger: Ledger,
+    /// A log that replaces the ledger once it is on the disk. Until then the ledger does nothing.
+    next: Option<(Token, GroupLog)>,
+    gathering: Gathering,
+    ask_at: Time,
+    /// After which entry this node asked for news last, and when.
+    asked: (u64, Time),
+    /// When this node last heard of a leader.
+    led_at: Time,
+    /// False if this node started as the only voter, until a peer says that it knows no later entry. It does not lead before:
+    /// on a restored disk it would decide an entry a second time.
+    is_confirmed: bool,
+}
+
+/// What it knows of the group, in a line.
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (applied, raft) = (self.ledger.applied(), self.ledger.raft());
+        write!(
+            f,
+            "entry {applied}, led by {:?}, voters {:?}",
+            raft.leader(),
+            raft.voters()
+        )
+    }
+}
+
+/// Which member a disk belongs to, and of which cluster; `None` if it has neither founded nor joined one.
+#[must_use]
+pub fn known(boot: &BootState) -> Option<(NodeId, Cluster)> {
+    let group = Group::open(boot, 0, Time(0))?;
+    Some((group.node(), group.cluster().clone()))
+}
+
+impl Group {
+    /// As the disk says; `None` if it knows no cluster.
+    #[must_use]
+    pub fn open(boot: &BootState, seed: u64, now: Time) -> Option<Self> {
+        let mut random = Random::new(seed);
+        let log = boot.logs.iter().find(|log| log.group == CLUSTER_GROUP)?;
+        let ledger = Ledger::open(log, random.next_u64(), now)?;
+        let members = ledger.cluster().living().count();
+        Some(Self {
+            is_confirmed: members == 1 || ledger.raft().voters() != [ledger.seat()],
+            ledger,
+            random,
+            next: None,
+            gathering: Gathering::default(),
+            ask_at: now,
+            asked: (0, now),
+            led_at: now,
+        })
+    }
+
+    /// This node.
+    #[must_use]
+    pub fn node(&self) -> NodeId {
+        self.ledger.seat().node
+    }
+
+    /// The cluster, as far as this node knows it durably.
+    #[must_use]
+    pub fn cluster(&self) -> &Cluster {
+        self.ledger.cluster()
+    }
+
+    /// The same for a node that is to begin its log with it.
+    #[must_use]
+    pub fn page(&self) -> Page {
+        self.ledger.page()
+    }
+
+    /// True if this node leads the group.
+    #[must_use]
+    pub fn is_leading(&self) -> bool {
+        self.ledger.is_leading() && self.next.is_none()
+    }
+
+    /// Who leads. Only voters know that.
+    #[must_use]
+    pub fn leader(&self) -> Option<NodeId> {
+        self.ledger.raft().leader().map(|seat| seat.node)
+    }
+
+    /// True if this node has heard of no leader for several elections.
+    #[must_use]
+    pub fn is_leaderless(&self, now: Time) -> bool {
+        self.leader().is_none() && self.led_at.plus_ms(LEADERLESS_MS) <= now
+    }
+
+    /// Who votes, as far as this node knows.
+    pub fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.ledger.raft().voters().iter().map(|voter| voter.node)
+    }
+
+    /// When `go_on` is due.
+    #[must_use]
+    pub fn due(&self) -> Time {
+        match self.next {
+            Some(_) => Time::NEVER,
+            None if !self.is_confirmed => self.ask_at,
+            None => self.ask_at.min(self.ledger.raft().deadline()).min(self.gathering.due()),
+        }
+    }
+
+    /// Does what waits for time.
+    pub fn go_on(&mut self, site: &mut Site) {
+        let now = site.now.time;
+        if now < self.due() {
+            return;
+        }
+        if site.out_of_service {
+            // As a leader it would apply nothing, and its steward would plan on an old cluster for ever.
+            self.act(site, |raft, now, _| raft.stand_aside(now));
+        } else if self.is_confirmed {
+            self.act(site, |raft, now, out| raft.on_time(now, out));
+        }
+        if let Some(steps) = self.gathering.take_due(now) {
+            self.write(&steps, site);
+        }
+        if self.leader().is_some() {
+            self.led_at = now;
+        }
+        if self.is_leading() {
+            let is_dead = |node| node != site.id && site.peers.liveness(node) == Liveness::Dead;
+            let is_away = |node: &NodeId| is_dead(*node) && site.peers.since(*node).plus_ms(AWAY_MS) <= now;
+            let away: Vec<NodeId> = self.cluster().members().map(|(id, _)| id).filter(is_away).collect();
+            self.ledger.choose_voters(|node| away.contains(&node), site);
+            self.hand_over_if_slow(site);
+        }
+        if now >= self.ask_at {
+            self.ask_at = now.plus_ms(if self.is_confirmed { ASK_MS } else { ASK_MS / 10 });
+            let mut peers = self.draw_peers(1, site);
+            if self.led_at.plus_ms(LEADERLESS_MS / 2) <= now {
+                peers.extend(self.voters().filter(|node| site.peers.is_up(*node)));
+            }
+            self.ask(&peers, site);
+        }
+    }
+
+    /// The leader's steward sees an entry only once it is on this disk. So a slow disk here holds every change up.
+    fn hand_over_if_slow(&mut self, site: &mut Site) {
+        let is_faster = |seat: &raft::Seat| {
+            !site.circuits.says_slow(seat.node) && (site.health.slow || self.ledger.timing().is_much_faster(*seat))
+        };
+        let heir = self.ledger.raft().heirs(site.now.time).find(is_faster);
+        if let Some(heir) = heir {
+            self.act(site, |raft, now, out| raft.hand_over(now, heir, out));
+        }
+    }
+
+    fn act(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<raft::Effect>)) {
+        if self.next.is_none() {
+            self.ledger.act(site, action);
+        }
+    }
+
+    fn draw_peers(&mut self, count: usize, site: &Site) -> Vec<NodeId> {
+        let mut peers: Vec<NodeId> = site.peers.up().collect();
+        let count = count.min(peers.len());
+        let draw = |_| peers.swap_remove(self.random.below(peers.len() as u64) as usize);
+        (0..count).map(draw).collect()
+    }
+
+    /// This node acts on a new ring. Any message tells the others its number.
+    pub fn spread_news(&mut self, site: &mut Site) {
+        let peers = self.draw_peers(TOLD_MAX, site);
+        if !peers.is_empty() {
+            site.send(&peers, Message::Pulse);
+        }
+    }
+
+    /// A message names the ring of its sender: if that is a newer one, the sender is asked for it.
+    pub fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
+        let (applied, now) = (self.ledger.applied(), site.now.time);
+        if number <= applied || number <= self.ledger.raft().settled() {
+            return;
+        }
+        if self.asked.0 != applied || self.asked.1.plus_ms(ASK_AGAIN_MS) <= now {
+            self.asked = (applied, now);
+            self.ask(&[from], site);
+        }
+    }
+
+    fn ask(&self, peers: &[NodeId], site: &mut Site) {
+        if !peers.is_empty() && !active(Mutant::NewsUnasked) {
+            let after = self.ledger.applied();
+            site.send(peers, Message::Cluster(ClusterTalk::Ask { after }));
+        }
+    }
+
+    /// Another node asks, answers or proposes.
+    pub fn on_talk(&mut self, from: NodeId, talk: ClusterTalk, site: &mut Site) {
+        match talk {
+            ClusterTalk::Ask { after } => {
+                let is_led = self.leader().is_some();
+                let answer = self.ledger.since(after).unwrap_or(ClusterTalk::Level { is_led });
+                site.send(&[from], Message::Cluster(answer));
+            }
+            ClusterTalk::Entries { after, entries } if self.is_of_this_era(after) => {
+                self.led_at = site.now.time;
+                self.act(site, |raft, _, out| raft.learn(after, entries, out));
+            }
+            ClusterTalk::Page(bytes) => {
+                if let Some(page) = Page::from_bytes(&bytes) {
+                    self.on_page(page, site);
+                }
+            }
+            // A disk that has not been recognised may be an old one, and hold less than its node believes.
+            ClusterTalk::Propose(command) if site.peers.is_introduced(from) => {
+                // Other voters pass nothing on: the sender has asked them all.
+                if self.is_leading()
+                    && command.len() <= PROPOSAL_BYTES_MAX
+                    && let Some(command) = Command::from_bytes(&command)
+                {
+                    self.propose(command, site);
+                }
+            }
+            ClusterTalk::Level { is_led } => {
+                self.is_confirmed = true;
+                if is_led {
+                    self.led_at = site.now.time;
+                }
+            }
+            ClusterTalk::Entries { .. } | ClusterTalk::Propose(_) => {}
+        }
+    }
+
+    /// Takes the page of another node, if it is a newer one of this cluster.
+    pub fn on_page(&mut self, page: Page, site: &mut Site) {
+        let (ours, theirs) = (self.cluster(), &page.cluster);
+        let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
+        if !is_ours || page.start.at.index <= self.ledger.applied() || self.next.is_some() {
+            return;
+        }
+        if self.is_of_this_era(page.start.at.index) {
+            self.ledger.take(page, site);
+        } else {
+            // The rescuer leads. A second rescue would undo what it decides.
+            self.led_at = site.now.time;
+            let log = page.log_of(site.id, self.random.next_u64());
+            self.replace(log, site);
+        }
+    }
+
+    fn is_of_this_era(&self, index: u64) -> bool {
+        era_of(index) == era_of(self.ledger.applied())
+    }
+
+    /// A member of the Raft group, which acts on the ring of this number, says something.
+    pub fn on_raft(&mut self, from: NodeId, number: u64, message: raft::Message, site: &mut Site) {
+        // It can write no entry. If it answered, the leader would count on it.
+        if site.out_of_service {
+            return;
+        }
+        if message.from.node == from && message.to.node == site.id && self.is_of_this_era(number) {
+            self.act(site, |raft, now, out| raft.on(now, message, out));
+        }
+    }
+
+    /// The connection to a peer broke.
+    pub fn on_broken(&mut self, node: NodeId, site: &mut Site) {
+        self.act(site, |raft, now, _| raft.on_broken(now, node));
+    }
+
+    /// Wants a command to be written, here or by whoever leads. It may get lost, and may be proposed again.
+    pub fn propose(&mut self, command: Command, site: &mut Site) {
+        if !self.is_leading() {
+            let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();
+            if !voters.is_empty() {
+                site.send(&voters, Message::Cluster(ClusterTalk::Propose(command.to_bytes())));
+            }
+            return;
+        }
+        let entry = match command {
+            Command::Steps(steps) => self.gathering.add(steps, site.now.time),
+            other => Some(other),
+        };
+        if let Some(entry) = entry {
+            self.write(&entry, site);
+        }
+    }
+
+    /// Writes a command if this node still leads, and is not busy.
+    fn write(&mut self, command: &Command, site: &mut Site) {
+        self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
+    }
+
+    /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new seat.
+    pub fn forget(&mut self, site: &mut Site) {
+        if self.next.is_none() {
+            let log = self.page().log_of(site.id, self.random.next_u64());
+            self.replace(log, site);
+        }
+    }
+
+    /// The members that a rescue would remove: all that are out of reach.
+    ///
+    /// # Errors
+    /// Why there is no rescue.
+    pub fn rescue_plan(&self, site: &Site) -> Result<Vec<NodeId>, NoRescue> {
+        if !self.is_leaderless(site.now.time) {
+            return Err(NoRescue::HasLeader);
+        }
+        let is_ahead =
+            |peer| site.peers.ring_number_of(peer) > self.cluster().epoch() && !active(Mutant::RescueTrustsRing);
+        if self.next.is_some() || site.places.is_changing() || site.peers.connected().any(is_ahead) {
+            return Err(NoRescue::Behind);
+        }
+        let members = site.places.members().iter().map(|member| member.id);
+        Ok(members
+            .filter(|node| !site.peers.is_heard(*node) && *node != site.id)
+            .collect())
+    }
+
+    /// Founds the group anew, if these are still the members that are lost.
+    pub fn rescue(&mut self, lost: &[NodeId], site: &mut Site) {
+        if self.rescue_plan(site).is_ok_and(|plan| plan == lost) {
+            let cluster = self.cluster().rescued(site.id, lost);
+            let page = Page::founding(cluster, site.id, self.random.next_u64());
+            self.replace(page.log_of_founder(), site);
+        }
+    }
+
+    fn replace(&mut self, change: LogChange, site: &mut Site) {
+        let mut log = GroupLog::default();
+        log.change(&change);
+        self.next = Some((site.ask_store(StoreOp::ChangeLog(Box::new(change))), log));
+    }
+
+    /// Something is durable, or the store has failed; true if it was asked for here.
+    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let Some((asked, log)) = &self.next else {
+            return self.ledger.on_stored(token, is_done, site);
+        };
+        if *asked != token {
+            return false;
+        }
+        if is_done && let Some(ledger) = Ledger::open(log, self.random.next_u64(), site.now.time) {
+            (self.ledger, self.next, self.is_confirmed) = (ledger, None, true);
+        }
+        true
+    }
+}

@@ -1,0 +1,298 @@
+//! The cluster group's log on this node, and the cluster that it has led to. An entry is applied once this disk holds both the
+//! entry and that it is committed: so nobody acts on a change, or hears of it here, that this node could forget.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::base::id::{CLUSTER_GROUP, NodeId, Token};
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::page::stored;
+use crate::cluster::{Cluster, Command, Page};
+use crate::model::storage::{GroupLog, LogChange, StoreOp};
+use crate::protocol::effect::Notice;
+use crate::protocol::message::Message;
+use crate::protocol::metadata::ClusterTalk;
+use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored, Timing};
+use crate::site::Site;
+
+/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the page.
+const KEPT: u64 = 1_000;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Ledger {
+    seat: Seat,
+    raft: Raft,
+    timing: Timing,
+    cluster: Cluster,
+    applied: u64,
+    /// How a log begins that has this cluster as its page.
+    shown: Start,
+    /// The disk says that entries up to here are committed.
+    committed: u64,
+    /// What the disk was asked to hold last: the vote, the last entry, and where the log begins.
+    ballot: Ballot,
+    last: u64,
+    start: Start,
+    /// The page there is older than that.
+    is_page_due: bool,
+    /// A cluster that another node gave, and its entry. It counts once it is on the disk.
+    newer: Option<(u64, Cluster)>,
+    /// What the disk has not done yet.
+    writes: VecDeque<Write>,
+    /// Seats that others have now, as they said.
+    seats: BTreeMap<NodeId, Seat>,
+}
+
+/// What is done once it is on the disk.
+#[derive(Debug)]
+struct Write {
+    token: Token,
+    /// The member is told of this save.
+    save: Option<u64>,
+    /// So much is known to be committed.
+    committed: u64,
+}
+
+impl Ledger {
+    /// As it is on the disk; `None` if nothing is there that goes on.
+    pub fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
+        let Head {
+            seat,
+            ballot,
+            committed,
+            start,
+        } = Head::from_bytes(&log.head)?;
+        let (applied, cluster) = log.page.split_first_chunk()?;
+        let (applied, cluster) = (u64::from_le_bytes(*applied), Cluster::from_bytes(cluster)?);
+        let stored = Stored {
+            ballot,
+            start: start.clone(),
+            entries: log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?,
+            applied: committed,
+            copying: None,
+        };
+        let mut ledger = Self {
+            seat,
+            raft: Raft::new(seat, stored, seed, now)?,
+            timing: Timing::default(),
+            cluster,
+            applied,
+            shown: start.clone(),
+            committed,
+            ballot,
+            last: log.start + log.entries.len() as u64,
+            start,
+            is_page_due: false,
+            newer: None,
+            writes: VecDeque::new(),
+            seats: BTreeMap::new(),
+        };
+        ledger.apply(drop);
+        Some(ledger)
+    }
+
+    /// The cluster, as far as this node knows it durably.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// The last entry that the cluster shows.
+    pub fn applied(&self) -> u64 {
+        self.applied
+    }
+
+    pub fn page(&self) -> Page {
+        let (start, cluster) = (self.shown.clone(), self.cluster.clone());
+        Page { start, cluster }
+    }
+
+    pub fn seat(&self) -> Seat {
+        self.seat
+    }
+
+    pub fn raft(&self) -> &Raft {
+        &self.raft
+    }
+
+    pub fn timing(&self) -> &Timing {
+        &self.timing
+    }
+
+    pub fn is_leading(&self) -> bool {
+        self.raft.leader() == Some(self.seat)
+    }
+
+    /// Lets the member of the Raft group do something, and does what follows from it.
+    pub fn act<T>(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<Effect>) -> T) -> T {
+        let mut effects = Vec::new();
+        let result = action(&mut self.raft, site.now.time, &mut effects);
+        self.timing.observe(&self.raft, site.now.time);
+        for effect in effects {
+            match effect {
+                Effect::Save(save) => self.save(save, site),
+                // A seat that this node had before it lost its disk: nobody answers for it any more.
+                Effect::Send(message) if message.to.node == self.seat.node => {}
+                Effect::Send(message) => {
+                    site.send(&[message.to.node], Message::Raft(CLUSTER_GROUP, Box::new(message)));
+                }
+                Effect::Replaced(seat) => drop(self.seats.insert(seat.node, seat)),
+                // Whoever is behind asks, like every other node (`Group`).
+                Effect::Committed(_) | Effect::Confirmed(_) | Effect::Leader(_) | Effect::Behind => {}
+            }
+        }
+        if active(Mutant::DecisionForgotten) {
+            self.committed = self.raft.settled().max(self.committed);
+            self.apply(|notice| site.notice(notice));
+        }
+        let is_known = |write: &Write| write.committed >= self.raft.settled();
+        if self.raft.settled() > self.committed && !self.writes.back().is_some_and(is_known) {
+            self.write(None, Vec::new(), site);
+        }
+        result
+    }
+
+    fn save(&mut self, save: Save, site: &mut Site) {
+        if let Some(start) = save.start {
+            self.start = start;
+            self.is_page_due = true;
+        }
+        self.ballot = save.ballot;
+        self.last = save.after;
+        self.write(Some(save.number), save.entries, site);
+    }
+
+    /// Asks the disk to hold all that is known by now, and these entries after the last one.
+    fn write(&mut self, save: Option<u64>, entries: Vec<Entry>, site: &mut Site) {
+        let (committed, cluster) = match &self.newer {
+            Some((index, cluster)) => (*index, cluster),
+            None => (self.raft.settled().max(self.committed), &self.cluster),
+        };
+        let shown = if self.newer.is_some() { committed } else { self.applied };
+        let head = Head {
+            seat: self.seat,
+            ballot: self.ballot,
+            committed,
+            start: self.start.clone(),
+        };
+        let change = LogChange {
+            group: CLUSTER_GROUP,
+            head: head.to_bytes(),
+            page: std::mem::take(&mut self.is_page_due).then(|| stored(shown, cluster)),
+            start: self.start.at.index,
+            after: self.last,
+            entries: entries.iter().map(Entry::to_bytes).collect(),
+        };
+        self.last += entries.len() as u64;
+        let token = site.ask_store(StoreOp::ChangeLog(Box::new(change)));
+        self.writes.push_back(Write { token, save, committed });
+    }
+
+    /// Something is durable, or the store has failed; true if it was asked for here.
+    pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
+        let Some(at) = self.writes.iter().position(|write| write.token == token) else {
+            return false;
+        };
+        let done: Vec<Write> = self.writes.drain(..=at).collect();
+        // A store that has failed stays so: what this member says from now on promises nothing new.
+        if !is_done {
+            return true;
+        }
+        // Writes become durable in their order.
+        for write in done {
+            self.committed = self.committed.max(write.committed);
+            if let Some(number) = write.save {
+                self.act(site, |raft, now, out| raft.on_saved(now, number, out));
+            }
+        }
+        self.apply(|notice| site.notice(notice));
+        true
+    }
+
+    fn apply(&mut self, mut tell: impl FnMut(Notice)) {
+        if let Some((index, cluster)) = self.newer.take_if(|newer| newer.0 <= self.committed) {
+            (self.applied, self.cluster) = (index, cluster);
+        }
+        while self.applied < self.committed
+            && let Some(entry) = self.raft.entry(self.applied + 1)
+        {
+            self.applied += 1;
+            if let Content::Data(data) = &entry.content
+                && let Some(command) = Command::from_bytes(data)
+            {
+                let told = (!matches!(command, Command::Steps(_))).then(|| Box::new(command.clone()));
+                let (index, result) = (self.applied, self.cluster.apply(self.applied, command));
+                if let Some(command) = told {
+                    tell(Notice::Decided { index, command, result });
+                }
+            }
+        }
+        if let Some(start) = self.raft.start_at(self.applied) {
+            self.shown = start;
+        }
+        if self.applied > self.start.at.index + 2 * KEPT {
+            let start = self.raft.trim(self.applied - KEPT).clone();
+            self.is_page_due |= start != self.start;
+            self.start = start;
+        }
+    }
+
+    /// What follows an entry, for a node that asks; `None` if that is nothing.
+    pub fn since(&self, after: u64) -> Option<ClusterTalk> {
+        if after >= self.applied {
+            return None;
+        }
+        let mut bytes = 0;
+        let entries = (after + 1..=self.applied).map_while(|index| self.raft.entry(index));
+        let is_small = |entry: &&Entry| {
+            let Content::Data(data) = &entry.content else {
+                return true;
+            };
+            bytes += data.len() as u64;
+            bytes <= RAFT_APPEND_BYTES_MAX
+        };
+        let entries: Vec<Entry> = entries.take_while(is_small).cloned().collect();
+        if !entries.is_empty() {
+            return Some(ClusterTalk::Entries { after, entries });
+        }
+        Some(ClusterTalk::Page(self.page().to_bytes()))
+    }
+
+    /// Takes the page of another node, if this log ends before it.
+    pub fn take(&mut self, Page { start, cluster }: Page, site: &mut Site) {
+        let (mut effects, at) = (Vec::new(), start.at);
+        if self.raft.copy(start, &mut effects) {
+            self.newer = Some((at.index, cluster));
+        } else {
+            self.raft.learn_committed(at, &mut effects);
+        }
+        // Nothing else is to be copied.
+        self.raft.on_copied();
+        self.act(site, |_, _, out| out.append(&mut effects));
+    }
+
+    /// Tells who is to vote, if this member leads: it goes there step by step.
+    pub fn choose_voters(&mut self, is_away: impl Fn(NodeId) -> bool, site: &mut Site) {
+        let voters = self.raft.voters().to_vec();
+        let nodes: Vec<NodeId> = voters.iter().map(|voter| voter.node).collect();
+        let seat_of = |node: NodeId| {
+            if node == self.seat.node {
+                return self.seat;
+            }
+            let is_there = |seat: &&Seat| seat.node == node;
+            let known = self.seats.get(&node).or_else(|| voters.iter().find(is_there));
+            // A node answers to a wrong number with the right one.
+            known.copied().unwrap_or(Seat { node, number: 0 })
+        };
+        let wanted = self
+            .cluster
+            .voters(&nodes, is_away, |node| !site.is_reachable(node))
+            .into_iter();
+        let goal = Goal {
+            voters: wanted.map(seat_of).collect(),
+            learners: Vec::new(),
+        };
+        self.act(site, |raft, now, out| raft.change(now, goal, out));
+    }
+}

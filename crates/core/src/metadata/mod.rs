@@ -1,0 +1,7 @@
+//! The cluster group: the Raft group whose log decides members, buckets and placements. Its state machine is `cluster`.
+
+mod gathering;
+pub mod group;
+mod ledger;
+
+pub use group::known;

@@ -1,0 +1,224 @@
+//! A bucket: a named set of keys with one mode and one set of defaults. The catalog is the set of all buckets.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::base::id::BucketId;
+use crate::base::limits::{DATABASES_MAX, SIBLINGS_BYTES_MAX, SIBLINGS_MAX, VALUE_BYTES_MAX};
+use crate::model::quorum::QuorumSize;
+
+/// The Redis databases whose buckets are called `db.2` to `db.15`.
+pub const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
+
+/// The side of CAP that a bucket took at creation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mode {
+    /// Leaderless: never refuses a write while enough replicas can take it.
+    Available,
+    /// One Raft group: linearizable, refuses what a majority has not agreed to.
+    Consistent,
+}
+
+/// What happens to concurrent writes of one key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Conflict {
+    /// All are kept until a client resolves them.
+    Siblings,
+    /// The highest hybrid logical clock wins; the others are lost.
+    Lww,
+}
+
+/// When a write of a bucket counts as done on a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Durability {
+    /// After its group commit was synced to disk.
+    Synced,
+    /// Once applied; synced every `sync_interval_ms`.
+    Buffered,
+}
+
+/// Where a bucket's records live.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum StorageClass {
+    /// On disk, hot records cached.
+    Disk,
+    /// In memory alone: a replicated cache.
+    Memory,
+}
+
+/// One bucket's definition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Bucket {
+    /// Never reused.
+    pub id: BucketId,
+    /// `[a-z0-9_-]{1,64}`, or that of a database; placement hashes it.
+    pub name: Arc<str>,
+    /// Available or consistent.
+    pub mode: Mode,
+    /// Copies wanted. The ring says how many there are (`Ring::copies`): 1 on one node, 2 on two.
+    pub n: u8,
+    /// Answers awaited by reads that name none.
+    pub r: QuorumSize,
+    /// Answers awaited by writes that name none.
+    pub w: QuorumSize,
+    /// Fixed at creation.
+    pub conflict: Conflict,
+    /// When a write counts.
+    pub durability: Durability,
+    /// Disk or memory.
+    pub storage: StorageClass,
+    /// Time to live of writes that name none, in seconds.
+    pub ttl_seconds: Option<u64>,
+    /// Longest value, in bytes.
+    pub value_bytes_max: u32,
+    /// Most siblings that a client put may leave.
+    pub siblings_max: u32,
+}
+
+impl Bucket {
+    /// See [`SIBLINGS_BYTES_MAX`].
+    #[must_use]
+    pub fn siblings_bytes_max(&self) -> u64 {
+        SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
+    }
+
+    /// An available bucket with the defaults of `docs/configuration.md`.
+    #[must_use]
+    pub fn available(id: BucketId, name: &str, conflict: Conflict) -> Self {
+        Self {
+            id,
+            name: name.into(),
+            mode: Mode::Available,
+            n: 3,
+            r: QuorumSize::Quorum,
+            w: QuorumSize::Quorum,
+            conflict,
+            durability: Durability::Synced,
+            storage: StorageClass::Disk,
+            ttl_seconds: None,
+            value_bytes_max: VALUE_BYTES_MAX,
+            siblings_max: SIBLINGS_MAX,
+        }
+    }
+
+    /// A consistent bucket with the same defaults.
+    #[must_use]
+    pub fn consistent(id: BucketId, name: &str) -> Self {
+        Self {
+            mode: Mode::Consistent,
+            ..Self::available(id, name, Conflict::Lww)
+        }
+    }
+
+    /// What every new cluster has: `default`, `redis` and `strong`, with ids 1, 2 and 3.
+    #[must_use]
+    pub fn initial() -> Vec<Self> {
+        vec![
+            Self::available(BucketId(1), "default", Conflict::Siblings),
+            Self::available(BucketId(2), "redis", Conflict::Lww),
+            Self::consistent(BucketId(3), "strong"),
+        ]
+    }
+
+    /// True if `name` may name a bucket.
+    #[must_use]
+    pub fn is_name(name: &str) -> bool {
+        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
+        ((1..=64).contains(&name.len()) && name.bytes().all(is_plain)) || Self::database_in(name).is_some()
+    }
+
+    /// What the own bucket of a Redis database is called. No earlier release allowed a dot in a name.
+    #[must_use]
+    pub fn name_of_database(number: u8) -> String {
+        format!("db.{number}")
+    }
+
+    /// The database whose own bucket has this name.
+    #[must_use]
+    pub fn database_in(name: &str) -> Option<u8> {
+        let number = name.strip_prefix("db.")?.parse().ok()?;
+        (DATABASES_WITH_OWN_BUCKET.contains(&number) && name == Self::name_of_database(number)).then_some(number)
+    }
+}
+
+/// The names of the buckets that Redis clients reach by number.
+pub type Databases = BTreeMap<u8, Arc<str>>;
+
+/// All buckets, by id, by name, and by the number of a Redis database.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Catalog {
+    by_id: BTreeMap<BucketId, Arc<Bucket>>,
+    by_name: BTreeMap<Arc<str>, BucketId>,
+    /// They are found like the others, and not listed: see `cluster/databases.rs`.
+    unused: BTreeMap<BucketId, Arc<Bucket>>,
+    databases: Databases,
+}
+
+impl Catalog {
+    /// A catalog of these buckets. Two with one id or one name: the later replaces the earlier, so `config` refuses them first.
+    #[must_use]
+    pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
+        let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());
+        for bucket in buckets {
+            catalog.by_name.insert(bucket.name.clone(), bucket.id);
+            catalog.by_id.insert(bucket.id, Arc::new(bucket));
+        }
+        catalog
+    }
+
+    /// The same catalog with other buckets for these databases.
+    #[must_use]
+    pub fn with_databases(mut self, databases: &Databases) -> Self {
+        self.databases.extend(databases.clone());
+        self
+    }
+
+    /// The same catalog with the databases' own buckets, of which these are not created yet.
+    #[must_use]
+    pub fn with_unused(mut self, unused: impl IntoIterator<Item = Bucket>) -> Self {
+        for number in DATABASES_WITH_OWN_BUCKET {
+            let name = || Bucket::name_of_database(number).into();
+            self.databases.entry(number).or_insert_with(name);
+        }
+        for bucket in unused {
+            self.by_name.insert(bucket.name.clone(), bucket.id);
+            self.unused.insert(bucket.id, Arc::new(bucket));
+        }
+        self
+    }
+
+    /// The buckets that their first use will create.
+    pub fn unused(&self) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.unused.values()
+    }
+
+    /// All Redis databases that have a bucket.
+    #[must_use]
+    pub fn databases(&self) -> &Databases {
+        &self.databases
+    }
+
+    /// The name of the bucket that `SELECT number` reaches. That bucket may have been dropped.
+    #[must_use]
+    pub fn database(&self, number: u64) -> Option<&Arc<str>> {
+        self.databases.get(&number.try_into().ok()?)
+    }
+
+    /// The bucket with this id.
+    #[must_use]
+    pub fn bucket(&self, id: BucketId) -> Option<&Arc<Bucket>> {
+        self.by_id.get(&id).or_else(|| self.unused.get(&id))
+    }
+
+    /// The bucket of this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&Arc<Bucket>> {
+        self.by_name.get(name).and_then(|id| self.bucket(*id))
+    }
+
+    /// All buckets that were created, by id.
+    pub fn iter(&self) -> impl Iterator<Item = &Arc<Bucket>> {
+        self.by_id.values()
+    }
+}

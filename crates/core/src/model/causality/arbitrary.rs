@@ -1,0 +1,181 @@
+//! Strategies for property tests: arbitrary parts and records.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+use smallvec::SmallVec;
+
+use crate::base::id::{ActorId, BucketId, ClientRequestId, Life, NodeId};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::marks::ReplacedRequest;
+use crate::model::causality::{
+    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord,
+    Stamp, Value, Version,
+};
+use crate::model::key::RecordKey;
+
+/// One of a few actors, so that they meet.
+pub(crate) fn actor() -> impl Strategy<Value = ActorId> {
+    let few = |bound: u64| (0..bound).prop_map(|word| word);
+    (
+        few(3),
+        prop_oneof![few(2), Just(u64::MAX)],
+        prop_oneof![few(2), Just(1 << 40)],
+    )
+        .prop_map(|(node, life, birth)| ActorId {
+            node: NodeId(node as u32),
+            life: Life(life),
+            birth,
+        })
+}
+
+/// A dot with a small counter.
+pub(crate) fn dot() -> impl Strategy<Value = Dot> {
+    (actor(), 1_u64..12).prop_map(|(actor, counter)| Dot { actor, counter })
+}
+
+/// A context whose counters are small enough to write out as a set.
+pub(crate) fn context() -> impl Strategy<Value = Context> {
+    let vector = prop::collection::vec((actor(), 0_u64..9), 0..4);
+    (vector, prop::collection::vec(dot(), 0..8)).prop_map(|(vector, dots)| Context::from_parts(vector, dots))
+}
+
+/// Either kind of client context.
+pub(crate) fn client_context() -> impl Strategy<Value = ClientContext> {
+    prop_oneof![
+        context().prop_map(ClientContext::Dots),
+        hlc().prop_map(ClientContext::Clock)
+    ]
+}
+
+/// A reading that a clock can have made, often one of a few.
+pub(crate) fn hlc() -> impl Strategy<Value = Hlc> {
+    prop_oneof![(0_u64..4).prop_map(Hlc), (0..Hlc::IMPOSSIBLE.0).prop_map(Hlc)]
+}
+
+/// A calendar moment, or none.
+pub(crate) fn expiry_moment() -> impl Strategy<Value = Option<Wall>> {
+    prop_oneof![
+        Just(None),
+        (0_u64..4).prop_map(|ms| Some(Wall(ms))),
+        any::<u64>().prop_map(|ms| Some(Wall(ms)))
+    ]
+}
+
+/// A few bytes.
+pub(crate) fn bytes() -> impl Strategy<Value = Bytes> {
+    prop::collection::vec(any::<u8>(), 0..20).prop_map(Bytes::from)
+}
+
+/// A value, mostly without a content type.
+pub(crate) fn value() -> impl Strategy<Value = Value> {
+    let content_type = prop_oneof![Just(Bytes::new()), bytes()];
+    (bytes(), content_type).prop_map(|(data, content_type)| Value { data, content_type })
+}
+
+/// Any payload.
+pub(crate) fn payload() -> impl Strategy<Value = Payload> {
+    prop_oneof![
+        Just(Payload::Tombstone),
+        Just(Payload::HashHead),
+        value().prop_map(Payload::Value)
+    ]
+}
+
+/// A client request id.
+pub(crate) fn request_id() -> impl Strategy<Value = ClientRequestId> {
+    "[a-c]|[A-Za-z0-9_-]{1,64}".prop_map(|text| ClientRequestId::parse(&text).expect("legal"))
+}
+
+/// Up to `count` marks, and sometimes as many requests without one.
+pub(crate) fn marks(count: usize) -> impl Strategy<Value = RequestMarks> {
+    let ahead_ms = prop_oneof![Just(0), 0_u64..4, any::<u64>()];
+    let mark = (hlc(), ahead_ms, request_id(), any::<u64>(), dot());
+    let mark = mark.prop_map(|(order, ahead_ms, id, body, dot)| RequestMark {
+        order,
+        ahead_ms,
+        id,
+        body,
+        dot,
+    });
+    let replaced = (hlc(), 0_u64..3, 0_u64..9);
+    let replaced = replaced.prop_map(|(order, ahead_ms, hash)| ReplacedRequest { order, ahead_ms, hash });
+    let replaced = prop_oneof![Just(BTreeSet::new()), prop::collection::btree_set(replaced, 0..=count)];
+    let lists = (prop::collection::btree_set(mark, 0..=count), replaced);
+    lists.prop_map(|(marks, replaced)| {
+        RequestMarks::from_sorted(marks.into_iter().collect(), replaced.into_iter().collect()).expect("sorted")
+    })
+}
+
+/// A name of a record.
+pub(crate) fn record_key() -> impl Strategy<Value = RecordKey> {
+    let part = |least| prop::collection::vec(prop_oneof![Just(0_u8), any::<u8>()], least..12);
+    (any::<u32>(), any::<u64>(), part(1), part(0))
+        .prop_map(|(bucket, hash, key, sort)| RecordKey::new(BucketId(bucket), hash, &key, &sort))
+}
+
+/// What orders last-writer-wins writes.
+pub(crate) fn stamp() -> impl Strategy<Value = Stamp> {
+    prop_oneof![
+        Just(Stamp::ZERO),
+        (hlc(), dot()).prop_map(|(hlc, dot)| Stamp { hlc, dot })
+    ]
+}
+
+/// Any last-writer-wins record.
+pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
+    let expiry = (self::stamp(), expiry_moment(), any::<bool>());
+    (stamp(), payload(), hlc(), expiry, marks(3)).prop_map(|(stamp, payload, cleared_at, expiry, marks)| {
+        let (own, at, is_same) = expiry;
+        let expiry = Expiry {
+            stamp: if is_same { stamp } else { own },
+            at,
+        };
+        LwwRecord {
+            stamp,
+            payload,
+            cleared_at,
+            expiry,
+            marks,
+        }
+    })
+}
+
+/// A siblings record of any shape: not one that a history leads to, but one that has a stored form.
+pub(crate) fn siblings_record() -> impl Strategy<Value = SiblingsRecord> {
+    let version = (payload(), hlc(), expiry_moment()).prop_map(|(payload, written_at, expires_at)| Version {
+        payload,
+        written_at,
+        expires_at,
+    });
+    let moments = prop::collection::vec(any::<(prop::sample::Index, u32)>(), 0..4);
+    let parts = (
+        context(),
+        prop::collection::btree_map(dot(), version, 0..4),
+        marks(3),
+        moments,
+    );
+    parts.prop_map(|(seen, siblings, marks, moments)| {
+        let siblings: SmallVec<[(Dot, Version); 1]> = siblings.into_iter().collect();
+        let mut growth = Growth::default();
+        for (which, at) in moments.iter().filter(|_| !seen.vector().is_empty()) {
+            let actor = seen.vector()[which.index(seen.vector().len())].0;
+            growth.note(actor, Wall(u64::from(*at)));
+        }
+        SiblingsRecord {
+            seen,
+            siblings,
+            marks,
+            growth,
+        }
+    })
+}
+
+/// A record of either kind.
+pub(crate) fn record() -> impl Strategy<Value = Record> {
+    prop_oneof![
+        lww_record().prop_map(Record::Lww),
+        siblings_record().prop_map(Record::Siblings)
+    ]
+}

@@ -1,0 +1,111 @@
+//! The marks of answered requests in the stored form. Whole marks are those that the plain form can't hold.
+//! ```text
+//! plain: | count v, (order u64, length u8, id, body u64, actor or its index v, counter v)* |
+//! whole: | count v, (order u64, ahead v, length u8, id, body u64, actor or its index v, counter v)*
+//!        | replaced requests: count v, (order since the one before v, ahead v, hash u64)* |
+//! ```
+
+use crate::base::cursor::{Cursor, Malformed, push_varint};
+use crate::base::id::{ActorId, ClientRequestId};
+use crate::base::time::Hlc;
+use crate::model::causality::Dot;
+use crate::model::causality::marks::{ReplacedRequest, RequestMark, RequestMarks};
+
+const MARK_BYTES_MIN: usize = 20;
+const REPLACED_BYTES_MIN: usize = 10;
+
+/// Which of the two.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Form {
+    Plain,
+    Whole,
+}
+
+/// The one form of these marks.
+pub(super) fn form_of(marks: &RequestMarks) -> Form {
+    let is_plain = marks.replaced().is_empty() && marks.as_slice().iter().all(|mark| mark.ahead_ms == 0);
+    if is_plain { Form::Plain } else { Form::Whole }
+}
+
+pub(super) fn push(marks: &RequestMarks, form: Form, out: &mut Vec<u8>, push_actor: impl Fn(ActorId, &mut Vec<u8>)) {
+    push_varint(out, marks.as_slice().len() as u64);
+    for mark in marks.as_slice() {
+        out.extend_from_slice(&mark.order.0.to_le_bytes());
+        if form == Form::Whole {
+            push_varint(out, mark.ahead_ms);
+        }
+        out.push(mark.id.as_str().len() as u8);
+        out.extend_from_slice(mark.id.as_str().as_bytes());
+        out.extend_from_slice(&mark.body.to_le_bytes());
+        push_actor(mark.dot.actor, out);
+        push_varint(out, mark.dot.counter);
+    }
+    if form == Form::Whole {
+        push_replaced(marks.replaced(), out);
+    }
+}
+
+fn push_replaced(replaced: &[ReplacedRequest], out: &mut Vec<u8>) {
+    push_varint(out, replaced.len() as u64);
+    let mut last = 0;
+    for old in replaced {
+        push_varint(out, old.order.0 - last);
+        push_varint(out, old.ahead_ms);
+        out.extend_from_slice(&old.hash.to_le_bytes());
+        last = old.order.0;
+    }
+}
+
+pub(super) fn read(
+    cursor: &mut Cursor<'_>,
+    form: Form,
+    mut read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
+) -> Result<RequestMarks, Malformed> {
+    let count = cursor.count(MARK_BYTES_MIN)?;
+    let mut marks = Vec::with_capacity(count);
+    for _ in 0..count {
+        let order = Hlc(cursor.u64()?);
+        let ahead_ms = match form {
+            Form::Plain => 0,
+            Form::Whole => cursor.varint()?,
+        };
+        let length = usize::from(cursor.u8()?);
+        let id = str::from_utf8(cursor.take(length)?)
+            .ok()
+            .and_then(ClientRequestId::parse)
+            .ok_or(Malformed)?;
+        let body = cursor.u64()?;
+        let actor = read_actor(cursor)?;
+        let counter = cursor.varint()?;
+        marks.push(RequestMark {
+            order,
+            ahead_ms,
+            id,
+            body,
+            dot: Dot { actor, counter },
+        });
+    }
+    let replaced = match form {
+        Form::Plain => Vec::new(),
+        Form::Whole => read_replaced(cursor)?,
+    };
+    let marks = RequestMarks::from_sorted(marks, replaced).ok_or(Malformed)?;
+    if form_of(&marks) == form {
+        Ok(marks)
+    } else {
+        Err(Malformed)
+    }
+}
+
+fn read_replaced(cursor: &mut Cursor<'_>) -> Result<Vec<ReplacedRequest>, Malformed> {
+    let count = cursor.count(REPLACED_BYTES_MIN)?;
+    let mut replaced = Vec::with_capacity(count);
+    let mut order = Hlc::ZERO;
+    for _ in 0..count {
+        order = Hlc(order.0.checked_add(cursor.varint()?).ok_or(Malformed)?);
+        let ahead_ms = cursor.varint()?;
+        let hash = cursor.u64()?;
+        replaced.push(ReplacedRequest { order, ahead_ms, hash });
+    }
+    Ok(replaced)
+}

@@ -1,0 +1,238 @@
+//! A record of a `conflict = "lww"` bucket: three registers, each merged by its own clock, and no
+//! vector. The value is always whole; of concurrent writes the greatest stamp stays.
+
+use crate::base::id::{ActorId, Life, NodeId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks};
+
+/// What orders writes: (hybrid logical clock, actor, counter).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Stamp {
+    /// Decides first.
+    pub hlc: Hlc,
+    /// The tie-break.
+    pub dot: Dot,
+}
+
+impl Stamp {
+    /// Before every write: the value register of a record that holds only an expiry.
+    pub const ZERO: Self = Self {
+        hlc: Hlc::ZERO,
+        dot: Dot {
+            actor: ActorId {
+                node: NodeId(0),
+                life: Life(0),
+                birth: 0,
+            },
+            counter: 0,
+        },
+    };
+}
+
+/// The expiry register: counts only if its stamp is at or above the value's. A clock alone would not do: of two writes
+/// in one millisecond at two nodes, the time to live of one would count for the value of the other.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Expiry {
+    /// When and by which write it was set.
+    pub stamp: Stamp,
+    /// When the key expires; `None` for a PERSIST.
+    pub at: Option<Wall>,
+}
+
+impl Default for Expiry {
+    fn default() -> Self {
+        Self {
+            stamp: Stamp::ZERO,
+            at: None,
+        }
+    }
+}
+
+/// One key's registers. For the empty sort key this is a Redis key's head.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LwwRecord {
+    /// Orders `payload`.
+    pub stamp: Stamp,
+    /// Value, tombstone or hash head.
+    pub payload: Payload,
+    /// Fields of the key with a clock at or below this are gone. On a partition head: all records of the partition.
+    pub cleared_at: Hlc,
+    /// The expiry register.
+    pub expiry: Expiry,
+    /// Answered client request ids.
+    pub marks: RequestMarks,
+}
+
+impl Default for LwwRecord {
+    fn default() -> Self {
+        Self {
+            stamp: Stamp::ZERO,
+            payload: Payload::Tombstone,
+            cleared_at: Hlc::ZERO,
+            expiry: Expiry::default(),
+            marks: RequestMarks::new(),
+        }
+    }
+}
+
+impl LwwRecord {
+    /// Merges register by register; nothing but clocks decides (the payload itself only where stamps are equal, which no
+    /// two writes are).
+    pub fn merge(&mut self, other: &Self) {
+        let is_tie = active(Mutant::TieBreakDiffers) && other.stamp.hlc == self.stamp.hlc;
+        if (other.stamp, &other.payload) > (self.stamp, &self.payload) && !is_tie {
+            self.stamp = other.stamp;
+            self.payload = other.payload.clone();
+        }
+        self.cleared_at = self.cleared_at.max(other.cleared_at);
+        self.expiry = self.expiry.max(other.expiry);
+        self.marks.merge(&other.marks);
+        self.trim_marks();
+    }
+
+    /// The highest clock in the record: what a token carries and the next write must exceed.
+    #[must_use]
+    pub fn highest(&self) -> Hlc {
+        self.stamp.hlc.max(self.cleared_at).max(self.expiry.stamp.hlc)
+    }
+
+    /// When the record expires, if its expiry register counts.
+    #[must_use]
+    pub fn expires_at(&self) -> Option<Wall> {
+        if self.expiry.stamp >= self.stamp {
+            self.expiry.at
+        } else {
+            None
+        }
+    }
+
+    /// True if the record's time has come.
+    #[must_use]
+    pub fn is_expired(&self, wall: Wall) -> bool {
+        self.expires_at().is_some_and(|at| at <= wall)
+    }
+
+    /// True if there is something to show, given that everything up to `cleared_at` of the whole partition is gone.
+    #[must_use]
+    pub fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
+        !matches!(self.payload, Payload::Tombstone) && self.stamp.hlc > partition_cleared_at && !self.is_expired(wall)
+    }
+
+    /// Brings clocks that no sound node reads back to where writes can follow. Forged contexts had led nodes there: nothing could
+    /// be written above such a record, nor below such a clear. Request ids that were signed there are forgotten.
+    #[must_use]
+    pub fn healed(mut self) -> Self {
+        self.stamp.hlc = self.stamp.hlc.possible();
+        self.cleared_at = self.cleared_at.possible();
+        self.expiry.stamp.hlc = self.expiry.stamp.hlc.possible();
+        self.marks = self.marks.healed();
+        self
+    }
+
+    /// Remembers an answered request.
+    pub fn mark(&mut self, mark: RequestMark) {
+        self.marks.insert(mark);
+        self.trim_marks();
+    }
+
+    /// What stands has the newest mark, if it has one.
+    fn trim_marks(&mut self) {
+        self.marks.trim(|_| false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::ClientRequestId;
+    use crate::model::causality::Value;
+
+    fn stamp(node: u32) -> Stamp {
+        Stamp {
+            hlc: Hlc(7),
+            dot: Dot {
+                actor: ActorId {
+                    node: NodeId(node),
+                    life: Life(1),
+                    birth: 0,
+                },
+                counter: 1,
+            },
+        }
+    }
+
+    #[test]
+    fn a_record_at_the_end_of_time_can_be_written_again() {
+        let end = Hlc(u64::MAX);
+        let mut poisoned = LwwRecord {
+            stamp: Stamp { hlc: end, ..stamp(1) },
+            cleared_at: end,
+            ..LwwRecord::default()
+        };
+        poisoned.expiry.stamp.hlc = end;
+        let healed = poisoned.healed();
+        assert!(healed.highest().next() < Hlc::IMPOSSIBLE);
+        assert_eq!(
+            (healed.cleared_at, healed.expiry.stamp.hlc),
+            (healed.highest(), healed.highest())
+        );
+        assert_eq!(healed.clone().healed(), healed);
+    }
+
+    /// Two nodes wrote one key in one millisecond, one of them with a time to live. The other's value won by its actor,
+    /// and went when that time had come: the clock alone could not tell whose expiry it was.
+    #[test]
+    fn a_time_to_live_counts_for_the_value_it_came_with() {
+        let lasting = LwwRecord {
+            stamp: stamp(2),
+            payload: Payload::Value(Value::plain("lasting".into())),
+            ..LwwRecord::default()
+        };
+        let mut record = LwwRecord {
+            stamp: stamp(1),
+            payload: Payload::Value(Value::plain("passing".into())),
+            expiry: Expiry {
+                stamp: stamp(1),
+                at: Some(Wall(9)),
+            },
+            ..LwwRecord::default()
+        };
+        assert_eq!(record.expires_at(), Some(Wall(9)));
+        record.merge(&lasting);
+        assert_eq!(record.payload, lasting.payload);
+        assert_eq!(record.expires_at(), None);
+    }
+
+    /// What `docs/causality.md` says of retries here. The register can't give way to what it has replaced, which it no longer
+    /// holds: which record had met which first would decide.
+    #[test]
+    fn a_request_signed_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {
+        let write = |ms: u64, node: u32, payload: Payload| {
+            let mut stamp = stamp(node);
+            stamp.hlc = Hlc::at(Wall(ms));
+            let mut record = LwwRecord {
+                stamp,
+                payload,
+                ..LwwRecord::default()
+            };
+            let request = (ClientRequestId::parse("pay-42").expect("legal"), 7);
+            record.mark(RequestMark::new(stamp.hlc, Wall(ms), request, stamp.dot));
+            record
+        };
+        let value = Payload::Value(Value::plain("once".into()));
+        let unheard = write(9_000, 1, value.clone());
+        for (deleted_ms, stands) in [(8_999, value.clone()), (9_001, Payload::Tombstone)] {
+            let mut record = write(1_000, 2, value.clone());
+            record.merge(&LwwRecord {
+                stamp: Stamp {
+                    hlc: Hlc::at(Wall(deleted_ms)),
+                    ..stamp(2)
+                },
+                ..LwwRecord::default()
+            });
+            record.merge(&unheard);
+            assert_eq!(record.payload, stands);
+        }
+    }
+}

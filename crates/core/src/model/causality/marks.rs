@@ -1,0 +1,285 @@
+//! Which client request ids a record has answered. So a repeated put is answered, not applied twice; and versions that one
+//! request left at homes which did not hear of one another are known to be one write under several names. The marks live
+//! inside the record and replicate with it.
+
+use smallvec::{SmallVec, smallvec};
+use twox_hash::XxHash3_64;
+
+use crate::base::id::ClientRequestId;
+use crate::base::limits::{REPLACED_REQUESTS_MAX, REQUEST_MARK_AGE_MS_MAX, REQUEST_MARKS_MAX};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::Dot;
+
+/// One answered request.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct RequestMark {
+    /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so that marks
+    /// sort by it. In an lww record the clock of the write's stamp, which answers a repeat.
+    pub order: Hlc,
+    /// By how much `order` was ahead of the clock of the home that signed, in milliseconds.
+    pub ahead_ms: u64,
+    /// What the client called it.
+    pub id: ClientRequestId,
+    /// XXH3-64 of everything that the request asked for, to notice an id used for two different requests.
+    pub body: u64,
+    /// The write that it made.
+    pub dot: Dot,
+}
+
+impl RequestMark {
+    /// A mark that is made when the clock says `wall`. One fast clock drags `order` ahead by more than an id counts.
+    #[must_use]
+    pub fn new(order: Hlc, wall: Wall, (id, body): (ClientRequestId, u64), dot: Dot) -> Self {
+        Self {
+            order,
+            ahead_ms: order.wall().0.saturating_sub(wall.0),
+            id,
+            body,
+            dot,
+        }
+    }
+
+    /// When it was signed, by the clock of the home that did.
+    #[must_use]
+    pub fn at(&self) -> Wall {
+        signed_at(self.order, self.ahead_ms)
+    }
+}
+
+/// A request whose write was replaced, and whose mark had to make room: enough to know the request again.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ReplacedRequest {
+    /// Of its mark. First, so that the last one answered is forgotten last here too.
+    pub order: Hlc,
+    /// Of its mark.
+    pub ahead_ms: u64,
+    /// Of its id and what it asked for.
+    pub hash: u64,
+}
+
+impl ReplacedRequest {
+    /// When it was signed, by the clock of the home that did.
+    #[must_use]
+    pub fn at(&self) -> Wall {
+        signed_at(self.order, self.ahead_ms)
+    }
+}
+
+/// What a record knows of a request that comes now.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Earlier<'a> {
+    /// It was answered; of several signings this is the last.
+    Answered(&'a RequestMark),
+    /// It was answered, and what it wrote was replaced long ago.
+    Replaced,
+    /// Another request had its id.
+    OtherRequest,
+}
+
+/// A few dots.
+pub type Dots = SmallVec<[Dot; 2]>;
+
+/// What one request made, wherever it was signed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Signings {
+    /// The names of the write: one for each home that signed it.
+    pub dots: Dots,
+    /// Something replaced it long ago.
+    pub is_replaced: bool,
+}
+
+/// The last [`REQUEST_MARKS_MAX`] marks and those of writes that stand; of older ones what [`ReplacedRequest`] says. Most
+/// records have none, and pay one word for it: there is a list only with something in it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RequestMarks(Option<Box<Lists>>);
+
+/// Both oldest first.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+struct Lists {
+    marks: Vec<RequestMark>,
+    replaced: Vec<ReplacedRequest>,
+}
+
+impl RequestMarks {
+    /// No marks.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self(None)
+    }
+
+    /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they are not.
+    #[must_use]
+    pub fn from_sorted(marks: Vec<RequestMark>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
+        let fits = replaced.len() <= REPLACED_REQUESTS_MAX;
+        if !fits || !marks.is_sorted_by(|a, b| a < b) || !replaced.is_sorted_by(|a, b| a < b) {
+            return None;
+        }
+        let is_empty = marks.is_empty() && replaced.is_empty();
+        Some(Self((!is_empty).then(|| Box::new(Lists { marks, replaced }))))
+    }
+
+    /// All marks, oldest first.
+    #[must_use]
+    pub fn as_slice(&self) -> &[RequestMark] {
+        self.0.as_ref().map_or(&[], |lists| &lists.marks)
+    }
+
+    /// Requests without a mark, oldest first.
+    #[must_use]
+    pub fn replaced(&self) -> &[ReplacedRequest] {
+        self.0.as_ref().map_or(&[], |lists| &lists.replaced)
+    }
+
+    /// Approximate bytes in memory.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        let id_bytes = ClientRequestId::LENGTH_MAX;
+        let marks = self.as_slice().len() * (size_of::<RequestMark>() + id_bytes);
+        marks + size_of_val(self.replaced())
+    }
+
+    /// What is known of a request if it was signed in the last ten minutes.
+    #[must_use]
+    pub fn find(&self, id: &ClientRequestId, body: u64, wall: Wall) -> Option<Earlier<'_>> {
+        let of_id = || {
+            let marks = self.as_slice().iter();
+            marks.filter(|mark| mark.id == *id && counts(mark.at(), wall))
+        };
+        if let Some(mark) = of_id().rfind(|mark| mark.body == body) {
+            return Some(Earlier::Answered(mark));
+        }
+        let hash = request_hash(id, body);
+        let mut replaced = self.replaced().iter().filter(|old| old.hash == hash);
+        if replaced.any(|old| counts(old.at(), wall)) {
+            return Some(Earlier::Replaced);
+        }
+        of_id().next().map(|_| Earlier::OtherRequest)
+    }
+
+    /// True if a request that is known here may still be repeated.
+    #[must_use]
+    pub fn may_be_asked_for(&self, wall: Wall) -> bool {
+        let marked = self.as_slice().iter().any(|mark| counts(mark.at(), wall));
+        marked || self.replaced().iter().any(|old| counts(old.at(), wall))
+    }
+
+    /// All signings of the request that was signed as `dot`; of a write without a request that one alone.
+    #[must_use]
+    pub fn signings_of(&self, dot: Dot) -> Signings {
+        let Some(own) = self.as_slice().iter().find(|mark| mark.dot == dot) else {
+            return Signings {
+                dots: smallvec![dot],
+                is_replaced: false,
+            };
+        };
+        let hash = request_hash(&own.id, own.body);
+        let marks = self.as_slice().iter();
+        let signed = marks.filter(|mark| mark.id == own.id && mark.body == own.body);
+        let replaced = self.replaced().iter().filter(|old| old.hash == hash);
+        let mut uses: SmallVec<[(Wall, Option<Dot>); 4]> = signed
+            .map(|mark| (mark.at(), Some(mark.dot)))
+            .chain(replaced.map(|old| (old.at(), None)))
+            .collect();
+        uses.sort_unstable();
+        // Ten minutes after its last use an id may name another request, even one that asks for the same.
+        let mut requests = uses.chunk_by(|one, next| counts(one.0, next.0));
+        let is_own = |request: &&[(Wall, Option<Dot>)]| request.iter().any(|signed| signed.1 == Some(dot));
+        let request = requests.find(is_own).unwrap_or_default();
+        Signings {
+            dots: request.iter().filter_map(|signed| signed.1).collect(),
+            is_replaced: request.iter().any(|signed| signed.1.is_none()),
+        }
+    }
+
+    /// The `order` of a mark that is made now.
+    #[must_use]
+    pub fn next_order(&self, wall: Wall) -> Hlc {
+        let last = self.as_slice().last().map_or(Hlc::ZERO, |mark| mark.order.next());
+        Hlc::at(wall).max(last)
+    }
+
+    /// These marks, or none if one has an order that no clock leads to: no new mark could be put above it.
+    #[must_use]
+    pub fn healed(self) -> Self {
+        let last = self.as_slice().last().map(|mark| mark.order);
+        let is_possible = last.max(self.replaced().last().map(|old| old.order)) < Some(Hlc::IMPOSSIBLE);
+        if is_possible { self } else { Self::new() }
+    }
+
+    /// Adds a mark.
+    pub fn insert(&mut self, mark: RequestMark) {
+        insert_sorted(&mut self.0.get_or_insert_default().marks, mark);
+    }
+
+    /// Adds all that another record knows.
+    pub fn merge(&mut self, other: &Self) {
+        let Some(theirs) = &other.0 else { return };
+        let mine = self.0.get_or_insert_default();
+        for mark in &theirs.marks {
+            insert_sorted(&mut mine.marks, mark.clone());
+        }
+        for &old in &theirs.replaced {
+            insert_sorted(&mut mine.replaced, old);
+        }
+    }
+
+    /// True if they are no more than a record keeps, whatever stands.
+    #[must_use]
+    pub fn fit(&self) -> bool {
+        self.as_slice().len() <= REQUEST_MARKS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
+    }
+
+    /// True if [`Self::trim`] would forget something.
+    #[must_use]
+    pub fn has_surplus(&self, stands: impl Fn(Dot) -> bool) -> bool {
+        let marks = self.as_slice();
+        let old = &marks[..marks.len().saturating_sub(REQUEST_MARKS_MAX)];
+        self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
+    }
+
+    /// Forgets what is too much: of the oldest marks, unless their write stands, all but that it was replaced; the oldest
+    /// replaced requests. What a part of all marks forgets, all of them together would forget too: merging stays associative.
+    pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
+        let Some(lists) = &mut self.0 else { return };
+        let mut surplus = lists.marks.len().saturating_sub(REQUEST_MARKS_MAX);
+        let Lists { marks, replaced } = &mut **lists;
+        marks.retain(|mark| {
+            let is_old = surplus > 0;
+            surplus = surplus.saturating_sub(1);
+            let stays = !is_old || stands(mark.dot);
+            if !stays {
+                let replaced_request = ReplacedRequest {
+                    order: mark.order,
+                    ahead_ms: mark.ahead_ms,
+                    hash: request_hash(&mark.id, mark.body),
+                };
+                insert_sorted(replaced, replaced_request);
+            }
+            stays
+        });
+        let surplus = replaced.len().saturating_sub(REPLACED_REQUESTS_MAX);
+        replaced.drain(..surplus);
+    }
+}
+
+fn signed_at(order: Hlc, ahead_ms: u64) -> Wall {
+    Wall(order.wall().0.saturating_sub(ahead_ms))
+}
+
+/// True if a request that was signed at `at` may be repeated at `later`.
+fn counts(at: Wall, later: Wall) -> bool {
+    at.0.saturating_add(REQUEST_MARK_AGE_MS_MAX) >= later.0
+}
+
+/// XXH3-64 of `body u64 LE ‖ id`: stored, so the same for ever.
+fn request_hash(id: &ClientRequestId, body: u64) -> u64 {
+    let mut bytes: SmallVec<[u8; 72]> = SmallVec::from_slice(&body.to_le_bytes());
+    bytes.extend_from_slice(id.as_str().as_bytes());
+    XxHash3_64::oneshot(&bytes)
+}
+
+fn insert_sorted<T: Ord>(list: &mut Vec<T>, one: T) {
+    if let Err(at) = list.binary_search(&one) {
+        list.insert(at, one);
+    }
+}

@@ -1,0 +1,132 @@
+//! What a replica holds for one key, in either kind of bucket.
+
+use bytes::Bytes;
+
+use crate::base::time::Hlc;
+use crate::model::causality::{LwwRecord, Payload, RequestMarks, SiblingsRecord};
+
+/// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Record {
+    /// Of a `siblings` bucket.
+    Siblings(SiblingsRecord),
+    /// Of an `lww` bucket.
+    Lww(LwwRecord),
+}
+
+/// Two records of one key are of different kinds: the bucket's conflict policy is fixed at creation, so one of them is
+/// damaged or meant for another bucket. Nothing was merged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("a siblings record and a last-writer-wins record of the same key cannot be merged")]
+pub struct KindMismatch;
+
+impl Record {
+    /// The head of a partition in which everything up to `cleared_at` is gone.
+    #[must_use]
+    pub fn partition_head(cleared_at: Hlc) -> Self {
+        Self::Lww(LwwRecord {
+            cleared_at,
+            ..LwwRecord::default()
+        })
+    }
+
+    /// Merges `other` into this record.
+    ///
+    /// # Errors
+    /// [`KindMismatch`]; nothing was changed.
+    pub fn merge(&mut self, other: &Self) -> Result<(), KindMismatch> {
+        match (self, other) {
+            (Self::Siblings(mine), Self::Siblings(theirs)) => mine.merge(theirs),
+            (Self::Lww(mine), Self::Lww(theirs)) => mine.merge(theirs),
+            (Self::Siblings(_), Self::Lww(_)) | (Self::Lww(_), Self::Siblings(_)) => return Err(KindMismatch),
+        }
+        Ok(())
+    }
+
+    /// The highest clock in the record.
+    #[must_use]
+    pub fn highest_hlc(&self) -> Hlc {
+        match self {
+            Self::Siblings(record) => record
+                .siblings
+                .iter()
+                .map(|sibling| sibling.1.written_at)
+                .max()
+                .unwrap_or(Hlc::ZERO),
+            Self::Lww(record) => record.highest(),
+        }
+    }
+
+    /// Approximate bytes in memory and on the wire, for budgets.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        match self {
+            Self::Siblings(record) => {
+                let versions: usize = record
+                    .siblings
+                    .iter()
+                    .map(|sibling| sibling.1.payload.bytes() + 64)
+                    .sum();
+                let moments = 24 * record.growth.as_slice().len();
+                versions + 32 * record.seen.entries() + record.marks.weight() + moments + 96
+            }
+            Self::Lww(record) => record.payload.bytes() + record.marks.weight() + 128,
+        }
+    }
+
+    /// The same record in memory of its own. A value that is a slice of a connection's buffer keeps all of that buffer.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        let detach = |payload: &mut Payload| {
+            if let Payload::Value(value) = payload {
+                value.data = Bytes::copy_from_slice(&value.data);
+                value.content_type = Bytes::copy_from_slice(&value.content_type);
+            }
+        };
+        let mut copy = self.clone();
+        match &mut copy {
+            Self::Lww(record) => detach(&mut record.payload),
+            Self::Siblings(record) => record.siblings.iter_mut().for_each(|one| detach(&mut one.1.payload)),
+        }
+        copy
+    }
+
+    /// The client requests that it remembers.
+    #[must_use]
+    pub fn marks(&self) -> &RequestMarks {
+        match self {
+            Self::Siblings(record) => &record.marks,
+            Self::Lww(record) => &record.marks,
+        }
+    }
+
+    /// The last-writer-wins registers.
+    #[must_use]
+    pub fn as_lww(&self) -> Option<&LwwRecord> {
+        match self {
+            Self::Lww(record) => Some(record),
+            Self::Siblings(_) => None,
+        }
+    }
+
+    /// The siblings.
+    #[must_use]
+    pub fn as_siblings(&self) -> Option<&SiblingsRecord> {
+        match self {
+            Self::Siblings(record) => Some(record),
+            Self::Lww(_) => None,
+        }
+    }
+
+    /// True if no version holds a value or hash head (expiry aside).
+    #[must_use]
+    pub fn is_tombstone(&self) -> bool {
+        match self {
+            Self::Siblings(record) => record
+                .siblings
+                .iter()
+                .all(|sibling| matches!(sibling.1.payload, Payload::Tombstone)),
+            Self::Lww(record) => matches!(record.payload, Payload::Tombstone),
+        }
+    }
+}

@@ -1,0 +1,440 @@
+//! A client's intent, whatever protocol it came by.
+
+use bytes::Bytes;
+use torc_redis::Job;
+
+use crate::base::id::{BucketId, ClientRequestId, RequestId};
+use crate::base::time::Wall;
+use crate::model::causality::{Context, Record, Value};
+use crate::model::keyspace::{Update, Want};
+use crate::model::quorum::QuorumSize;
+
+/// A command with the number under which the shell awaits its outcome.
+#[derive(Clone, Debug)]
+pub struct Request {
+    /// Given back with the outcome.
+    pub id: RequestId,
+    /// What to do.
+    pub command: Command,
+}
+
+/// Where a command applies.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Target {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// The partition key, 1 to 2,048 bytes.
+    pub key: Bytes,
+    /// The sort key; may be empty.
+    pub sort: Bytes,
+}
+
+/// How sure a request wants to be, and how long it waits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Options {
+    /// `r`, instead of the bucket's.
+    pub read: Option<QuorumSize>,
+    /// `w`, instead of the bucket's.
+    pub write: Option<QuorumSize>,
+    /// Homes only; reads write back before they answer.
+    pub strict: bool,
+    /// Milliseconds; the default if `None`.
+    pub timeout_ms: Option<u32>,
+}
+
+/// What the client wants done.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Command {
+    /// Read one record.
+    Get(Get),
+    /// Write or delete one record.
+    Put(Put),
+    /// Read-modify-write of a Redis key at its first healthy home.
+    Update(UpdateKey),
+    /// Read a Redis key: its head and some of its fields.
+    View(ViewKey),
+    /// The sort keys of one key.
+    List(List),
+    /// The keys of a bucket, a page at a time.
+    Keys(Keys),
+    /// Forget everything in a bucket up to now (`lww` buckets).
+    Clear(Clear),
+    /// Several commands; per-item results, no atomicity. Items on one key run in order.
+    Batch(Batch),
+    /// What each home holds for a key.
+    Inspect(Inspect),
+    /// Merge a whole record from elsewhere.
+    Import(Import),
+    /// Anything in a consistent bucket.
+    Call(Call),
+}
+
+/// Commands for the leader of a consistent bucket.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Call {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// The commands.
+    pub job: Job,
+    /// How long a job of one blocking command may wait for an element, in milliseconds; else 0.
+    pub wait_ms: u64,
+    /// The deadline. The wait does not count for it.
+    pub options: Options,
+}
+
+/// Read one record.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Get {
+    /// Which.
+    pub target: Target,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// When a write expires.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ttl {
+    /// As the bucket says.
+    BucketDefault,
+    /// Never.
+    Never,
+    /// This many milliseconds after the receiving node got it.
+    AfterMs(u64),
+    /// At this moment.
+    At(Wall),
+    /// The same, counted from when the receiving node got it: the moment stands wherever it is run, and a retry that comes
+    /// later asks for the same although its moment is another.
+    Counted {
+        /// What was asked for, in milliseconds.
+        after_ms: u64,
+        /// When that is.
+        at: Wall,
+    },
+}
+
+impl Ttl {
+    /// This many milliseconds after `now`.
+    #[must_use]
+    pub fn counted(after_ms: u64, now: Wall) -> Self {
+        let at = Wall(now.0.saturating_add(after_ms));
+        Self::Counted { after_ms, at }
+    }
+
+    /// The same with its moment fixed: `Never`, `At` or `Counted`. What is fixed stays as it is, wherever it is run next.
+    #[must_use]
+    pub fn fixed(self, bucket_seconds: Option<u64>, now: Wall) -> Self {
+        match self {
+            Self::AfterMs(ms) => Self::counted(ms, now),
+            Self::BucketDefault => {
+                bucket_seconds.map_or(Self::Never, |seconds| Self::counted(seconds.saturating_mul(1_000), now))
+            }
+            Self::Never | Self::At(_) | Self::Counted { .. } => self,
+        }
+    }
+
+    /// The moment, if it is fixed and there is one.
+    #[must_use]
+    pub fn moment(self) -> Option<Wall> {
+        match self {
+            Self::At(at) | Self::Counted { at, .. } => Some(at),
+            Self::Never | Self::AfterMs(_) | Self::BucketDefault => None,
+        }
+    }
+}
+
+/// What a put writes.
+#[derive(Clone, PartialEq, Debug)]
+pub enum PutAction {
+    /// A value.
+    Value(Value, Ttl),
+    /// A tombstone.
+    Delete,
+    /// `cleared_at` of a whole partition, made by `Command::Clear` and never by a client.
+    ClearPartition,
+}
+
+/// Which versions a put replaces.
+#[derive(Clone, PartialEq, Debug)]
+pub enum PutContext {
+    /// Those the client has seen.
+    Seen(crate::model::causality::ClientContext),
+    /// None: in a siblings bucket the new version stands beside the others.
+    Blind,
+    /// Exactly what a quorum read at the home finds (Redis SET and DEL in a siblings bucket). The answer's context names the
+    /// put alone: its client was not shown what it replaced.
+    ReadFirst,
+}
+
+/// Write or delete one record.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Put {
+    /// Which.
+    pub target: Target,
+    /// Value or tombstone.
+    pub action: PutAction,
+    /// What it replaces.
+    pub context: PutContext,
+    /// For retries.
+    pub request: Option<ClientRequestId>,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// Read-modify-write of a Redis key (`lww` buckets).
+#[derive(Clone, PartialEq, Debug)]
+pub struct UpdateKey {
+    /// Bucket and key; the sort key is empty.
+    pub target: Target,
+    /// What to do with what is read.
+    pub update: Update,
+    /// Quorums and deadline.
+    pub options: Options,
+}
+
+/// Read a Redis key (`lww` buckets).
+#[derive(Clone, PartialEq, Debug)]
+pub struct ViewKey {
+    /// Bucket and key; the sort key is empty.
+    pub target: Target,
+    /// Which part of it.
+    pub want: Want,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// The sort keys of one key, in byte order.
+#[derive(Clone, PartialEq, Debug)]
+pub struct List {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// The partition key.
+    pub key: Bytes,
+    /// Only sort keys that start so.
+    pub prefix: Bytes,
+    /// From this sort key on (the cursor of the page before, or the client's own).
+    pub start: Bytes,
+    /// Most items.
+    pub limit: u32,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// What a walk over a bucket's keys gives.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeysWant {
+    /// Every (key, sort key) with something to show, at most this many.
+    Records(u32),
+    /// Every partition key with something to show, once, with its kind; at most this many, but equal placement hashes are
+    /// never split between two pages, since a hash is SCAN's cursor.
+    Keys(u32),
+    /// Every record with something to show, whole, about this many. The head of a Redis hash comes before those of its fields
+    /// that the page has.
+    Whole(u32),
+}
+
+impl KeysWant {
+    /// How many items a page may have.
+    #[must_use]
+    pub fn limit(self) -> u32 {
+        let (Self::Records(limit) | Self::Keys(limit) | Self::Whole(limit)) = self;
+        limit
+    }
+}
+
+/// Where a walk over keys begins.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeysStart {
+    /// At the first key.
+    Beginning,
+    /// At this name, as the page before said.
+    At(Bytes),
+    /// At the first key whose placement hash is above this (SCAN's cursor).
+    AboveHash(u64),
+}
+
+/// The keys of a bucket in ring order.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Keys {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// From where.
+    pub start: KeysStart,
+    /// What and how much.
+    pub want: KeysWant,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// Forget everything in an `lww` bucket that was written before.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Clear {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// Quorum and deadline.
+    pub options: Options,
+}
+
+/// Several commands (no batches inside).
+#[derive(Clone, PartialEq, Debug)]
+pub struct Batch {
+    /// At most `BATCH_ITEMS_MAX`.
+    pub commands: Vec<Command>,
+}
+
+/// What each home holds for a key.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Inspect {
+    /// Which.
+    pub target: Target,
+    /// Deadline.
+    pub options: Options,
+}
+
+/// Merge a whole record, as an export gave it, at its homes.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Import {
+    /// Which.
+    pub target: Target,
+    /// Of the bucket's kind.
+    pub record: Box<Record>,
+    /// `w` and deadline.
+    pub options: Options,
+}
+
+impl PutAction {
+    /// It leaves less to keep than there was.
+    #[must_use]
+    pub fn frees_space(&self) -> bool {
+        matches!(self, Self::Delete | Self::ClearPartition)
+    }
+}
+
+impl Update {
+    /// It leaves less to keep than there was.
+    #[must_use]
+    pub fn frees_space(&self) -> bool {
+        matches!(self, Self::Del | Self::GetDel | Self::HashDel(_))
+    }
+}
+
+impl Command {
+    /// The bytes that a put or an update brings.
+    #[must_use]
+    pub fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Put(Put {
+                action: PutAction::Value(value, _),
+                ..
+            }) => value.data.len(),
+            Self::Update(update) => update.update.payload_bytes(),
+            _ => 0,
+        }
+    }
+
+    /// The partition key that the command works on; `None` if it works on many.
+    #[must_use]
+    pub fn key(&self) -> Option<&Bytes> {
+        match self {
+            Self::Get(get) => Some(&get.target.key),
+            Self::Put(put) => Some(&put.target.key),
+            Self::Update(update) => Some(&update.target.key),
+            Self::View(view) => Some(&view.target.key),
+            Self::List(list) => Some(&list.key),
+            Self::Inspect(inspect) => Some(&inspect.target.key),
+            Self::Import(import) => Some(&import.target.key),
+            Self::Keys(_) | Self::Clear(_) | Self::Batch(_) | Self::Call(_) => None,
+        }
+    }
+
+    /// The same, or the first key of a call.
+    #[must_use]
+    pub fn first_key(&self) -> Option<Bytes> {
+        match self {
+            Self::Call(call) => call.job.first_key(),
+            other => other.key().cloned(),
+        }
+    }
+
+    /// True if it may write a key, and its outcome can be long or part of a long one.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        match self {
+            Self::Call(call) => call.job.may_write(),
+            Self::Batch(batch) => batch.commands.iter().any(Self::may_write),
+            other => other.write().is_some(),
+        }
+    }
+
+    /// The bucket that the command works on; `None` for a batch.
+    #[must_use]
+    pub fn bucket(&self) -> Option<BucketId> {
+        match self {
+            Self::Get(get) => Some(get.target.bucket),
+            Self::Put(put) => Some(put.target.bucket),
+            Self::Update(update) => Some(update.target.bucket),
+            Self::View(view) => Some(view.target.bucket),
+            Self::List(list) => Some(list.bucket),
+            Self::Keys(keys) => Some(keys.bucket),
+            Self::Clear(clear) => Some(clear.bucket),
+            Self::Inspect(inspect) => Some(inspect.target.bucket),
+            Self::Import(import) => Some(import.target.bucket),
+            Self::Call(call) => Some(call.bucket),
+            Self::Batch(_) => None,
+        }
+    }
+
+    /// Leaves less to keep than there was: it passes on a full disk.
+    #[must_use]
+    pub fn frees_space(&self) -> bool {
+        let frees_as_update = || matches!(self, Self::Update(key) if key.update.frees_space());
+        matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
+    }
+
+    /// What is signed at one home, and how sure of it the client wants to be; `None` for every other command.
+    #[must_use]
+    pub fn write(&self) -> Option<(&Target, &Options)> {
+        match self {
+            Self::Put(put) => Some((&put.target, &put.options)),
+            Self::Update(update) => Some((&update.target, &update.options)),
+            Self::Get(_)
+            | Self::View(_)
+            | Self::List(_)
+            | Self::Keys(_)
+            | Self::Clear(_)
+            | Self::Batch(_)
+            | Self::Inspect(_)
+            | Self::Import(_)
+            | Self::Call(_) => None,
+        }
+    }
+
+    /// Quorums and deadline; `None` for a batch, whose items have their own.
+    #[must_use]
+    pub fn options(&self) -> Option<&Options> {
+        match self {
+            Self::Get(get) => Some(&get.options),
+            Self::Put(put) => Some(&put.options),
+            Self::Update(update) => Some(&update.options),
+            Self::View(view) => Some(&view.options),
+            Self::List(list) => Some(&list.options),
+            Self::Keys(keys) => Some(&keys.options),
+            Self::Clear(clear) => Some(&clear.options),
+            Self::Inspect(inspect) => Some(&inspect.options),
+            Self::Import(import) => Some(&import.options),
+            Self::Call(call) => Some(&call.options),
+            Self::Batch(_) => None,
+        }
+    }
+}
+
+/// The context a put replaces, for buckets with siblings.
+impl PutContext {
+    /// The seen dots; empty for a blind put.
+    #[must_use]
+    pub fn dots(&self) -> Option<&Context> {
+        match self {
+            Self::Seen(crate::model::causality::ClientContext::Dots(context)) => Some(context),
+            Self::Seen(crate::model::causality::ClientContext::Clock(_)) | Self::Blind | Self::ReadFirst => None,
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Redis keys over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a
+//! hash under `01 ‖ f`. Pure functions: what a key looks like, and what an update writes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::limits::{PAGE_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
+use crate::base::time::Wall;
+use crate::model::causality::LwwRecord;
+
+pub mod chain;
+pub mod gathered;
+mod head;
+pub mod redis_key;
+pub mod update;
+pub mod view;
+
+#[cfg(test)]
+mod tests;
+
+pub use chain::{Chain, add_want, may_share};
+pub use gathered::{Gathered, decides, look_again, records_wanted, want_of};
+pub use update::{Applied, MintStamp, apply, head_write};
+pub use view::view;
+
+/// The type of a Redis key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeyKind {
+    /// A string.
+    String,
+    /// A hash.
+    Hash,
+}
+
+/// Which part of a key a view needs.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Want {
+    /// The head, and whether the key exists: for a hash, whether any field is visible.
+    Head,
+    /// The head and these fields, at most `STEP_RECORDS_MAX`.
+    Fields(Vec<Bytes>),
+    /// The head and the fields from there on, with values: as many as one step reads.
+    AllFields(Position),
+}
+
+/// Where a read of all fields of a key goes on. All its parts are judged by the head that the first one has found.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Position {
+    /// The name of a field's record; `None`: at the head.
+    from: Option<Bytes>,
+    head: Option<Arc<LwwRecord>>,
+    /// How many parts were read before.
+    parts: u32,
+    /// Fields before this one are not read.
+    first_field: Option<Bytes>,
+    /// Most fields of the part, deleted ones included; `None`: as many as one step reads.
+    fields_max: Option<u32>,
+}
+
+impl Position {
+    /// The beginning, for who has room for a part of any length.
+    #[must_use]
+    pub fn with_room() -> Self {
+        Self {
+            parts: 16,
+            ..Self::default()
+        }
+    }
+
+    /// The same for a part of at most so many fields.
+    #[must_use]
+    pub fn limited(self, fields: usize) -> Self {
+        let fields_max = u32::try_from(fields).ok();
+        Self { fields_max, ..self }
+    }
+
+    /// The same without the fields before this one. A read that has not found the head yet skips nothing.
+    #[must_use]
+    pub fn skipping_to(self, field: Bytes) -> Self {
+        let first_field = self.from.is_some().then_some(field);
+        Self { first_field, ..self }
+    }
+
+    /// About how many bytes the part from here on may have. The first is short, because nobody knows yet how much there is and
+    /// whether there is room for it; each next one may be four times as long.
+    #[must_use]
+    pub fn part_bytes_max(&self) -> usize {
+        SHORT_ANSWER_BYTES_MAX
+            .saturating_mul(4_usize.saturating_pow(self.parts))
+            .min(PAGE_BYTES_MAX)
+    }
+}
+
+/// A key as a client sees it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeyView {
+    /// No such key. For `Want::AllFields` also: none is left.
+    Absent,
+    /// A string.
+    String {
+        /// Its bytes.
+        value: Bytes,
+        /// When it expires.
+        expires_at: Option<Wall>,
+    },
+    /// A hash.
+    Hash {
+        /// For `Want::Fields`: one per field asked for, in that order. For `Want::AllFields`: the visible fields of this
+        /// part, by name; there may be none. For `Want::Head`: empty.
+        fields: Vec<(Bytes, Option<Bytes>)>,
+        /// For `Want::AllFields`: where the next part begins; `None`: this is the last.
+        next: Option<Position>,
+        /// When the key expires.
+        expires_at: Option<Wall>,
+    },
+}
+
+/// What to do with a key's expiry.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ExpiryChange {
+    /// Leave it as it is (KEEPTTL).
+    Keep,
+    /// The key never expires (plain SET, PERSIST).
+    Clear,
+    /// It expires then; a moment that has passed deletes the key at once.
+    At(Wall),
+}
+
+/// EXPIRE's conditions (Redis 7).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ExpireIf {
+    /// No condition.
+    Always,
+    /// NX: the key has no expiry.
+    None,
+    /// XX: it has one.
+    Some,
+    /// GT: the new one is later (no expiry counts as infinitely late).
+    Later,
+    /// LT: the new one is earlier.
+    Earlier,
+    /// XX and LT: it has one, and the new one is earlier.
+    SomeEarlier,
+}
+
+/// A read-modify-write of one key.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Update {
+    /// SET with GET or KEEPTTL, GETSET, SETEX in a pipeline: writes the value whatever was there.
+    Set {
+        /// The new value.
+        value: Bytes,
+        /// The new expiry.
+        expiry: ExpiryChange,
+        /// Answer the old string (WRONGTYPE if the key is a hash, and then nothing is written).
+        return_old: bool,
+    },
+    /// APPEND; answers the new length.
+    Append(Bytes),
+    /// SETRANGE; answers the new length.
+    SetRange {
+        /// Where to write; the gap is filled with zero bytes.
+        offset: u32,
+        /// What; if empty, nothing changes.
+        data: Bytes,
+    },
+    /// GETDEL; answers the old string.
+    GetDel,
+    /// GETEX; answers the string.
+    GetEx(ExpiryChange),
+    /// DEL and UNLINK; answers whether the key was there.
+    Del,
+    /// EXPIRE and its kin; answers whether the expiry was set.
+    Expire {
+        /// When; a moment that has passed deletes the key.
+        at: Wall,
+        /// Only if.
+        condition: ExpireIf,
+    },
+    /// PERSIST; answers whether there was an expiry to remove.
+    Persist,
+    /// HSET and HMSET; answers how many fields are new.
+    HashSet(Vec<(Bytes, Bytes)>),
+    /// HDEL; answers how many fields were there.
+    HashDel(Vec<Bytes>),
+}
+
+impl Update {
+    /// The bytes of values and fields that the update carries.
+    #[must_use]
+    pub fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Set { value, .. } => value.len(),
+            Self::Append(data) | Self::SetRange { data, .. } => data.len(),
+            Self::HashSet(fields) => fields.iter().map(|(field, value)| field.len() + value.len()).sum(),
+            Self::HashDel(fields) => fields.iter().map(Bytes::len).sum(),
+            Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
+        }
+    }
+}
+
+/// What an update answers.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum UpdateReply {
+    /// OK.
+    Done,
+    /// A number: a length, a count, or 0 and 1 for no and yes.
+    Integer(i64),
+    /// A string, or nil.
+    Value(Option<Bytes>),
+}

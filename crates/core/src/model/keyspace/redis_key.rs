@@ -1,0 +1,191 @@
+//! A key as one Redis 7 server holds it, and what that server answers. It knows nothing of clocks or registers: the tests of
+//! this crate and the simulator judge nodes by it, and no node uses it.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::base::time::Wall;
+use crate::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Update, UpdateReply, Want};
+use crate::model::outcome::Cause;
+
+#[derive(Clone, Debug)]
+enum Content {
+    String(Bytes),
+    Hash(BTreeMap<Bytes, Bytes>),
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub struct RedisKey {
+    content: Option<Content>,
+    expires_at: Option<Wall>,
+}
+
+impl RedisKey {
+    /// It is gone if it has expired by now.
+    pub fn pass_time(&mut self, wall: Wall) {
+        if self.expires_at.is_some_and(|at| at <= wall) {
+            *self = Self::default();
+        }
+    }
+
+    fn string(&self) -> Result<Option<Bytes>, Cause> {
+        match &self.content {
+            None => Ok(None),
+            Some(Content::String(bytes)) => Ok(Some(bytes.clone())),
+            Some(Content::Hash(_)) => Err(Cause::WrongType),
+        }
+    }
+
+    fn hash(&self) -> Result<BTreeMap<Bytes, Bytes>, Cause> {
+        match &self.content {
+            None => Ok(BTreeMap::new()),
+            Some(Content::String(_)) => Err(Cause::WrongType),
+            Some(Content::Hash(hash)) => Ok(hash.clone()),
+        }
+    }
+
+    fn expire(&mut self, change: ExpiryChange, wall: Wall) {
+        match change {
+            ExpiryChange::Keep => {}
+            ExpiryChange::Clear => self.expires_at = None,
+            ExpiryChange::At(at) => self.expires_at = Some(at),
+        }
+        self.pass_time(wall);
+    }
+
+    /// Does what is asked, and answers.
+    ///
+    /// # Errors
+    /// `WrongType` and `ValueTooLarge`. Then nothing has changed.
+    pub fn update(&mut self, update: &Update, wall: Wall, value_bytes_max: u32) -> Result<UpdateReply, Cause> {
+        let limit = u64::from(value_bytes_max);
+        let check_size = |bytes: usize| match bytes as u64 {
+            actual if actual > limit => Err(Cause::ValueTooLarge { limit, actual }),
+            _ => Ok(()),
+        };
+        let number = match update {
+            Update::Set {
+                value,
+                expiry,
+                return_old,
+            } => {
+                let old = if *return_old { self.string()? } else { None };
+                check_size(value.len())?;
+                self.content = Some(Content::String(value.clone()));
+                self.expire(*expiry, wall);
+                return Ok(if *return_old {
+                    UpdateReply::Value(old)
+                } else {
+                    UpdateReply::Done
+                });
+            }
+            Update::Append(data) => {
+                let text = [self.string()?.unwrap_or_default(), data.clone()].concat();
+                if self.content.is_none() || !data.is_empty() {
+                    check_size(text.len())?;
+                }
+                let length = text.len();
+                self.content = Some(Content::String(text.into()));
+                length
+            }
+            Update::SetRange { offset, data } => {
+                let mut text = self.string()?.unwrap_or_default().to_vec();
+                if !data.is_empty() {
+                    let offset = *offset as usize;
+                    let end = offset + data.len();
+                    check_size(end)?;
+                    text.resize(end.max(text.len()), 0);
+                    text[offset..end].copy_from_slice(data);
+                    self.content = Some(Content::String(text.clone().into()));
+                }
+                text.len()
+            }
+            Update::GetDel => {
+                let old = self.string()?;
+                *self = Self::default();
+                return Ok(UpdateReply::Value(old));
+            }
+            Update::GetEx(change) => {
+                let old = self.string()?;
+                if old.is_some() {
+                    self.expire(*change, wall);
+                }
+                return Ok(UpdateReply::Value(old));
+            }
+            Update::Del => usize::from(std::mem::take(self).content.is_some()),
+            Update::Expire { at, condition } => {
+                // No expiry counts as infinitely late.
+                let current = self.expires_at.unwrap_or(Wall(u64::MAX));
+                let holds = match condition {
+                    ExpireIf::Always => true,
+                    ExpireIf::None => self.expires_at.is_none(),
+                    ExpireIf::Some => self.expires_at.is_some(),
+                    ExpireIf::Later => *at > current,
+                    ExpireIf::Earlier => *at < current,
+                    ExpireIf::SomeEarlier => self.expires_at.is_some() && *at < current,
+                };
+                let expires = holds && self.content.is_some();
+                if expires {
+                    self.expire(ExpiryChange::At(*at), wall);
+                }
+                usize::from(expires)
+            }
+            Update::Persist => usize::from(self.expires_at.take().is_some()),
+            Update::HashSet(pairs) => {
+                pairs.iter().try_for_each(|(_, value)| check_size(value.len()))?;
+                let mut hash = self.hash()?;
+                let before = hash.len();
+                hash.extend(pairs.iter().cloned());
+                let added = hash.len() - before;
+                self.content = Some(Content::Hash(hash));
+                added
+            }
+            Update::HashDel(fields) => {
+                let mut hash = self.hash()?;
+                let before = hash.len();
+                hash.retain(|name, _| !fields.contains(name));
+                let removed = before - hash.len();
+                if hash.is_empty() {
+                    *self = Self::default();
+                } else {
+                    self.content = Some(Content::Hash(hash));
+                }
+                removed
+            }
+        };
+        Ok(UpdateReply::Integer(number as i64))
+    }
+
+    /// What a client sees of it, in one part.
+    #[must_use]
+    pub fn view(&self, want: &Want) -> KeyView {
+        let expires_at = self.expires_at;
+        match &self.content {
+            None => KeyView::Absent,
+            Some(Content::String(value)) => KeyView::String {
+                value: value.clone(),
+                expires_at,
+            },
+            Some(Content::Hash(hash)) => {
+                let fields = match want {
+                    Want::Head => Vec::new(),
+                    Want::Fields(wanted) => wanted
+                        .iter()
+                        .map(|field| (field.clone(), hash.get(field).cloned()))
+                        .collect(),
+                    Want::AllFields(_) => hash
+                        .iter()
+                        .map(|(field, value)| (field.clone(), Some(value.clone())))
+                        .collect(),
+                };
+                KeyView::Hash {
+                    fields,
+                    next: None,
+                    expires_at,
+                }
+            }
+        }
+    }
+}

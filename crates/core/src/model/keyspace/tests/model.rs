@@ -1,0 +1,344 @@
+//! Updates against what one Redis server would do; and convergence of replicas that get the same writes in any order, some
+//! of them twice.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use crate::base::id::{ActorId, BucketId, Life, NodeId};
+use crate::base::time::{Hlc, HlcClock, Wall};
+use crate::model::causality::{Dot, LwwRecord, Record, Stamp};
+use crate::model::key::RecordKey;
+use crate::model::keyspace::redis_key::RedisKey;
+use crate::model::keyspace::{
+    Chain, ExpireIf, ExpiryChange, Gathered, KeyView, MintStamp, Position, Update, UpdateReply, Want, add_want,
+    decides, look_again, may_share, records_wanted, view, want_of,
+};
+use crate::model::outcome::Cause;
+use crate::model::read::ReadWant;
+
+const VALUE_BYTES_MAX: u32 = 12;
+
+type Reply = Result<UpdateReply, Cause>;
+
+/// One replica of one key, with the clock of the node that updates it.
+#[derive(Clone)]
+struct Replica {
+    records: BTreeMap<RecordKey, LwwRecord>,
+    partition_cleared_at: Hlc,
+    clock: HlcClock,
+    node: u32,
+    counter: u64,
+    wall: Wall,
+}
+
+struct Minter<'a> {
+    replica: &'a mut Replica,
+    floor: Hlc,
+}
+
+impl MintStamp for Minter<'_> {
+    fn mint(&mut self) -> Stamp {
+        let hlc = self.replica.clock.mint(self.replica.wall, self.floor);
+        self.replica.counter += 1;
+        let actor = ActorId {
+            node: NodeId(self.replica.node),
+            life: Life(1),
+            birth: 1,
+        };
+        Stamp {
+            hlc,
+            dot: Dot {
+                actor,
+                counter: self.replica.counter,
+            },
+        }
+    }
+}
+
+fn head_key() -> RecordKey {
+    RecordKey::new(BucketId(2), 3, b"key", b"")
+}
+
+impl Replica {
+    fn new(node: u32) -> Self {
+        Self {
+            records: BTreeMap::new(),
+            partition_cleared_at: Hlc::ZERO,
+            clock: HlcClock::default(),
+            node,
+            counter: 0,
+            wall: Wall(1_000),
+        }
+    }
+
+    /// Reads as a coordinator does, in pages of two records at most.
+    fn gather(&self, gathered: &mut Gathered, want: &Want) {
+        gathered.partition_cleared_at = self.partition_cleared_at;
+        match records_wanted(&head_key(), want) {
+            ReadWant::Records { keys, .. } => {
+                for key in keys {
+                    if let Some(record) = self.records.get(&key) {
+                        gathered.absorb(&key, &Record::Lww(record.clone()));
+                    }
+                }
+            }
+            ReadWant::Range { range, above, .. } => {
+                let within = |key: &RecordKey| {
+                    key.as_bytes() >= &range.start[..] && range.end.as_ref().is_none_or(|end| key.as_bytes() < &end[..])
+                };
+                let found: Vec<_> = self.records.iter().filter(|(key, _)| within(key)).collect();
+                let mut above = above;
+                for (at, page) in found.chunks(2).enumerate() {
+                    for (key, record) in page.iter().filter(|(_, record)| record.highest() > above) {
+                        gathered.absorb(key, &Record::Lww((*record).clone()));
+                    }
+                    gathered.next = found.get(2 * at + 2).map(|(key, _)| key.to_bytes());
+                    if decides(gathered, want, self.wall) {
+                        return;
+                    }
+                    above = gathered.pass_over();
+                }
+                gathered.whole = true;
+            }
+        }
+    }
+
+    /// All parts of a view as one.
+    fn view(&self, want: &Want) -> KeyView {
+        let mut gathered = Gathered::begin(want);
+        self.gather(&mut gathered, want);
+        match view(&gathered, want, self.wall) {
+            KeyView::Hash {
+                mut fields,
+                next: Some(next),
+                expires_at,
+            } => {
+                if let KeyView::Hash { fields: others, .. } = self.view(&Want::AllFields(next)) {
+                    fields.extend(others);
+                }
+                let next = None;
+                match fields.is_empty() {
+                    true => KeyView::Absent,
+                    false => KeyView::Hash {
+                        fields,
+                        next,
+                        expires_at,
+                    },
+                }
+            }
+            whole => whole,
+        }
+    }
+
+    /// Updates that share one read and one batch of writes.
+    fn update(&mut self, updates: &[Update]) -> (Vec<Reply>, Vec<(RecordKey, LwwRecord)>) {
+        let mut gathered = Gathered::default();
+        let mut want = want_of(&updates[0]);
+        updates[1..].iter().for_each(|update| add_want(&mut want, update));
+        self.gather(&mut gathered, &want);
+        if let Some(want) = look_again(&updates[0], &gathered, self.wall) {
+            self.gather(&mut gathered, &want);
+        }
+        for update in updates {
+            let again = look_again(update, &gathered, self.wall);
+            assert_eq!(again, None, "a second look is enough, and for all");
+        }
+        let (floor, wall) = (gathered.highest(), self.wall);
+        let head = head_key();
+        let mut chain = Chain {
+            head: &head,
+            gathered: &mut gathered,
+            wall,
+            value_bytes_max: VALUE_BYTES_MAX,
+            writes: BTreeMap::new(),
+        };
+        let mut minter = Minter { replica: self, floor };
+        let last = updates.len() - 1;
+        let updates = updates.iter().enumerate();
+        let replies = updates.map(|(at, update)| chain.apply(update, at == last, &mut minter));
+        let replies = replies.collect();
+        let writes: Vec<_> = chain
+            .writes
+            .into_iter()
+            .map(|(sort, record)| (head_key().with_sort_key(&sort), record))
+            .collect();
+        for (key, record) in &writes {
+            self.merge(key, record);
+        }
+        (replies, writes)
+    }
+
+    fn merge(&mut self, key: &RecordKey, record: &LwwRecord) {
+        self.clock.observe(self.wall, record.highest());
+        self.records.entry(key.clone()).or_default().merge(record);
+    }
+
+    fn flush(&mut self) {
+        self.partition_cleared_at = self.clock.mint(self.wall, Hlc::ZERO);
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Update(Vec<Update>),
+    Flush,
+    PassTime(u64),
+}
+
+fn names() -> impl Strategy<Value = Bytes> {
+    prop_oneof![Just(""), Just("a"), Just("b"), Just("c")].prop_map(|name| Bytes::from_static(name.as_bytes()))
+}
+
+fn values() -> impl Strategy<Value = Bytes> {
+    proptest::collection::vec(any::<u8>(), 0..=VALUE_BYTES_MAX as usize + 1).prop_map(Bytes::from)
+}
+
+/// Moments around the walls that a run of steps passes.
+fn moments() -> impl Strategy<Value = Wall> {
+    (900..1_400_u64).prop_map(Wall)
+}
+
+fn expiry_changes() -> impl Strategy<Value = ExpiryChange> {
+    prop_oneof![
+        Just(ExpiryChange::Keep),
+        Just(ExpiryChange::Clear),
+        moments().prop_map(ExpiryChange::At)
+    ]
+}
+
+fn updates() -> impl Strategy<Value = Update> {
+    let conditions = prop_oneof![
+        Just(ExpireIf::Always),
+        Just(ExpireIf::None),
+        Just(ExpireIf::Some),
+        Just(ExpireIf::Later),
+        Just(ExpireIf::Earlier),
+        Just(ExpireIf::SomeEarlier)
+    ];
+    prop_oneof![
+        2 => (values(), expiry_changes(), any::<bool>())
+            .prop_map(|(value, expiry, return_old)| Update::Set { value, expiry, return_old }),
+        1 => values().prop_map(Update::Append),
+        1 => (0..16_u32, values()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
+        1 => Just(Update::GetDel),
+        1 => expiry_changes().prop_map(Update::GetEx),
+        2 => Just(Update::Del),
+        4 => (moments(), conditions).prop_map(|(at, condition)| Update::Expire { at, condition }),
+        1 => Just(Update::Persist),
+        6 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSet),
+        4 => proptest::collection::vec(names(), 1..4).prop_map(Update::HashDel),
+    ]
+}
+
+/// Updates that may share a read.
+fn groups() -> impl Strategy<Value = Vec<Update>> {
+    (updates(), proptest::collection::vec(updates(), 0..12)).prop_map(|(first, mut others)| {
+        others.retain(|other| may_share(&first, other));
+        others.insert(0, first);
+        others
+    })
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        8 => updates().prop_map(|update| Step::Update(vec![update])),
+        4 => groups().prop_map(Step::Update),
+        1 => Just(Step::Flush),
+        4 => (0..60_u64).prop_map(Step::PassTime),
+    ];
+    proptest::collection::vec(step, 1..40)
+}
+
+fn wants() -> Vec<Want> {
+    let names: Vec<Bytes> = ["c", "", "missing", "a"]
+        .iter()
+        .map(|name| Bytes::from_static(name.as_bytes()))
+        .collect();
+    vec![Want::Head, Want::AllFields(Position::default()), Want::Fields(names)]
+}
+
+/// `Want::Fields` can't tell a hash without the named fields from no key: both answer nil for each.
+fn as_answered(view: KeyView) -> KeyView {
+    match view {
+        KeyView::Hash { fields, .. } if !fields.is_empty() && fields.iter().all(|(_, value)| value.is_none()) => {
+            KeyView::Absent
+        }
+        KeyView::Absent | KeyView::String { .. } | KeyView::Hash { .. } => view,
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 1_000 } else { 50_000 }))]
+
+    #[test]
+    fn a_key_on_one_replica_is_what_redis_would_have(steps in steps()) {
+        let (mut replica, mut model) = (Replica::new(1), RedisKey::default());
+        for step in steps {
+            match step {
+                Step::PassTime(ms) => {
+                    replica.wall.0 += ms;
+                    model.pass_time(replica.wall);
+                }
+                Step::Flush => {
+                    replica.flush();
+                    model = RedisKey::default();
+                }
+                Step::Update(updates) => {
+                    let (got, _) = replica.update(&updates);
+                    let wall = replica.wall;
+                    let apply = |update| model.update(update, wall, VALUE_BYTES_MAX);
+                    let expected: Vec<_> = updates.iter().map(apply).collect();
+                    prop_assert_eq!(got, expected, "{:?}", updates);
+                }
+            }
+            for want in wants() {
+                prop_assert_eq!(as_answered(replica.view(&want)), as_answered(model.view(&want)), "{:?}", want);
+            }
+        }
+    }
+
+    #[test]
+    fn replicas_that_get_the_same_writes_in_any_order_and_twice_hold_the_same(
+        steps in proptest::collection::vec((any::<bool>(), any::<bool>(), groups()), 1..30), seed in any::<u64>(),
+    ) {
+        // Two nodes update the key, seeing one another's writes only now and then.
+        let mut nodes = [Replica::new(1), Replica::new(2)];
+        let (mut all, mut seen) = (Vec::new(), [0, 0]);
+        for (at, (which, meets, updates)) in steps.into_iter().enumerate() {
+            let which = usize::from(which);
+            nodes[which].wall = Wall(1_000 + 7 * at as u64);
+            if meets {
+                for (key, record) in &all[seen[which]..] {
+                    nodes[which].merge(key, record);
+                }
+                seen[which] = all.len();
+            }
+            let (_, writes) = nodes[which].update(&updates);
+            all.extend(writes);
+        }
+        let mut random = crate::base::random::Random::new(seed);
+        let mut shuffled = all.clone();
+        for _ in 0..all.len() {
+            shuffled.push(all[random.below(all.len() as u64) as usize].clone());
+        }
+        for at in (1..shuffled.len()).rev() {
+            shuffled.swap(at, random.below(at as u64 + 1) as usize);
+        }
+        let (mut third, mut fourth) = (Replica::new(3), Replica::new(4));
+        for (key, record) in &all {
+            third.merge(key, record);
+        }
+        for (key, record) in &shuffled {
+            fourth.merge(key, record);
+        }
+        prop_assert_eq!(&third.records, &fourth.records);
+        for node in &mut nodes {
+            for (key, record) in &all {
+                node.merge(key, record);
+            }
+            prop_assert_eq!(&third.records, &node.records);
+        }
+    }
+}

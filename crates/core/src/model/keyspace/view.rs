@@ -1,0 +1,67 @@
+//! What a Redis key looks like, given the records that a quorum holds of it.
+
+use bytes::Bytes;
+
+use crate::base::time::Wall;
+use crate::model::keyspace::head::{Head, Kind};
+use crate::model::keyspace::{Gathered, KeyView, Position, Want};
+
+/// The key as a client sees it. For `Want::Fields` a hash is told from no key by what was asked for alone: `Absent` if
+/// neither the head nor one of the fields says that there is a hash.
+#[must_use]
+pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
+    let head = Head::of(gathered, wall);
+    let expires_at = head.expires_at;
+    let is_hash_head = match &head.kind {
+        Kind::Expired => return KeyView::Absent,
+        Kind::String(value) => {
+            return KeyView::String {
+                value: value.clone(),
+                expires_at,
+            };
+        }
+        Kind::HashHead => true,
+        Kind::NoHead => false,
+    };
+    let shown = |field: &Bytes| head.field(gathered.fields.get(field).map(AsRef::as_ref));
+    match want {
+        Want::Head if head.any_field(gathered) => KeyView::Hash {
+            fields: Vec::new(),
+            next: None,
+            expires_at,
+        },
+        Want::Head => KeyView::Absent,
+        Want::Fields(wanted) => {
+            let fields: Vec<_> = wanted.iter().map(|field| (field.clone(), shown(field))).collect();
+            if is_hash_head || fields.iter().any(|(_, value)| value.is_some()) {
+                let next = None;
+                KeyView::Hash {
+                    fields,
+                    next,
+                    expires_at,
+                }
+            } else {
+                KeyView::Absent
+            }
+        }
+        Want::AllFields(position) => {
+            let present = |field: &Bytes| shown(field).map(|value| (field.clone(), Some(value)));
+            let fields: Vec<_> = gathered.fields.keys().filter_map(present).collect();
+            let next = gathered.next.clone().map(|from| Position {
+                from: Some(from),
+                head: gathered.head.clone(),
+                parts: position.parts + 1,
+                ..Position::default()
+            });
+            if fields.is_empty() && next.is_none() && position.from.is_none() {
+                KeyView::Absent
+            } else {
+                KeyView::Hash {
+                    fields,
+                    next,
+                    expires_at,
+                }
+            }
+        }
+    }
+}

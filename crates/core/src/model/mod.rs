@@ -1,0 +1,12 @@
+//! The data model: buckets, keys, versioned records, quorums, what clients ask and get, and what a store is asked.
+
+pub mod bucket;
+pub mod causality;
+pub mod command;
+pub mod key;
+pub mod keyspace;
+pub mod outcome;
+pub mod quorum;
+pub mod read;
+pub mod seal;
+pub mod storage;

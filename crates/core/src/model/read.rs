@@ -1,0 +1,71 @@
+//! What a read asks of a replica, and how long the answer may be.
+
+use crate::base::limits::RECORD_BYTES_EXPECTED;
+use crate::base::time::Hlc;
+use crate::model::key::RecordKey;
+use crate::model::storage::Range;
+
+/// What a read asks for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReadWant {
+    /// These records, if they have no more than so many bytes together.
+    Records {
+        /// Their names.
+        keys: Vec<RecordKey>,
+        /// Most payload bytes.
+        bytes_max: u32,
+    },
+    /// The first records of a range.
+    Range {
+        /// From where to where.
+        range: Range,
+        /// Most records.
+        records_max: u32,
+        /// Most payload bytes.
+        bytes_max: u32,
+        /// Records without a clock above this are left out: the asker knows what hides them.
+        above: Hlc,
+    },
+}
+
+impl ReadWant {
+    /// These records, unless they are much longer than usual.
+    #[must_use]
+    pub fn records(keys: Vec<RecordKey>) -> Self {
+        let bytes_max = (keys.len() * RECORD_BYTES_EXPECTED) as u32;
+        Self::Records { keys, bytes_max }
+    }
+
+    /// Most payload bytes of the answer.
+    #[must_use]
+    pub fn bytes_max(&self) -> usize {
+        match self {
+            Self::Records { bytes_max, .. } | Self::Range { bytes_max, .. } => *bytes_max as usize,
+        }
+    }
+
+    /// What the answer may have.
+    #[must_use]
+    pub fn limit(&self) -> AnswerLimit {
+        match self {
+            Self::Records { .. } => AnswerLimit::Together(self.bytes_max()),
+            Self::Range { .. } => AnswerLimit::Each(self.bytes_max()),
+        }
+    }
+
+    /// Changes how many there may be.
+    pub fn set_bytes_max(&mut self, bytes: usize) {
+        match self {
+            Self::Records { bytes_max, .. } | Self::Range { bytes_max, .. } => *bytes_max = bytes as u32,
+        }
+    }
+}
+
+/// What an answer may have.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AnswerLimit {
+    /// So many bytes together: of records that were named, none may be missing.
+    Together(usize),
+    /// So many bytes each: a range ends before a record that has more.
+    Each(usize),
+}

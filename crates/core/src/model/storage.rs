@@ -1,0 +1,443 @@
+//! What the core asks of a store, as values.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::base::time::{Hlc, Wall};
+use crate::model::bucket::{Durability, StorageClass};
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+
+/// One write of one key: the whole new record, or that there is none any more.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Write {
+    /// Which.
+    pub key: RecordKey,
+    /// What it holds from now on; `None`: nothing.
+    pub record: Option<Arc<Record>>,
+    /// Disk or memory, as the key's bucket says.
+    pub class: StorageClass,
+}
+
+/// The records of one bucket in the range `start..end` of names; `end` of `None` is the end of the bucket's.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Range {
+    /// The bucket.
+    pub bucket: BucketId,
+    /// First name included.
+    pub start: Bytes,
+    /// First name excluded.
+    pub end: Option<Bytes>,
+}
+
+/// A store effect. Each is answered once, by `Input::Stored` with its token.
+#[derive(Clone, PartialEq, Debug)]
+pub enum StoreOp {
+    /// Read one record.
+    Get {
+        /// Which.
+        key: RecordKey,
+        /// Where its bucket lives.
+        class: StorageClass,
+    },
+    /// Read records in order from a snapshot.
+    Scan {
+        /// From where to where.
+        range: Range,
+        /// Where the bucket lives.
+        class: StorageClass,
+        /// Most records.
+        records_max: u32,
+        /// Stop after this many payload bytes (at least one record is given).
+        bytes_max: usize,
+        /// It is one of many, and nobody waits for it alone: it may take long, and must not hold up anything else.
+        is_background: bool,
+    },
+    /// Write all or nothing. `Synced`: answered once durable. `Buffered`: answered once applied. Commits are applied and
+    /// become durable in the order in which they were asked for.
+    Commit {
+        /// What to write.
+        writes: Vec<Write>,
+        /// When to answer.
+        durability: Durability,
+        /// Nobody is expected to read these records here, so a cache need not keep them.
+        is_cold: bool,
+    },
+    /// Keep a small fact about this node durably (answered once durable).
+    PutMeta(Meta),
+    /// Change the log of a group, all of it or nothing (answered once durable).
+    ChangeLog(Box<LogChange>),
+    /// Read durable entries of the log of a group, as many as [`one_batch`] takes.
+    ReadLog {
+        /// Whose.
+        group: GroupId,
+        /// The entry before the first one.
+        after: u64,
+        /// The last one.
+        upto: u64,
+    },
+    /// Verify a part of what is on disk, past every cache.
+    Scrub {
+        /// Where the part before ended; empty at the beginning of a pass.
+        from: Bytes,
+        /// About how many bytes to read.
+        bytes_max: u64,
+    },
+    /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are removed. Asked for
+    /// only when the copies of all buckets that may have records there are durably marked as being rebuilt.
+    Discard(Spoiled),
+}
+
+/// The log that this node keeps as a member of a group. The store looks into none of it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct GroupLog {
+    /// Whose.
+    pub group: GroupId,
+    /// What is to be known of it beside its entries. Small.
+    pub head: Bytes,
+    /// What its entries have led to, if the group keeps that here; else empty.
+    pub page: Bytes,
+    /// The number of the entry before the first one that is here.
+    pub start: u64,
+    /// The entries. At a start, those up to [`applied_in`](crate::consistent::applied_in) may come without their data.
+    pub entries: Vec<Bytes>,
+}
+
+/// A change of such a log.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct LogChange {
+    /// Whose.
+    pub group: GroupId,
+    /// Replaces the one before.
+    pub head: Bytes,
+    /// The same, if there is a new one.
+    pub page: Option<Bytes>,
+    /// Entries up to this one are dropped.
+    pub start: u64,
+    /// Entries after this one are dropped, and `entries` stand there. At least `start`; more than the log has only if it is
+    /// `start`.
+    pub after: u64,
+    /// In order.
+    pub entries: Vec<Bytes>,
+}
+
+/// The first of these entries, and more while they fit one message. Whoever asks for entries may not know their sizes.
+pub fn one_batch<T>(entries: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
+    let mut bytes = 0;
+    entries.take_while(move |entry| {
+        let is_first = bytes == 0;
+        bytes += bytes_of(entry);
+        is_first || bytes <= RAFT_APPEND_BYTES_MAX
+    })
+}
+
+impl GroupLog {
+    /// What a store answers to [`StoreOp::ReadLog`].
+    #[must_use]
+    pub fn read(&self, after: u64, upto: u64) -> StoreReply {
+        let entry = |index: u64| self.entries.get(index.checked_sub(self.start + 1)? as usize).cloned();
+        let entries = (after + 1..=upto).map_while(entry);
+        StoreReply::Entries(one_batch(entries, |entry| entry.len() as u64).collect())
+    }
+
+    /// What a store does with a change.
+    pub fn change(&mut self, change: &LogChange) {
+        self.group = change.group;
+        self.head = change.head.clone();
+        if let Some(page) = &change.page {
+            self.page = page.clone();
+        }
+        let entries_upto = |index: u64| index.saturating_sub(self.start) as usize;
+        let (kept, dropped) = (entries_upto(change.after), entries_upto(change.start));
+        self.entries.truncate(kept);
+        self.entries.drain(..dropped.min(self.entries.len()));
+        self.entries.extend_from_slice(&change.entries);
+        self.start = change.start;
+    }
+}
+
+/// A part of what is on disk that can't be read, or not be trusted: more than one record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Spoiled {
+    /// The first name that may be in it.
+    pub first: Bytes,
+    /// The last one.
+    pub last: Bytes,
+    /// Which file it is, for people.
+    pub file: String,
+}
+
+/// A part of a scrub.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Scrubbed {
+    /// Bytes read.
+    pub bytes: u64,
+    /// Records whose own checksum was verified.
+    pub records: u64,
+    /// Records that failed it.
+    pub damaged: Vec<RecordKey>,
+    /// What is damaged beyond a record.
+    pub spoiled: Vec<Spoiled>,
+    /// Damaged segments of the log. The store replaces them by itself.
+    pub damaged_segments: u64,
+    /// Where to go on; `None` at the end of the pass.
+    pub next: Option<Bytes>,
+    /// How far the pass has come, in thousandths.
+    pub done_per_mille: u16,
+}
+
+/// A small durable fact.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Meta {
+    /// What this node remembers of a peer's boots.
+    Peer(NodeId, PeerMemory),
+    /// This node's own incarnation, where a peer has seen a higher one than the disk held.
+    Incarnation(u64),
+    /// What this node holds of a partition of a bucket; `None`: nothing.
+    Holding(PartitionId, BucketId, Option<Holding>),
+    /// Where the scrub is.
+    Scrub(ScrubMemory),
+    /// A record that is kept for a home; it takes the place of one kept before for the same home and name.
+    Hint(Box<HintMemory>),
+    /// The home holds what was kept for it under this name.
+    Delivered(NodeId, RecordKey),
+    /// The reap generation of a partition of a bucket.
+    Reaped(PartitionId, BucketId, Generation),
+}
+
+/// What a node holds of a partition of a bucket. Where its disk says nothing, it holds nothing that anybody may rely on.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Holding {
+    /// All that it has ever said to hold there.
+    Complete,
+    /// Less, or nobody knows: it takes writes, and counts for no read until other homes have given it what it lacks.
+    Rebuilding,
+    /// A part of what the homes hold: this node is to become one. No read asks it.
+    Copying,
+    /// Leftovers that are being removed. Nothing is written there until they are gone.
+    Clearing,
+}
+
+/// How far reaping has come in a partition of a bucket at one home. All homes pin a generation before one of them forgets
+/// anything under it: whoever has pinned less than another has reaped works on an older disk.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Generation {
+    /// The last one that this home has promised.
+    pub pinned: u64,
+    /// The last one under which it has forgotten something.
+    pub reaped: u64,
+    /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a stand-in:
+    /// since which one it keeps hints of the place.
+    pub epoch: Epoch,
+}
+
+/// A record that this node keeps for another.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct HintMemory {
+    /// For whom.
+    pub home: NodeId,
+    /// Its name.
+    pub key: RecordKey,
+    /// What the home is to merge.
+    pub record: Arc<Record>,
+    /// When it was taken, or changed last.
+    pub since: Wall,
+}
+
+/// What is kept of the scrub, so that a restart goes on with it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct ScrubMemory {
+    /// Where the pass that is under way goes on.
+    pub position: Option<Bytes>,
+    /// When it, or the last one, began.
+    pub begun: Wall,
+    /// When the last whole pass ended.
+    pub ended: Option<Wall>,
+}
+
+/// How many of its last boots a node names to its peers, this one included.
+pub const LINEAGE_MAX: usize = 64;
+
+/// Boots of one peer that may be remembered at once.
+pub const HEARD_MAX: usize = 4;
+
+/// What a node remembers of a peer's boots.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct PeerMemory {
+    /// The highest incarnation heard of.
+    pub incarnation: u64,
+    /// The nonce of the boot heard last.
+    pub nonce: u64,
+    /// The highest incarnation heard of before that boot.
+    pub before: u64,
+    /// Nonces of boots that the peer's disk must know of, or it is not the disk it had; 0 is none. One boot as a rule.
+    pub heard: [u64; HEARD_MAX],
+}
+
+/// A store effect's answer.
+#[derive(Clone, PartialEq, Debug)]
+pub enum StoreReply {
+    /// To `Get`.
+    Record(Option<Arc<Record>>),
+    /// To `Scan`.
+    Page(ScanPage),
+    /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
+    Done,
+    /// To `ReadLog`: the entries, up to the first one that is gone.
+    Entries(Vec<Bytes>),
+    /// To `Scrub`.
+    Scrubbed(Scrubbed),
+    /// It failed. For a commit: some of it may be on disk, none of it may be relied upon.
+    Failed(StoreError),
+}
+
+/// A part of a scan. It may be short, or empty, before the range ends: a store passes only so many tombstones for one page.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct ScanPage {
+    /// In key order.
+    pub records: Vec<(RecordKey, Arc<Record>)>,
+    /// Names in the page whose record is damaged: they count as unknown, not as absent.
+    pub damaged: Vec<RecordKey>,
+    /// Where to go on; `None` at the end of the range. The page is complete below this name.
+    pub next: Option<Bytes>,
+}
+
+/// What the store has room for. The core does the refusing.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum DiskRoom {
+    /// Everything.
+    #[default]
+    Enough,
+    /// Deletes, and what makes copies equal: that is how space comes back. Clients' values are refused.
+    Scarce,
+    /// Nothing: what is left is needed to keep what is there.
+    Gone,
+}
+
+impl DiskRoom {
+    /// True if a write that asks for this is taken.
+    #[must_use]
+    pub fn takes(self, space: Space) -> bool {
+        match self {
+            Self::Enough => true,
+            Self::Scarce => space == Space::NotNeeded,
+            Self::Gone => false,
+        }
+    }
+}
+
+/// What the shell knows of the store's health; given to the core when it changes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct StoreHealth {
+    /// What it has room for.
+    pub room: DiskRoom,
+    /// Syncs take longer than their limit: this node does not sign while others can.
+    pub slow: bool,
+    /// It has met a damaged file, of which the next scrub will tell.
+    pub is_damaged: bool,
+}
+
+/// Why a store effect failed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum StoreError {
+    /// Proven damage: a checksum does not match, or what is stored makes no sense. The record is unknown, not absent,
+    /// and reading it again would not help.
+    #[error("the record is damaged on disk")]
+    Damaged,
+    /// The record could not be read this time: an I/O error, too many open files. It may be sound, so nothing may be
+    /// written in its place.
+    #[error("the record could not be read")]
+    Unreadable,
+    /// Free space is under the watermark. Nothing was written.
+    #[error("the disk is full")]
+    DiskFull,
+    /// A write or sync failed: the store is out of service until it is reopened.
+    #[error("the store is out of service")]
+    OutOfService,
+}
+
+/// The records that a store can show without waiting.
+pub trait AtHand {
+    /// The record, or that there is none; `None` if that may take long, or if the store can't say.
+    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
+
+    /// These records will be asked for next. Only speed may depend on it.
+    fn look_ahead(&self, _keys: &[RecordKey]) {}
+}
+
+/// What the clean marker of the last shutdown says.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct CleanMarker {
+    /// The life that ended cleanly.
+    pub life: crate::base::id::Life,
+    /// Its last birth.
+    pub birth: u64,
+    /// The last clock reading.
+    pub hlc: Hlc,
+    /// The boot that it belongs to.
+    pub incarnation: u64,
+}
+
+/// What the shell found on disk when it started the node.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct BootState {
+    /// This boot's number: one more than the last one kept on disk, 1 on a new directory. Durable before the node starts.
+    pub incarnation: u64,
+    /// Nonces of the last boots of this directory, at most `LINEAGE_MAX`, this boot's own at the end: random, and durable
+    /// before the node starts. A number tells nothing of a disk that was replaced by an older copy and booted as often.
+    pub lineage: Vec<u64>,
+    /// Present only after a clean stop, and deleted durably before the node starts.
+    pub marker: Option<CleanMarker>,
+    /// What is remembered of each peer's boots.
+    pub peers: Vec<(NodeId, PeerMemory)>,
+    /// What it holds.
+    pub holdings: Vec<(Place, Holding)>,
+    /// `cleared_at` of every partition head on disk.
+    pub cleared: Vec<(RecordKey, Hlc)>,
+    /// Where the scrub was.
+    pub scrub: ScrubMemory,
+    /// Records kept for other nodes.
+    pub hints: Vec<HintMemory>,
+    /// Reap generations.
+    pub generations: Vec<(PartitionId, BucketId, Generation)>,
+    /// The logs of the groups that it is a member of.
+    pub logs: Vec<GroupLog>,
+    /// Trees as they were kept by the clean stop that left the marker; empty without.
+    pub trees: Vec<u8>,
+}
+
+impl BootState {
+    /// A log was changed, durably, after the disk was read.
+    pub fn change_log(&mut self, change: &LogChange) {
+        let known = self.logs.iter().position(|log| log.group == change.group);
+        let mut log = known.map(|at| self.logs.remove(at)).unwrap_or_default();
+        log.change(change);
+        self.logs.push(log);
+    }
+
+    /// True if some copy was being rebuilt when the node stopped.
+    #[must_use]
+    pub fn is_rebuilding(&self) -> bool {
+        self.holdings.iter().any(|held| held.1 == Holding::Rebuilding)
+    }
+}
+
+/// What a write asks of a disk that is full.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Space {
+    /// A client's value needs it: it is refused.
+    Needed,
+    /// A delete, or what makes copies equal, is taken: that is how space comes back.
+    NotNeeded,
+}
+
+impl Space {
+    /// What a client's write needs, which may free space.
+    #[must_use]
+    pub fn of_write(frees_space: bool) -> Self {
+        if frees_space { Self::NotNeeded } else { Self::Needed }
+    }
+}

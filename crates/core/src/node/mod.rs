@@ -1,0 +1,526 @@
+//! One node's core: where the protocols meet. Inputs are handed to the operation, replica or protocol that they concern;
+//! what these ask of one another is done before the step ends.
+
+mod admitted;
+mod at_once;
+mod backpressure;
+mod clients;
+mod copies;
+mod liveness;
+mod messages;
+mod moves;
+mod reaping;
+mod request;
+mod ring;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::available::anti_entropy::Entropy;
+use crate::available::coordinator::forward::Forwarding;
+use crate::available::coordinator::{Meta, Operation, Progress, validate};
+use crate::available::eligibility::{can_sign, drawback_of, is_able_to_sign};
+use crate::available::hints::Hints;
+use crate::available::leftovers::Leftovers;
+use crate::available::operations::Operations;
+use crate::available::reaping::Reaping;
+use crate::available::reaping::quarantine::Quarantine;
+use crate::available::replica::{Asker, Replica};
+use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
+use crate::base::limits::OPERATIONS_MAX;
+use crate::base::map::FastMap;
+use crate::base::time::{HlcClock, Now, Time};
+use crate::cluster::ring::Ring;
+use crate::consistent::{self, Groups};
+use crate::gossip::Gossip;
+use crate::gossip::member::Usage;
+use crate::metadata::group::Group;
+use crate::model::command::Command;
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::storage::{AtHand, BootState, Holding, StoreReply};
+use crate::node::admitted::WaitingRequest;
+use crate::node::clients::Clients;
+use crate::node::copies::Giving;
+use crate::protocol::effect::{Effect, Input, Outbox};
+use crate::protocol::message::{self, Message, Refusal, WriteReply};
+use crate::recovery::boot::Boots;
+use crate::recovery::moves::Moves;
+use crate::recovery::rebuild::Rebuild;
+use crate::recovery::scrub::Scrub;
+use crate::site::Site;
+use crate::site::admission::Admission;
+use crate::site::backlog::Charge;
+use crate::site::event::Event;
+use crate::site::local::{Local, Origin, RunsAt};
+
+/// How often an idle node says something to its peers, in milliseconds.
+const PULSE_MS: u64 = 5_000;
+/// Gossip draws from a generator of its own, so that what it does moves no other choice.
+const GOSSIP_SEED: u64 = 0x676f_7373_6970;
+/// So does the cluster group.
+const GROUP_SEED: u64 = 0x0067_726f_7570;
+/// How often the housekeeping of peers and rebuilds runs, in milliseconds.
+const HOUSEKEEPING_MS: u64 = 500;
+
+/// A node's core state.
+#[derive(Debug)]
+pub struct Node {
+    site: Site,
+    operations: Operations,
+    admission: Admission<WaitingRequest>,
+    /// What the commands hold that other nodes have forwarded.
+    forwarded: FastMap<(NodeId, OpId), Charge>,
+    replica: Replica,
+    /// The store says that its syncs are slow.
+    has_slow_syncs: bool,
+    /// Writes have waited long to be signed: the node calls itself slow until then.
+    behind_until: Time,
+    boots: Boots,
+    rebuild: Rebuild,
+    gossip: Gossip,
+    entropy: Entropy,
+    hints: Hints,
+    reaping: Reaping,
+    quarantine: Quarantine,
+    leftovers: Leftovers,
+    moves: Moves,
+    /// Commands that wait for this node to act on the newest ring.
+    postponed: Vec<(Origin, Box<Command>, Time)>,
+    /// Until the first housekeeping after this, the node answers nothing alone unless peers have confirmed its ring.
+    doubts_ring_until: Option<Time>,
+    /// The last commit that was asked for before this node heard of the newest ring.
+    asked_before_ring: CommitId,
+    /// Peers that have refused an operation because of the ring, and have named no newer one since.
+    on_other_ring: BTreeSet<NodeId>,
+    scrub: Scrub,
+    group: Group,
+    consistent: Groups,
+    /// `None` until the driver says where clients find this node.
+    clients: Option<Clients>,
+    pulls: BTreeMap<Token, Giving>,
+    /// It is about to stop.
+    is_leaving: bool,
+    /// What the driver has measured last.
+    usage: Option<Usage>,
+    /// Peers that may not know it yet.
+    uninformed: Vec<NodeId>,
+    /// What waits for time was looked after at this moment.
+    timed_at: Time,
+    housekeeping_at: Time,
+    pulse_at: Time,
+}
+
+impl Node {
+    /// A node that has just started with what its disk held. Effects of starting go to `out`.
+    /// `seed` seeds every random choice.
+    ///
+    /// # Panics
+    /// If the disk knows no cluster: a node founds or joins one first ([`crate::cluster::Page`]).
+    #[must_use]
+    pub fn new(seed: u64, boot: BootState, now: Now, out: &mut Outbox) -> Self {
+        let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
+        let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
+        let hlc = boot.marker.map_or(crate::base::time::Hlc::ZERO, |marker| marker.hlc);
+        let mut site = Site::new(id, ring, HlcClock::resume(hlc, now.wall), seed, now);
+        site.incarnation = boot.incarnation;
+        let operations = Operations::new(&mut site.random);
+        if boot.marker.is_some() {
+            site.minter.await_resumption();
+        }
+        let generations = boot.generations.iter();
+        site.generations = generations.map(|entry| ((entry.0, entry.1), entry.2)).collect();
+        let boots = Boots::new(&boot, &site);
+        let members = site.places.members().iter().map(|member| member.id);
+        let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
+        let may_be_old = site.places.members().len() > 1;
+        let mut node = Self {
+            replica: Replica::new(&boot.cleared, site.places.partitions()),
+            scrub: Scrub::new(boot.scrub.clone(), &site),
+            consistent: Groups::open(&boot.logs, &mut site),
+            site,
+            operations,
+            admission: Admission::default(),
+            forwarded: FastMap::default(),
+            has_slow_syncs: false,
+            behind_until: Time(0),
+            boots,
+            rebuild: Rebuild::default(),
+            gossip,
+            entropy: Entropy::new(seed, now.time),
+            hints: Hints::new(boot.hints.clone(), seed, now.time),
+            reaping: Reaping::new(seed, now.time),
+            quarantine: Quarantine::default(),
+            leftovers: Leftovers::default(),
+            moves: Moves::default(),
+            postponed: Vec::new(),
+            doubts_ring_until: may_be_old.then(|| now.time.plus_ms(ring::DOUBT_MS)),
+            asked_before_ring: 0,
+            on_other_ring: BTreeSet::new(),
+            group,
+            clients: None,
+            pulls: BTreeMap::new(),
+            is_leaving: false,
+            usage: None,
+            uninformed: Vec::new(),
+            timed_at: Time(0),
+            housekeeping_at: now.time,
+            pulse_at: now.time.plus_ms(PULSE_MS),
+        };
+        node.follow_members();
+        node.site.trees.follow(id, node.site.places.ring());
+        node.site.trees.restore(&boot.trees);
+        node.take_stock(&boot);
+        std::mem::swap(out, &mut node.site.out);
+        node
+    }
+
+    /// Takes one input; effects go to `out`, which the driver drains before the next step.
+    pub fn step(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        self.enter(now, out);
+        match input {
+            Input::Request(request) => {
+                if let Some(request) = self.admit(*request) {
+                    let deadline = self.deadline_of(&request.command);
+                    self.begin(Origin::Client(request.id), request.command, deadline, RunsAt::Anywhere);
+                }
+            }
+            Input::Message { from, envelope } => self.on_message(from, *envelope),
+            Input::Stored { token, reply } => self.on_stored(token, reply),
+            Input::Peer { node, up } => self.on_peer(node, up),
+            Input::Unsent { node, op, attempt } => self.on_refused(node, op, attempt, Refusal::Busy),
+            Input::Unanswered { node, op, attempt } => self.site.refuse(node, Some(op), attempt, Refusal::Busy),
+            Input::StoreHealth(health) => self.on_health(health),
+            Input::Page(page) => self.group.on_page(*page, &mut self.site),
+            Input::Rescue(lost) => self.group.rescue(&lost, &mut self.site),
+            Input::Control { work, change } => {
+                self.site.background.change(work, change);
+                self.timed_at = Time(0);
+            }
+            Input::Propose(command) => self.group.propose(*command, &mut self.site),
+            Input::Leave => self.on_leave(),
+            Input::Abandon(request) => self.consistent.abandon(request, &mut self.site),
+            Input::Publish { channel, message } => consistent::publish(channel, message, &mut self.site),
+            Input::Presence(changes) => self.on_own_presence(changes),
+            Input::Withdraw => self.withdraw(),
+            Input::LookAtClients => self.look_at_clients_now(),
+            Input::LookAtGroups => self.consistent.ask_around(&mut self.site),
+            Input::Tick => {
+                self.timed_at = Time(0);
+                self.consistent.end_turn(&mut self.site);
+            }
+        }
+        self.leave(None, out);
+    }
+
+    fn enter(&mut self, now: Now, out: &mut Outbox) {
+        std::mem::swap(out, &mut self.site.out);
+        self.site.enter(now);
+        self.gossip.enter(now.time);
+    }
+
+    fn leave(&mut self, storage: Option<&mut dyn AtHand>, out: &mut Outbox) {
+        // Of many inputs of one moment the first does it. What becomes due meanwhile has its tick.
+        if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
+            self.on_time();
+        }
+        self.gossip_to_world();
+        self.go_on_with_clients();
+        self.settle(storage);
+        self.let_in();
+        std::mem::swap(out, &mut self.site.out);
+    }
+
+    /// When `Input::Tick` is due next.
+    #[must_use]
+    pub fn next_deadline(&self) -> Time {
+        self.site
+            .deadlines
+            .next()
+            .min(self.site.looks.next())
+            .min(self.admission.due())
+            .min(self.replica.due())
+            .min(self.housekeeping_at)
+            .min(self.gossip.next_deadline())
+            .min(self.scrub.due())
+            .min(self.entropy.due(&self.site))
+            .min(self.hints.next_deadline(&self.site))
+            .min(self.reaping.due())
+            .min(self.leftovers.due())
+            .min(self.rebuild.due())
+            .min(self.moves.due)
+            .min(self.group.due())
+            .min(self.clients_due())
+            .min(self.consistent.due(self.site.now.time))
+            .min(
+                self.postponed
+                    .iter()
+                    .map(|waiting| waiting.2)
+                    .min()
+                    .unwrap_or(Time::NEVER),
+            )
+    }
+
+    /// Begins a command for somebody: here, or at a home if this node may not run it.
+    fn begin(&mut self, origin: Origin, command: Command, deadline: Time, place: RunsAt) {
+        if let Command::Call(call) = command {
+            return self.consistent.call(origin, call, deadline, &mut self.site);
+        }
+        if place == RunsAt::Anywhere && self.waits_for_ring(&command) {
+            return self.postponed.push((origin, Box::new(command), deadline));
+        }
+        let operations_max = match origin {
+            Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
+            // The parts of a batch that was let in are let in, as long as ids can tell them apart.
+            Origin::Child(..) | Origin::Nobody => usize::MAX,
+        };
+        let Some(id) = self.operations.reserve(operations_max) else {
+            self.site.stats.busy += 1;
+            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
+            self.site.finish(origin, Outcome::Failed(failure));
+            return;
+        };
+        let meta = Meta { id, origin, deadline };
+        let forward_to = match place {
+            RunsAt::Anywhere => self.homes_to_forward_to(&command),
+            RunsAt::Here | RunsAt::StandIn => None,
+        };
+        let operation = match forward_to {
+            Some(homes) => Forwarding::start(meta, command, &homes, &mut self.site)
+                .map(|begun| Operation::Forward(Box::new(begun))),
+            None => Operation::start(meta, command, place, &mut self.site),
+        };
+        match operation {
+            Some(operation) => {
+                self.operations.insert(id, operation);
+                self.site.deadlines.insert(deadline, id);
+            }
+            None => self.operations.remove(id),
+        }
+    }
+
+    /// The homes to try for a command that signs, if this node is not the one to run it. Commands that fail their checks
+    /// run here, to say so.
+    fn homes_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Home>> {
+        let site = &self.site;
+        if let Command::Put(put) = command {
+            let homes = crate::available::coordinator::put::homes_of(put, site)?;
+            if homes.iter().any(|home| home.node == site.id) && can_sign(command, homes, site) {
+                return None;
+            }
+            let plan = crate::available::coordinator::put::plan_of(put, site).ok()?;
+            return Some(plan.homes.to_vec());
+        }
+        let (target, _) = command.write()?;
+        let plan = validate::plan(target, site).ok()?;
+        let is_able = plan.homes.iter().any(|home| home.node == site.id) && is_able_to_sign(command, site);
+        let can_run = |node: &NodeId| {
+            if *node == site.id {
+                is_able
+            } else {
+                site.peers.is_up(*node)
+            }
+        };
+        let homes = plan.homes.iter().map(|home| home.node).filter(can_run);
+        let first = homes.min_by_key(|&node| drawback_of(node, site));
+        (first != Some(site.id)).then(|| plan.homes.to_vec())
+    }
+
+    fn on_stored(&mut self, token: Token, reply: StoreReply) {
+        if let Some(giving) = self.pulls.remove(&token) {
+            return self.give(giving, reply);
+        }
+        if self.group.on_stored(token, reply == StoreReply::Done, &mut self.site) {
+            if reply != StoreReply::Done {
+                self.site.on_commit_failed();
+            }
+            return;
+        }
+        let Some(reply) = self.entropy.on_stored(token, reply, &mut self.site) else {
+            return;
+        };
+        let Some(reply) = self.replica.on_stored(token, reply, &mut self.site) else {
+            return;
+        };
+        // The scrub may wait for a write of a group, too.
+        let is_done = reply == StoreReply::Done;
+        let unclaimed = self.consistent.on_stored(token, reply, &mut self.site);
+        let Some(reply) = unclaimed.or((is_done && self.scrub.is_discarding_any()).then_some(StoreReply::Done)) else {
+            return;
+        };
+        let Some(reply) = self.rebuild.on_stored(token, reply, &mut self.site) else {
+            return;
+        };
+        let Some(reply) = self.on_stored_for_reaping(token, reply) else {
+            return;
+        };
+        match self.scrub.on_stored(token, reply, &mut self.site) {
+            Ok(places) => {
+                self.consistent.settings.is_discarding = self.scrub.is_discarding_any();
+                places.into_iter().for_each(|place| self.take_up(place));
+            }
+            Err(_) => {
+                if is_done {
+                    self.on_holding_saved(token);
+                }
+                if !self.hints.on_stored(token, is_done, &mut self.site) {
+                    self.boots.on_stored(token, is_done, &mut self.site);
+                }
+                // Hints take from the same room.
+                self.replica.sign_waiting(&mut self.site);
+            }
+        }
+    }
+
+    /// Everything that waits for time alone.
+    fn on_time(&mut self) {
+        let now = self.site.now;
+        while let Some(due) = self.site.deadlines.pop_due(now.time) {
+            for id in due {
+                self.site.notify(id, Event::Deadline);
+            }
+        }
+        self.turn_away_late();
+        self.replica.turn_away_late(&mut self.site);
+        self.refuse_postponed();
+        self.site.background.set_yielding(self.admission.is_pressed(now.time));
+        while let Some(due) = self.site.looks.pop_due(now.time) {
+            for id in due {
+                self.site.notify(id, Event::Look);
+            }
+        }
+        self.go_on_gossiping();
+        self.scrub.go_on(&mut self.site);
+        self.entropy.go_on(&mut self.site);
+        self.hints.go_on(&mut self.site);
+        self.go_on_reaping();
+        self.leftovers
+            .go_on(|key| self.replica.is_busy_with(key), &mut self.site);
+        self.go_on_settling();
+        self.group.go_on(&mut self.site);
+        if now.time >= self.rebuild.due().min(self.housekeeping_at) {
+            self.go_on_rebuilding();
+        }
+        if now.time >= self.moves.due.min(self.housekeeping_at) {
+            self.go_on_moving();
+        }
+        if now.time < self.housekeeping_at {
+            return;
+        }
+        self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
+        self.site.on_housekeeping();
+        self.judge_disk();
+        self.replica.tighten();
+        self.site.traffic.look(self.site.stats.requests);
+        self.boots.retain_kept(|place| {
+            self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
+        });
+        self.boots.go_on(&mut self.site);
+        self.reaping.on_tick(&mut self.site);
+        self.mend();
+        if now.time >= self.pulse_at {
+            self.pulse_at = now.time.plus_ms(PULSE_MS);
+            // Digests keep the others fresh.
+            let is_stale = |node: &NodeId| self.gossip.said_at(*node).plus_ms(PULSE_MS / 2) <= now.time;
+            let peers: Vec<NodeId> = self.site.peers.connected().filter(is_stale).collect();
+            if !peers.is_empty() {
+                self.site.send(&peers, Message::Pulse);
+            }
+        }
+    }
+
+    /// Does what the parts of this node asked of one another, until nothing is left.
+    fn settle(&mut self, mut storage: Option<&mut dyn AtHand>) {
+        self.hear_of_ring();
+        self.confirm_ring();
+        loop {
+            self.act_on_ring();
+            if self.site.damage.is_pressing() {
+                self.scrub.on_damage(&self.site);
+                self.mend();
+            }
+            while let Some(command) = self.consistent.proposals.pop() {
+                self.group.propose(command, &mut self.site);
+            }
+            for spoiled in std::mem::take(&mut self.site.spoiled) {
+                self.give_up(spoiled);
+            }
+            for (partition, bucket, home) in std::mem::take(&mut self.site.dirty) {
+                self.entropy.mark_dirty(partition, bucket, home, &self.site);
+            }
+            let Some(local) = crate::base::map::pop_front(&mut self.site.local) else {
+                return;
+            };
+            match local {
+                Local::Read(attempt, want) => self.read(Asker::new(self.site.id, attempt), want),
+                Local::Merge(write, records, space) => {
+                    let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
+                    self.replica.merge(asker, records, space, &mut self.site);
+                }
+                Local::Change(attempt, changes, space, deadline) => {
+                    self.replica.change(attempt, changes, space, deadline, &mut self.site);
+                }
+                Local::SignFor(home, attempt, key, put) => {
+                    self.hints.sign(home, attempt, key, *put, &mut self.site);
+                }
+                Local::Begin(origin, command, deadline, place) => match (origin, place, &mut storage) {
+                    (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {
+                        self.begin_at_hand(origin, *command, deadline, *storage);
+                    }
+                    _ => self.begin(origin, *command, deadline, place),
+                },
+                Local::HandOver(why, Origin::Forwarder(node, op), ..) => {
+                    self.leave_forwarded(node, op);
+                    self.site.refuse(node, Some(op), 0, why);
+                }
+                // Until this node acts on the ring it would refuse the command again.
+                Local::HandOver(Refusal::WrongEpoch, origin, command, deadline) if self.site.places.is_changing() => {
+                    self.postponed.push((origin, command, deadline));
+                }
+                Local::HandOver(_, origin, command, deadline) => {
+                    self.begin(origin, *command, deadline, RunsAt::Anywhere);
+                }
+                Local::Event(op, event) => self.hand(op, event),
+                Local::Finished(origin, outcome) => self.answer(origin, outcome),
+            }
+        }
+    }
+
+    fn hand(&mut self, id: OpId, event: Event) {
+        let Some(operation) = self.operations.find(id) else {
+            // What this node kept for others it may have to keep for itself by now.
+            if let Event::Wrote(from, attempt, result) = event {
+                let op = id;
+                self.hints
+                    .on_reply(from, &WriteReply { op, attempt, result }, &mut self.site);
+            }
+            return;
+        };
+        if operation.on(event, &mut self.site) == Progress::Done {
+            self.operations.remove(id);
+        }
+        if let Some(next) = self.site.room.next() {
+            self.site.notify(next, Event::Look);
+        }
+    }
+
+    fn answer(&mut self, origin: Origin, outcome: Outcome) {
+        match origin {
+            Origin::Client(request) => {
+                self.admission.leave();
+                self.reply(request, outcome);
+            }
+            Origin::Forwarder(node, op) => {
+                self.leave_forwarded(node, op);
+                self.site
+                    .send(&[node], Message::ForwardReply(message::ForwardReply { op, outcome }));
+            }
+            Origin::Child(parent, index) => self.site.notify(parent, Event::Child(index, outcome)),
+            Origin::Nobody => {}
+        }
+    }
+
+    fn reply(&mut self, request: RequestId, outcome: Outcome) {
+        self.site.out.push(Effect::Reply { request, outcome });
+    }
+}

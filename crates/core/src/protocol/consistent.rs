@@ -1,0 +1,242 @@
+//! What nodes say to one another about consistent buckets, and its bytes.
+
+use bytes::Bytes;
+use torc_redis::{CallId, Job, Replies};
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::BucketId;
+use crate::base::packed::{Packed, enums, structs};
+use crate::protocol::message::Urgency;
+use crate::raft::{self, Position, Seat, Start};
+
+/// See the module.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Talk {
+    /// About the group of a bucket.
+    Group(BucketId, Box<Word>),
+    /// A channel, and a message for its subscribers.
+    Published(Bytes, Bytes),
+}
+
+/// What is said about one group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Word {
+    /// Members agree on the log.
+    Raft(Header, raft::Message),
+    /// What do you know of the group?
+    Who {
+        /// A client waits. If the group is not founded yet, a home draws a seat for it.
+        is_needed: bool,
+    },
+    /// The answer. A node that does not lead answers `Asks` with it too.
+    Here(Status),
+    /// Run these jobs.
+    Asks(Vec<Ask>),
+    /// What came of them.
+    Answers(Vec<(CallId, Answer)>),
+    /// Nobody waits for this call any more.
+    Cancel(CallId),
+    /// Give me a page of records.
+    Pull(Pull),
+    /// The answer to the pull with this nonce; `None`: ask another member.
+    Pulled(u64, Option<Pulled>),
+}
+
+/// What goes with every message of Raft.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Header {
+    /// The charter under which the sender keeps its log.
+    pub era: u64,
+    /// The group's time.
+    pub time_ms: u64,
+    /// From a leader: see [`raft::Raft::held`].
+    pub held: u64,
+    /// From a leader: every member has the log up to here.
+    pub shared: u64,
+    /// The sender would make a good leader: its disk is fast and has room, it reaches all voters that live, and it is not about to stop.
+    pub is_fit: bool,
+    /// The sender has no room for entries, on its disk or in its memory.
+    pub is_full: bool,
+}
+
+/// What a node knows of a group.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Status {
+    /// `None` if it is no member.
+    pub seat: Option<Seat>,
+    /// See [`Header::era`]; 0 before the group is founded.
+    pub era: u64,
+    /// The highest term that it knows.
+    pub term: u64,
+    /// It leads in that term.
+    pub is_leading: bool,
+    /// By its log.
+    pub voters: Vec<Seat>,
+    /// The end of its log.
+    pub last: Position,
+    /// Its log has the entries after this one.
+    pub trimmed: u64,
+    /// All its records are being copied anew.
+    pub is_refilling: bool,
+    /// Where a copy of its records would begin the log; `None` if it lacks records.
+    pub start: Option<Start>,
+    /// The group's time.
+    pub time_ms: u64,
+    /// From a leader: the group does not need the asker, by the ring of this epoch.
+    pub dismissed_at: Option<u64>,
+}
+
+/// One attempt of a call.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Ask {
+    /// The same in all attempts.
+    pub call: CallId,
+    /// What to run.
+    pub job: Job,
+    /// The asker gives up after so long.
+    pub left_ms: u32,
+    /// So long the job may wait for an element.
+    pub wait_ms: u32,
+    /// So long its client has waited already. The longest wait is served first.
+    pub waited_ms: u64,
+}
+
+/// What came of a call.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Answer {
+    /// It ran.
+    Done(Replies),
+    /// It waited in vain, and will take nothing later.
+    TimedOut(Replies),
+}
+
+/// A member asks for records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Pull {
+    /// See [`Header::era`].
+    pub era: u64,
+    /// Names the answer.
+    pub nonce: u64,
+    /// The first name in the store.
+    pub start: Bytes,
+    /// The first name that is not wanted.
+    pub end: Bytes,
+    /// The records must show all entries up to this one: the asker will not apply those again.
+    pub at_least: u64,
+}
+
+/// A page of records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Pulled {
+    /// Names and values, in order.
+    pub records: Vec<(Bytes, Bytes)>,
+    /// The page is complete below this name in the store.
+    pub end: Bytes,
+    /// The records show no entry after this one.
+    pub at_most: u64,
+}
+
+impl Talk {
+    /// Which messages leave first.
+    #[must_use]
+    pub fn urgency(&self) -> Urgency {
+        let Self::Group(_, word) = self else {
+            return Urgency::Client;
+        };
+        match **word {
+            Word::Raft(..) | Word::Who { .. } | Word::Here(_) => Urgency::Control,
+            Word::Asks(_) | Word::Answers(_) | Word::Cancel(_) => Urgency::Client,
+            Word::Pull(_) | Word::Pulled(..) => Urgency::Background,
+        }
+    }
+}
+
+structs! {
+    CallId { caller slot number }
+    Replies { 0 }
+    Position { term index }
+    Header { era time_ms held shared is_fit is_full }
+    Status { seat era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
+    Ask { call job left_ms wait_ms waited_ms }
+    Pull { era nonce start end at_least }
+    Pulled { records end at_most }
+}
+
+enums! {
+    Talk { 1 Group { 0 bucket 1 word } 2 Published { 0 channel 1 message } }
+    Word {
+        1 Raft { 0 header 1 message }
+        2 Who { is_needed is_needed }
+        3 Here { 0 status }
+        4 Asks { 0 asks }
+        5 Answers { 0 answers }
+        6 Cancel { 0 call }
+        7 Pull { 0 pull }
+        8 Pulled { 0 nonce 1 page }
+    }
+    Answer { 1 Done { 0 replies } 2 TimedOut { 0 replies } }
+}
+
+impl Packed for Job {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.as_bytes().pack(out);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        Self::from_bytes(Bytes::unpack(from)?).ok_or(Malformed)
+    }
+}
+
+impl Packed for Start {
+    fn pack(&self, out: &mut Vec<u8>) {
+        self.to_bytes().pack(out);
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        Self::from_bytes(&Bytes::unpack(from)?).ok_or(Malformed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::packed::{from_bytes, to_bytes};
+
+    #[test]
+    fn words_come_back_from_their_bytes_and_no_damage_panics() {
+        let call = CallId::default();
+        let ask = Ask {
+            call,
+            job: Job::of(&[b"INCR", b"a"]),
+            left_ms: 300,
+            wait_ms: 2,
+            waited_ms: 1,
+        };
+        let status = Status {
+            start: Some(Start::default()),
+            ..Status::default()
+        };
+        let page = Pulled {
+            records: vec![("name".into(), "value".into())],
+            end: "end".into(),
+            at_most: 9,
+        };
+        let answers = vec![(call, Answer::Done(Replies("x".into())))];
+        for word in [
+            Word::Asks(vec![ask]),
+            Word::Answers(answers),
+            Word::Here(status),
+            Word::Pulled(7, Some(page)),
+        ] {
+            let talk = Talk::Group(BucketId(3), Box::new(word));
+            let bytes = to_bytes(1, &talk);
+            assert_eq!(from_bytes(1, &bytes), Some(talk));
+            for at in 0..bytes.len() {
+                assert_eq!(from_bytes::<Talk>(1, &bytes[..at]), None);
+                for byte in 0..=u8::MAX {
+                    from_bytes::<Talk>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! The seam between the core and whoever drives it: inputs in, effects out.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::base::id::{NodeId, OpId, RequestId, Token};
+use crate::cluster;
+use crate::cluster::ring::Ring;
+use crate::gossip::liveness::Liveness;
+use crate::gossip::watch::Reason;
+use crate::model::command::Request;
+use crate::model::outcome::Outcome;
+use crate::model::storage::{StoreHealth, StoreOp, StoreReply};
+use crate::protocol::message::Envelope;
+use crate::protocol::presence;
+use crate::protocol::presence::Topology;
+use crate::protocol::work::{PaceChange, Work};
+
+/// What happens to a node.
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A client asks.
+    Request(Box<Request>),
+    /// Another node says something.
+    Message {
+        /// Who.
+        from: NodeId,
+        /// What.
+        envelope: Box<Envelope>,
+    },
+    /// A store effect is answered. For a synced commit this means durable.
+    Stored {
+        /// Which.
+        token: Token,
+        /// How.
+        reply: StoreReply,
+    },
+    /// A connection to a peer came up or went away.
+    Peer {
+        /// Who.
+        node: NodeId,
+        /// Reachable or not.
+        up: bool,
+    },
+    /// A message for which an operation waits was not sent, because too much waits for that peer already.
+    Unsent {
+        /// Whom it was for.
+        node: NodeId,
+        /// The operation.
+        op: OpId,
+        /// Which of its reads or writes; 0 if they have no numbers.
+        attempt: u16,
+    },
+    /// A peer's read is not answered, because too much waits for that peer already.
+    Unanswered {
+        /// Who asked.
+        node: NodeId,
+        /// Its operation.
+        op: OpId,
+        /// Which of its reads.
+        attempt: u16,
+    },
+    /// A page of the cluster has come from a node that this one does not know as a member.
+    Page(Box<cluster::Page>),
+    /// An operator wants the cluster group founded anew without these members. Nothing happens unless they are the ones that
+    /// `Node::rescue_plan` names.
+    Rescue(Vec<NodeId>),
+    /// The store's health has changed.
+    StoreHealth(StoreHealth),
+    /// An operator changes how background work goes.
+    Control {
+        /// Which.
+        work: Work,
+        /// How.
+        change: PaceChange,
+    },
+    /// Somebody wants the cluster to be changed. It may get lost: the cluster shows what has become of it.
+    Propose(Box<cluster::Command>),
+    /// The client of a blocking call waits no longer. The outcome says whether the call had taken an element.
+    Abandon(RequestId),
+    /// A client publishes a message, which goes to all other nodes.
+    Publish {
+        /// Its channel.
+        channel: Bytes,
+        /// The message.
+        message: Bytes,
+    },
+    /// Subscriptions or connections of this node's clients have changed.
+    Presence(Vec<presence::Change>),
+    /// The node is about to stop, and is to be the primary no longer.
+    Withdraw,
+    /// Somebody is about to hear that the node is ready, and must then find a primary.
+    LookAtClients,
+    /// An operator wants to see the groups of consistent buckets: their nodes are asked.
+    LookAtGroups,
+    /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.
+    Leave,
+    /// Time has passed `next_deadline`.
+    Tick,
+}
+
+/// What a node asks of the world.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Effect {
+    /// Send one message to these nodes; encode it once.
+    Send {
+        /// To whom; never this node.
+        to: SmallVec<[NodeId; 3]>,
+        /// What. A write among these may leave before the local commit is durable.
+        envelope: Box<Envelope>,
+    },
+    /// Do this on the store and answer with `Input::Stored`.
+    Store {
+        /// Given back.
+        token: Token,
+        /// What.
+        op: StoreOp,
+    },
+    /// Answer a client.
+    Reply {
+        /// Which request.
+        request: RequestId,
+        /// Its result.
+        outcome: Outcome,
+    },
+    /// This node acts on a new ring from now on.
+    Ring(Arc<Ring>),
+    /// The connection to this peer may be broken although it looks whole: make it anew. `Input::Peer` says when it is.
+    Reconnect {
+        /// Whom.
+        node: NodeId,
+    },
+    /// A message for the subscribers at this node.
+    Published {
+        /// Its channel.
+        channel: Bytes,
+        /// The message.
+        message: Bytes,
+    },
+    /// Subscriptions or connections at another node have changed.
+    Presence(presence::Update),
+    /// What clients are told about the cluster from now on.
+    Topology(Arc<Topology>),
+    /// Something an operator should know.
+    Notice(Notice),
+}
+
+/// Events for logs, metrics and alarms.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Notice {
+    /// The cluster group has judged a command. The steps of moves are not told.
+    Decided {
+        /// Its entry.
+        index: u64,
+        /// What was asked.
+        command: Box<cluster::Command>,
+        /// What came of it.
+        result: Result<cluster::Answer, cluster::Refusal>,
+    },
+    /// A peer belongs to another cluster.
+    RingConflict {
+        /// The peer.
+        node: NodeId,
+    },
+    /// This node took a new life, and why.
+    NewLife {
+        /// In a few words.
+        reason: &'static str,
+    },
+    /// This node had forgotten something that a peer remembers; it rebuilds.
+    Regressed,
+    /// A bucket's copy is being rebuilt.
+    Rebuilding {
+        /// The bucket.
+        bucket: crate::base::id::BucketId,
+    },
+    /// A bucket's copy is complete again.
+    Rebuilt {
+        /// The bucket.
+        bucket: crate::base::id::BucketId,
+    },
+    /// A part of the store beyond one record is damaged; the copies that may have records in it are rebuilt.
+    Spoiled {
+        /// The file, as the store names it.
+        file: String,
+        /// False if no other node has copies: then it stays as it is.
+        can_rebuild: bool,
+    },
+    /// A scrub has verified everything on disk.
+    ScrubEnded {
+        /// Records verified.
+        records: u64,
+        /// Damaged records found.
+        damaged: u64,
+    },
+    /// Two homes hold different bytes under the same dots, and neither follows from the other: both are kept.
+    Contradiction {
+        /// Which.
+        key: crate::model::key::RecordKey,
+    },
+    /// A record failed its checksum and was treated as unknown.
+    DamagedRecord {
+        /// Which.
+        key: crate::model::key::RecordKey,
+    },
+    /// The only copy of a record was damaged and has been replaced by a client's write: what it held is lost.
+    LostRecord {
+        /// Which.
+        key: crate::model::key::RecordKey,
+    },
+    /// A client put dropped the oldest entries of a context that had grown too long: what they had replaced may
+    /// come back.
+    ContextPruned {
+        /// Which.
+        key: crate::model::key::RecordKey,
+        /// Whose entries.
+        dropped: Vec<crate::base::id::ActorId>,
+    },
+    /// The store failed; the node serves no writes until it is restarted.
+    StoreOutOfService,
+    /// Something else is believed of a peer.
+    Liveness {
+        /// The peer.
+        node: NodeId,
+        /// Before.
+        from: Liveness,
+        /// Now.
+        to: Liveness,
+        /// Why.
+        reason: Reason,
+    },
+    /// A peer answers none of this node's probes, whatever others hear of it, and is asked for nothing; or does so again.
+    Reachable {
+        /// The peer.
+        node: NodeId,
+        /// It answers.
+        is_reachable: bool,
+    },
+    /// This node's clock is this many milliseconds off the median of its peers.
+    ClockSkew {
+        /// Signed: positive is ahead.
+        ms: i64,
+    },
+}
+
+/// The effects of a step, in order. Drain it before the next step.
+#[derive(Debug, Default)]
+pub struct Outbox {
+    effects: VecDeque<Effect>,
+}
+
+impl Outbox {
+    /// An empty outbox.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Adds an effect.
+    pub fn push(&mut self, effect: Effect) {
+        self.effects.push_back(effect);
+    }
+
+    /// The next effect.
+    pub fn pop(&mut self) -> Option<Effect> {
+        crate::base::map::pop_front(&mut self.effects)
+    }
+
+    /// True if nothing is left.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.effects.is_empty()
+    }
+}

@@ -1,0 +1,151 @@
+//! What nodes say to one another about their clients, and its bytes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::NodeId;
+use crate::base::packed::{Packed, enums, structs};
+
+/// A key of a node's table, and its new value. `None` removes the key.
+pub type Change = (Bytes, Option<Bytes>);
+
+/// One state of a node's table and status.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Version {
+    /// Drawn when the node starts.
+    pub run: u64,
+    /// How many `Talk::Changes` it has sent since.
+    pub number: u64,
+}
+
+/// What a node says of itself.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Status {
+    /// `host:base_port` under which clients find it.
+    pub address: Arc<str>,
+    /// Clients may be sent to it.
+    pub is_ready: bool,
+    /// Era and term, if it leads the group that the primary follows.
+    pub leads: Option<(u64, u64)>,
+}
+
+/// One message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Talk {
+    /// What leads to this version from the one before it.
+    Changes(Version, Status, Vec<Change>),
+    /// This is the latest version. It shows a peer that the last changes were lost.
+    Heartbeat(Version),
+    /// Give me your table after this key, or from its beginning.
+    Ask(Option<Bytes>),
+    /// The answer.
+    Page(Page),
+}
+
+/// A part of a node's table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Page {
+    /// Of the table when the page was read.
+    pub version: Version,
+    /// As of that version.
+    pub status: Status,
+    /// What was asked.
+    pub after: Option<Bytes>,
+    /// In the order of their keys.
+    pub entries: Vec<Change>,
+    /// No key follows.
+    pub is_last: bool,
+}
+
+structs! {
+    Version { run number }
+    Status { address is_ready leads }
+    Page { version status after entries is_last }
+}
+
+enums! {
+    Talk {
+        1 Changes { 0 version 1 status 2 changes }
+        2 Heartbeat { 0 version }
+        3 Ask { 0 after }
+        4 Page { 0 page }
+    }
+}
+
+/// A node that clients can use.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Endpoint {
+    /// Which.
+    pub id: NodeId,
+    /// `host:base_port`, as clients are told.
+    pub address: Arc<str>,
+    /// Clients may be sent to it.
+    pub is_ready: bool,
+}
+
+/// What a node tells its clients about the cluster.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Topology {
+    /// `None` while no node in reach is ready.
+    pub primary: Option<NodeId>,
+    /// This node, and then the others in reach.
+    pub endpoints: Vec<Endpoint>,
+    /// Why this node is not ready.
+    pub waits_for: Option<String>,
+}
+
+impl Topology {
+    /// The endpoint of the primary.
+    #[must_use]
+    pub fn primary(&self) -> Option<&Endpoint> {
+        self.endpoints.iter().find(|endpoint| Some(endpoint.id) == self.primary)
+    }
+}
+
+/// News of a peer's table, for the driver.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Update {
+    /// Whose.
+    pub node: NodeId,
+    /// All that was known of it is void.
+    pub is_reset: bool,
+    /// What holds from now on.
+    pub changes: Vec<Change>,
+}
+
+/// A message ends with the change that makes it this long.
+pub(crate) const MESSAGE_BYTES: usize = 64 << 10;
+
+/// No message is longer, since keys and values are short.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 4 * MESSAGE_BYTES;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::packed::{from_bytes, to_bytes};
+
+    #[test]
+    fn changes_have_these_bytes_for_ever_and_no_damage_panics() {
+        let status = Status {
+            address: "h:1".into(),
+            is_ready: true,
+            leads: Some((3, 4)),
+        };
+        let changes = vec![("a".into(), Some("v".into())), ("b".into(), None)];
+        let talk = Talk::Changes(Version { run: 7, number: 2 }, status, changes);
+        let bytes = to_bytes(1, &talk);
+        assert_eq!(
+            bytes[..],
+            b"\x01\x01\x07\x02\x03h:1\x01\x01\x03\x04\x02\x01a\x01\x01v\x01b\0"[..]
+        );
+        assert_eq!(from_bytes(1, &bytes), Some(talk));
+        for at in 0..bytes.len() {
+            assert_eq!(from_bytes::<Talk>(1, &bytes[..at]), None);
+            for byte in 0..=u8::MAX {
+                from_bytes::<Talk>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+            }
+        }
+    }
+}

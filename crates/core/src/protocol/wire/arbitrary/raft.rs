@@ -1,0 +1,71 @@
+//! Strategies for what members of a group say.
+
+use proptest::prelude::*;
+
+use crate::base::id::NodeId;
+use crate::model::causality::arbitrary::bytes;
+use crate::protocol::metadata::ClusterTalk;
+use crate::protocol::wire::arbitrary::counted;
+use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Seat, Talk};
+
+fn seat() -> impl Strategy<Value = Seat> {
+    any::<(u32, u64)>().prop_map(|(node, number)| Seat {
+        node: NodeId(node),
+        number,
+    })
+}
+
+fn position() -> impl Strategy<Value = Position> {
+    (counted(), counted()).prop_map(|(term, index)| Position { term, index })
+}
+
+fn entry() -> impl Strategy<Value = Entry> {
+    let voters = prop::collection::vec(seat(), 0..7);
+    let content = prop_oneof![bytes().prop_map(Content::Data), voters.prop_map(Content::Voters)];
+    (any::<u64>(), content).prop_map(|(term, content)| Entry { term, content })
+}
+
+fn talk() -> impl Strategy<Value = Talk> {
+    let election = || prop::sample::select(vec![Election::Trial, Election::Real, Election::HandedOver]);
+    let entries = prop::collection::vec(entry(), 0..4);
+    prop_oneof![
+        (election(), position()).prop_map(|(election, last)| Talk::Ask { election, last }),
+        election().prop_map(|election| Talk::Yes { election }),
+        (position(), any::<bool>(), entries, [counted(), counted(), counted()]).prop_map(
+            |(previous, is_start, entries, [commit, beat, keep_after])| Talk::Append(Append {
+                previous,
+                is_start,
+                entries,
+                commit,
+                beat,
+                keep_after,
+            })
+        ),
+        (counted(), counted(), prop::option::of(counted())).prop_map(|(upto, beat, copying)| Talk::Ack(Ack {
+            upto,
+            beat,
+            copying
+        })),
+        (counted(), position()).prop_map(|(at, hint)| Talk::Refuse { at, hint }),
+        Just(Talk::Newer),
+        Just(Talk::Lead),
+        Just(Talk::OtherSeat),
+    ]
+}
+
+/// Whatever a member may say.
+pub(super) fn message() -> impl Strategy<Value = Message> {
+    (seat(), seat(), counted(), talk()).prop_map(|(from, to, term, talk)| Message { from, to, term, talk })
+}
+
+/// Whatever nodes say of the cluster group's decisions.
+pub(super) fn cluster_talk() -> impl Strategy<Value = ClusterTalk> {
+    let entries = prop::collection::vec(entry(), 0..4);
+    prop_oneof![
+        counted().prop_map(|after| ClusterTalk::Ask { after }),
+        any::<bool>().prop_map(|is_led| ClusterTalk::Level { is_led }),
+        (counted(), entries).prop_map(|(after, entries)| ClusterTalk::Entries { after, entries }),
+        bytes().prop_map(ClusterTalk::Page),
+        bytes().prop_map(ClusterTalk::Propose),
+    ]
+}

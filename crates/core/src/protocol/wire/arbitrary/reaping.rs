@@ -1,0 +1,70 @@
+//! Any message of reaping, for the tests of the wire.
+
+use proptest::prelude::*;
+
+use crate::base::id::{BucketId, Life, NodeId, PartitionId};
+use crate::model::causality::arbitrary::record_key;
+use crate::protocol::reaping::ReapTalk;
+use crate::protocol::wire::arbitrary::{counted, op};
+
+pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
+    let partition = || any::<u16>().prop_map(PartitionId);
+    let bucket = || any::<u32>().prop_map(BucketId);
+    let numbers = || prop::collection::vec(any::<u16>(), 0..5);
+    let entries = prop::collection::vec((record_key(), any::<u128>()), 0..4);
+    let life = || any::<Option<u64>>().prop_map(|life| life.map(Life));
+    let lives = prop::collection::vec(
+        any::<(u32, u64)>().prop_map(|(node, life)| (NodeId(node), Life(life))),
+        0..4,
+    );
+    prop_oneof![
+        (op(), partition(), bucket(), counted(), entries).prop_map(|(op, partition, bucket, generation, entries)| {
+            ReapTalk::Ask {
+                op,
+                partition,
+                bucket,
+                generation,
+                entries,
+            }
+        }),
+        (op(), numbers(), (any::<bool>(), counted()), life()).prop_map(
+            |(op, differing, (unable, generation), life)| {
+                ReapTalk::Answer {
+                    op,
+                    differing,
+                    unable,
+                    generation,
+                    life,
+                }
+            }
+        ),
+        (op(), partition(), bucket(), counted()).prop_map(|(op, partition, bucket, generation)| {
+            ReapTalk::Outstanding {
+                op,
+                partition,
+                bucket,
+                generation,
+            }
+        }),
+        (op(), any::<bool>(), life()).prop_map(|(op, is_clear, life)| ReapTalk::Clear { op, is_clear, life }),
+        (partition(), bucket(), counted(), numbers()).prop_map(|(partition, bucket, generation, spared)| {
+            ReapTalk::Reap {
+                partition,
+                bucket,
+                generation,
+                spared,
+            }
+        }),
+        (partition(), bucket(), counted(), numbers(), lives).prop_map(
+            |(partition, bucket, generation, spared, lives)| {
+                ReapTalk::Fold {
+                    partition,
+                    bucket,
+                    generation,
+                    spared,
+                    lives,
+                }
+            }
+        ),
+    ]
+}

@@ -1,0 +1,180 @@
+//! The handshake, to its prost form and back. Its texts end up in logs, so they are short and have no control characters.
+
+use crate::base::id::NodeId;
+use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
+use crate::cluster::handshake::{Hello, Reply, Standing};
+use crate::cluster::{Member, Page};
+use crate::protocol::wire::{HELLO_BYTES_MAX, WireError, counted, v1};
+
+const LINKED: u32 = 1;
+const NOTED: u32 = 2;
+const PAGE: u32 = 3;
+const NO_CLUSTER: u32 = 4;
+const WAIT: u32 = 5;
+const REFUSED: u32 = 6;
+
+/// The prost form.
+pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
+    let Hello { member, standing, .. } = hello;
+    v1::Hello {
+        cluster: hello.cluster.clone(),
+        node: standing.map_or(0, |standing| standing.node.0),
+        name: member.name.to_string(),
+        version: hello.version,
+        seals: hello.seals,
+        cluster_id: standing.map_or(0, |standing| standing.cluster),
+        ring: standing.map_or(0, |standing| standing.ring),
+        process: hello.process,
+        to: hello.to.map_or(0, |to| to.0),
+        address: member.address.to_string(),
+        dc: member.dc.to_string(),
+        rack: member.rack.to_string(),
+        capacity: member.capacity,
+        features: member.features,
+    }
+}
+
+/// Reads the prost form.
+pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
+    let short = |said| text(said, MEMBER_TEXT_BYTES_MAX);
+    let id = |number| (number != 0).then_some(NodeId(number));
+    let (cluster, ring) = (packed.cluster_id, counted(packed.ring)?);
+    Ok(Hello {
+        cluster: short(packed.cluster)?,
+        member: Member {
+            name: short(packed.name)?.into(),
+            address: short(packed.address)?.into(),
+            dc: short(packed.dc)?.into(),
+            rack: short(packed.rack)?.into(),
+            capacity: packed.capacity,
+            features: packed.features,
+            is_gone: false,
+        },
+        version: packed.version,
+        seals: packed.seals,
+        process: packed.process,
+        standing: id(packed.node).map(|node| Standing { cluster, node, ring }),
+        to: id(packed.to),
+    })
+}
+
+/// The prost form.
+pub(super) fn pack_reply(reply: &Reply) -> v1::HelloReply {
+    let of = |reply_code, hello| v1::HelloReply {
+        reply_code,
+        hello: Some(pack_hello(hello)),
+        ..v1::HelloReply::default()
+    };
+    let words = |reply_code, why: &str| v1::HelloReply {
+        reply_code,
+        why: why.to_owned(),
+        ..v1::HelloReply::default()
+    };
+    match reply {
+        Reply::Linked(hello) => of(LINKED, hello),
+        Reply::Noted(hello) => of(NOTED, hello),
+        Reply::Page(hello, page) => v1::HelloReply {
+            page: page.to_bytes(),
+            ..of(PAGE, hello)
+        },
+        Reply::NoCluster(hello, follows) => v1::HelloReply {
+            follows: *follows,
+            ..of(NO_CLUSTER, hello)
+        },
+        Reply::Wait(why) => words(WAIT, why),
+        Reply::Refused(why) => words(REFUSED, why),
+    }
+}
+
+/// Reads the prost form.
+pub(super) fn unpack_reply(packed: v1::HelloReply) -> Result<Reply, WireError> {
+    let hello = packed.hello.ok_or(WireError::Malformed).and_then(unpack_hello);
+    Ok(match packed.reply_code {
+        LINKED => Reply::Linked(hello?),
+        NOTED => Reply::Noted(hello?),
+        PAGE => {
+            let page = Page::from_bytes(&packed.page).ok_or(WireError::Malformed)?;
+            Reply::Page(hello?, Box::new(page))
+        }
+        NO_CLUSTER => Reply::NoCluster(hello?, packed.follows),
+        WAIT => Reply::Wait(text(packed.why, HELLO_BYTES_MAX)?),
+        REFUSED => Reply::Refused(text(packed.why, HELLO_BYTES_MAX)?),
+        _ => return Err(WireError::Malformed),
+    })
+}
+
+fn text(said: String, bytes_max: usize) -> Result<String, WireError> {
+    let is_plain = said.len() <= bytes_max && !said.contains(char::is_control);
+    is_plain.then_some(said).ok_or(WireError::Malformed)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+
+    use crate::base::cursor::crc32c;
+    use crate::cluster::handshake::Reply;
+    use crate::cluster::handshake::tests::{CLUSTER_ID, member, newcomer, page};
+    use crate::cluster::ring::Ring;
+    use crate::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
+
+    fn framed(reply: &Reply) -> BytesMut {
+        let mut frame = BytesMut::new();
+        encode_reply_frame(reply, &mut frame).expect("short");
+        frame
+    }
+
+    #[test]
+    fn a_hello_has_these_bytes_for_ever() {
+        let (mut hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+        hello.version = 5;
+        encode_hello_frame(&hello, &mut frame).expect("short");
+        assert_eq!(
+            format!("{frame:x}"),
+            "52000000e078be64024a4f0a04746f726315010000001a026e3120053134c7c1b629c02efc394d00000000000000400549010000000000000050025a0d31302e302e302e313a3730303062036463316a057261636b3170017801"
+        );
+        assert_eq!(
+            FrameDecoder::before_hello().next_frame(&mut frame),
+            Ok(Some(Frame::Hello(Box::new(hello))))
+        );
+    }
+
+    #[test]
+    fn every_reply_gives_itself_back_unless_its_words_could_spoil_a_log() {
+        let read = |reply: &Reply| FrameDecoder::new().next_frame(&mut framed(reply));
+        for reply in [
+            Reply::Linked(member(1, 5, None)),
+            Reply::Noted(member(1, 5, None)),
+            Reply::Page(member(1, 5, None), Box::new(page(CLUSTER_ID, &[4]))),
+            Reply::NoCluster(newcomer(1), Some(0)),
+            Reply::NoCluster(newcomer(1), None),
+            Reply::Wait("later".into()),
+            Reply::Refused("never".into()),
+        ] {
+            assert_eq!(read(&reply), Ok(Some(Frame::Reply(Box::new(reply)))));
+        }
+        for words in ["two\r\nlines".to_owned(), "x".repeat(5_000)] {
+            assert_eq!(read(&Reply::Wait(words)), Err(WireError::Malformed));
+        }
+    }
+
+    /// A fuzzer that starts from nothing hardly ever makes a page that can be read.
+    #[test]
+    fn a_page_with_any_bit_changed_is_refused_or_makes_a_ring() {
+        let good = framed(&Reply::Page(member(1, 5, None), Box::new(page(CLUSTER_ID, &[4]))));
+        let mut rings = 0;
+        for bit in HEADER_BYTES * 8..good.len() * 8 {
+            let mut bad = good.clone();
+            bad[bit / 8] ^= 1 << (bit % 8);
+            let checksum = crc32c(&bad[HEADER_BYTES..]);
+            bad[4..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+            if let Ok(Some(Frame::Reply(reply))) = FrameDecoder::new().next_frame(&mut bad)
+                && let Reply::Page(_, page) = *reply
+            {
+                drop(Ring::of(page.cluster.into()));
+                rings += 1;
+            }
+        }
+        assert!(rings > 100, "{rings}");
+    }
+}

@@ -1,0 +1,158 @@
+//! What members of Raft groups say, to its prost form and back. A number that nobody counts to is none: the next one must fit too.
+
+use bytes::{Bytes, BytesMut};
+
+use crate::base::cursor::{Cursor, Malformed};
+use crate::base::id::GroupId;
+use crate::base::packed::Packed;
+use crate::protocol::wire::{WireError, counted, lists, v1};
+use crate::raft::{Ack, Append, Election, Entry, Message, Position, Talk, push_seats, read_seat};
+
+const ASK: u32 = 1;
+const YES: u32 = 2;
+const APPEND: u32 = 3;
+const ACK: u32 = 4;
+const REFUSE: u32 = 5;
+const NEWER: u32 = 6;
+const LEAD: u32 = 7;
+const OTHER_SEAT: u32 = 8;
+
+/// The prost form.
+pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
+    let mut seats = BytesMut::new();
+    push_seats(&[message.from, message.to], &mut seats);
+    let mut packed = v1::Raft {
+        group: group.0,
+        seat_list: seats.freeze(),
+        term: message.term,
+        ..v1::Raft::default()
+    };
+    let set_position = |packed: &mut v1::Raft, position: Position| {
+        packed.position_term = position.term;
+        packed.position_index = position.index;
+    };
+    match &message.talk {
+        Talk::Ask { election, last } => {
+            packed.talk_code = ASK;
+            packed.election_code = pack_election(*election);
+            set_position(&mut packed, *last);
+        }
+        Talk::Yes { election } => {
+            packed.talk_code = YES;
+            packed.election_code = pack_election(*election);
+        }
+        Talk::Append(append) => {
+            packed.talk_code = APPEND;
+            set_position(&mut packed, append.previous);
+            packed.is_start = append.is_start;
+            packed.index = append.commit;
+            packed.beat = append.beat;
+            packed.needed_after = Some(append.keep_after);
+            packed.entry_list = push_entries(&append.entries);
+        }
+        Talk::Ack(ack) => {
+            packed.talk_code = ACK;
+            packed.index = ack.upto;
+            packed.beat = ack.beat;
+            packed.needed_after = ack.copying;
+        }
+        Talk::Refuse { at, hint } => {
+            packed.talk_code = REFUSE;
+            packed.index = *at;
+            set_position(&mut packed, *hint);
+        }
+        Talk::Newer => packed.talk_code = NEWER,
+        Talk::Lead => packed.talk_code = LEAD,
+        Talk::OtherSeat => packed.talk_code = OTHER_SEAT,
+    }
+    packed
+}
+
+/// Reads the prost form.
+pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError> {
+    let mut seats = Cursor::new(&packed.seat_list);
+    let (from, to) = (read_seat(&mut seats)?, read_seat(&mut seats)?);
+    let position = Position {
+        term: counted(packed.position_term)?,
+        index: counted(packed.position_index)?,
+    };
+    let (index, beat) = (counted(packed.index)?, counted(packed.beat)?);
+    let needed_after = packed.needed_after.map(counted).transpose()?;
+    let talk = match packed.talk_code {
+        ASK => Talk::Ask {
+            election: unpack_election(packed.election_code)?,
+            last: position,
+        },
+        YES => Talk::Yes {
+            election: unpack_election(packed.election_code)?,
+        },
+        APPEND => Talk::Append(Append {
+            previous: position,
+            is_start: packed.is_start,
+            entries: entries(&packed.entry_list)?,
+            commit: index,
+            beat,
+            keep_after: needed_after.ok_or(WireError::Malformed)?,
+        }),
+        ACK => Talk::Ack(Ack {
+            upto: index,
+            beat,
+            copying: needed_after,
+        }),
+        REFUSE => Talk::Refuse {
+            at: index,
+            hint: position,
+        },
+        NEWER => Talk::Newer,
+        LEAD => Talk::Lead,
+        OTHER_SEAT => Talk::OtherSeat,
+        _ => return Err(WireError::Malformed),
+    };
+    let term = counted(packed.term)?;
+    Ok((GroupId(packed.group), Message { from, to, term, talk }))
+}
+
+fn pack_election(election: Election) -> u32 {
+    match election {
+        Election::Trial => 1,
+        Election::Real => 2,
+        Election::HandedOver => 3,
+    }
+}
+
+fn unpack_election(code: u32) -> Result<Election, WireError> {
+    Ok(match code {
+        1 => Election::Trial,
+        2 => Election::Real,
+        3 => Election::HandedOver,
+        _ => return Err(WireError::Malformed),
+    })
+}
+
+/// Entries as a list.
+pub(super) fn push_entries(entries: &[Entry]) -> Bytes {
+    let entries: Vec<Bytes> = entries.iter().map(Entry::to_bytes).collect();
+    lists::push_items(entries.iter().map(|entry| &entry[..]))
+}
+
+/// Reads such a list. Data are slices of the frame.
+pub(super) fn entries(list: &Bytes) -> Result<Vec<Entry>, WireError> {
+    let entries = lists::items(list)?.into_iter();
+    entries
+        .map(|entry| Entry::from_bytes(&entry).ok_or(WireError::Malformed))
+        .collect()
+}
+
+/// Among other values. What is read shares no memory with the frame, since entries stay for long.
+impl Packed for Message {
+    fn pack(&self, out: &mut Vec<u8>) {
+        let packed = pack(GroupId::default(), self);
+        prost::Message::encode_length_delimited(&packed, out).expect("a vector grows");
+    }
+
+    fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
+        let length = from.count(1)?;
+        let packed = prost::Message::decode(from.take(length)?).map_err(|_| Malformed)?;
+        unpack(&packed).map(|(_, message)| message).map_err(|_| Malformed)
+    }
+}

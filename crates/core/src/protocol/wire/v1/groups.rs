@@ -1,0 +1,44 @@
+//! What members of Raft groups say, and what all nodes say of the cluster group.
+
+use bytes::Bytes;
+
+/// Seats: who says it, and for whom it is.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::protocol::wire) struct Raft {
+    #[prost(uint64, tag = "1")]
+    pub(in crate::protocol::wire) group: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(in crate::protocol::wire) seat_list: Bytes,
+    #[prost(uint64, tag = "3")]
+    pub(in crate::protocol::wire) term: u64,
+    #[prost(uint32, tag = "4")]
+    pub(in crate::protocol::wire) talk_code: u32,
+    #[prost(uint32, tag = "5")]
+    pub(in crate::protocol::wire) election_code: u32,
+    #[prost(uint64, tag = "6")]
+    pub(in crate::protocol::wire) position_term: u64,
+    #[prost(uint64, tag = "7")]
+    pub(in crate::protocol::wire) position_index: u64,
+    #[prost(bool, tag = "8")]
+    pub(in crate::protocol::wire) is_start: bool,
+    #[prost(uint64, tag = "9")]
+    pub(in crate::protocol::wire) index: u64,
+    #[prost(uint64, tag = "10")]
+    pub(in crate::protocol::wire) beat: u64,
+    #[prost(uint64, optional, tag = "11")]
+    pub(in crate::protocol::wire) needed_after: Option<u64>,
+    #[prost(bytes = "bytes", tag = "12")]
+    pub(in crate::protocol::wire) entry_list: Bytes,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::protocol::wire) struct Cluster {
+    #[prost(uint32, tag = "1")]
+    pub(in crate::protocol::wire) talk_code: u32,
+    #[prost(uint64, tag = "3")]
+    pub(in crate::protocol::wire) after: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub(in crate::protocol::wire) entry_list: Bytes,
+    #[prost(bytes = "bytes", tag = "6")]
+    pub(in crate::protocol::wire) data: Bytes,
+}

@@ -1,0 +1,50 @@
+//! The kinds of background work, and what an operator can change of them.
+
+/// A kind of background work.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Work {
+    /// Delivering hints to their homes.
+    Hints,
+    /// Comparing trees with the other homes.
+    AntiEntropy,
+    /// Verifying what is on disk.
+    Scrub,
+    /// Forgetting dead records that all homes agree upon.
+    Reaping,
+    /// Copying partitions from other homes, for moves and rebuilds. A pause holds up moves alone.
+    Transfers,
+}
+
+impl Work {
+    /// All of them.
+    pub const ALL: [Self; 5] = [
+        Self::Hints,
+        Self::AntiEntropy,
+        Self::Scrub,
+        Self::Reaping,
+        Self::Transfers,
+    ];
+
+    /// As it is written in paths, metrics and on the command line.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Hints => "hints",
+            Self::AntiEntropy => "anti_entropy",
+            Self::Scrub => "scrub",
+            Self::Reaping => "reaping",
+            Self::Transfers => "transfers",
+        }
+    }
+}
+
+/// What an operator changes of a pace; `None` leaves it as it is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct PaceChange {
+    /// Stop or go on.
+    pub paused: Option<bool>,
+    /// The new bound.
+    pub bytes_per_second: Option<u64>,
+    /// Start a run at once.
+    pub run_now: bool,
+}

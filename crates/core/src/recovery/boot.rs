@@ -1,0 +1,458 @@
+//! What a node and its peers tell one another when it has started: whether its life may go on, and whether its disk is the
+//! one it had.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{BucketId, NodeId, PartitionId, Place, Token};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::storage::{BootState, CleanMarker, Generation, Holding, Meta, PeerMemory, StoreOp};
+use crate::protocol::effect::Notice;
+use crate::protocol::message::{Boot, BootReply, Generations, Message};
+use crate::site::Site;
+
+/// How long a node that was stopped cleanly is not ready for want of confirmations, in milliseconds.
+const CONFIRM_MS_MAX: u64 = 2_000;
+/// How long a node that has just started is not ready because a living peer does not use it yet, in milliseconds. Connections are
+/// there within a second; one that can't be made must not keep the node from serving for ever.
+const WELCOME_MS_MAX: u64 = 10_000;
+
+/// This node's boot, and what it remembers of its peers'.
+#[derive(Debug)]
+pub struct Boots {
+    incarnation: u64,
+    /// Nonces of this directory's last boots, this one at the end.
+    lineage: Vec<u64>,
+    /// The write that says on disk what a peer has found out: that earlier boots were forgotten.
+    settling: Option<Token>,
+    /// That write is durable.
+    settled: bool,
+    /// It waits until this node knows what was reaped since its disk was the one that it had.
+    learning: bool,
+    /// It goes on asking for that, although it has nothing that could be older.
+    asks_generations: bool,
+    marker: Option<CleanMarker>,
+    /// Peers for whom the marker's boot was the last one.
+    confirmed: BTreeSet<NodeId>,
+    /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has joined since.
+    witnesses: BTreeSet<NodeId>,
+    /// Places of which the disk held hints or an unfinished copy, and since which epoch of each.
+    kept_since: Vec<(PartitionId, BucketId, u64)>,
+    started: Time,
+    peers: BTreeMap<NodeId, PeerMemory>,
+    /// Answers that wait until what they rest on is durable.
+    replies: BTreeMap<Token, (NodeId, BootReply)>,
+}
+
+/// What a peer's answer means for this node's copies.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DiskFinding {
+    /// Nothing.
+    Sound,
+    /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
+    Regressed,
+}
+
+impl Boots {
+    /// As the disk says.
+    #[must_use]
+    pub fn new(state: &BootState, site: &Site) -> Self {
+        let members = site.places.members().iter().map(|member| member.id);
+        let copying = state
+            .holdings
+            .iter()
+            .filter(|held| held.1 == Holding::Copying)
+            .map(|held| held.0);
+        let hinted = state.hints.iter().map(|hint| site.places.place_of(&hint.key));
+        let kept: BTreeSet<Place> = hinted.chain(copying).collect();
+        let since = |(partition, bucket)| (partition, bucket, site.generation(partition, bucket).epoch.0);
+        Self {
+            witnesses: members.filter(|node| *node != site.id).collect(),
+            kept_since: kept.into_iter().map(since).collect(),
+            incarnation: state.incarnation,
+            lineage: state.lineage.clone(),
+            settling: None,
+            settled: false,
+            learning: false,
+            asks_generations: false,
+            marker: state.marker,
+            confirmed: BTreeSet::new(),
+            peers: state.peers.iter().copied().collect(),
+            replies: BTreeMap::new(),
+            started: site.now.time,
+        }
+    }
+
+    fn nonce(&self) -> u64 {
+        self.lineage.last().copied().unwrap_or_default()
+    }
+
+    /// This boot's number.
+    #[must_use]
+    pub fn incarnation(&self) -> u64 {
+        self.incarnation
+    }
+
+    /// True while peers may still confirm that the life before the clean stop goes on.
+    #[must_use]
+    pub fn is_waiting(&self, site: &Site) -> bool {
+        let is_early = site.now.time < self.started.plus_ms(CONFIRM_MS_MAX);
+        self.marker.is_some() && is_early && !self.witnesses.is_empty()
+    }
+
+    /// True while peers that live can be expected to make friends with this node.
+    #[must_use]
+    pub fn is_new_here(&self, site: &Site) -> bool {
+        site.now.time < self.started.plus_ms(WELCOME_MS_MAX)
+    }
+
+    /// Says to a peer that this node has started, and asks what it remembers.
+    pub fn greet(&mut self, peer: NodeId, site: &mut Site) {
+        site.peers.set_accepting(peer, false);
+        self.say(peer, site);
+    }
+
+    /// Greets again those who have not answered, or have not introduced themselves: until both is done the two have no
+    /// dealings.
+    pub fn go_on(&self, site: &mut Site) {
+        let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
+        let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
+        for peer in strangers {
+            self.say(peer, site);
+        }
+    }
+
+    fn say(&self, peer: NodeId, site: &mut Site) {
+        let boot = Boot {
+            incarnation: self.incarnation,
+            nonce: self.nonce(),
+            lineage: self.lineage.clone(),
+            settled: self.settled,
+            asks: !site.peers.is_introduced(peer),
+            must_learn: self.learning || self.asks_generations,
+            pinned: numbers(site, |generation| generation.pinned),
+            kept_since: self.kept_since.clone(),
+        };
+        site.send(&[peer], Message::Boot(boot));
+    }
+
+    /// A peer has started: remember it durably, then answer.
+    pub fn on_boot(&mut self, from: NodeId, boot: &Boot, unsure_of: Vec<Place>, site: &mut Site) {
+        if boot.asks && site.peers.set_accepting(from, false) {
+            self.say(from, site);
+        }
+        let known = self.peers.get(&from).copied().unwrap_or_default();
+        // This boot has been judged. A late copy of its words lacks the promises that it has given since.
+        let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
+        let is_behind = !is_judged && is_behind(from, boot, site);
+        // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
+        if is_behind && site.peers.ring_number_of(from) > site.places.ring_epoch().number {
+            return;
+        }
+        let memory = remember(known, boot);
+        let reply = BootReply {
+            nonce: boot.nonce,
+            highest_before: highest_before(&known, boot),
+            regressed: !boot.settled && (is_foreign(&known, boot) || is_behind),
+            reaped: boot.must_learn.then(|| Generations {
+                known: numbers(site, |generation| generation.pinned),
+                epochs: numbers(site, |generation| generation.epoch.0),
+                rebuilding: unsure_of,
+            }),
+        };
+        // A copy of an earlier boot's words that comes late says nothing of the one that goes on now. Whoever starts anew comes
+        // over a new connection, and is a stranger until it has spoken.
+        if boot.incarnation >= known.incarnation {
+            site.peers.set_introduced(from, memory == known && !reply.regressed);
+        }
+        if memory == known {
+            site.send(&[from], Message::BootReply(reply));
+            return;
+        }
+        self.peers.insert(from, memory);
+        let token = site.ask_store(StoreOp::PutMeta(Meta::Peer(from, memory)));
+        self.replies.insert(token, (from, reply));
+    }
+
+    /// A fact is durable; true if it was one of these.
+    pub fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
+        if self.settling == Some(token) {
+            self.settling = None;
+            self.settled = done;
+            // A store that failed stays out of service until the next boot, which will be told again.
+            if done {
+                let connected: Vec<NodeId> = site.peers.connected().collect();
+                for peer in connected {
+                    self.greet(peer, site);
+                }
+            }
+            return true;
+        }
+        let Some((node, reply)) = self.replies.remove(&token) else {
+            return false;
+        };
+        if done {
+            let is_latest = self.peers.get(&node).is_some_and(|known| known.nonce == reply.nonce);
+            if is_latest && !reply.regressed {
+                site.peers.set_introduced(node, true);
+            }
+            site.send(&[node], Message::BootReply(reply));
+        }
+        true
+    }
+
+    /// What a peer remembers of this node.
+    pub fn on_reply(&mut self, from: NodeId, reply: &BootReply, site: &mut Site) -> DiskFinding {
+        if reply.nonce != self.nonce() {
+            return DiskFinding::Sound;
+        }
+        if !reply.regressed {
+            site.peers.set_accepting(from, true);
+        }
+        let is_older = reply.highest_before >= self.incarnation;
+        if is_older || (reply.regressed && !self.settled && !self.learning && self.settling.is_none()) {
+            let marker = self.marker.take();
+            if active(Mutant::ActorReused)
+                && let Some(marker) = marker
+            {
+                site.minter.resume(&marker);
+            }
+            self.incarnation = self.incarnation.max(reply.highest_before.saturating_add(1));
+            if !active(Mutant::ActorReused) {
+                site.new_life("a peer has seen a later life of this node");
+            }
+            site.notice(Notice::Regressed);
+            return DiskFinding::Regressed;
+        }
+        if let Some(marker) = self.marker
+            && marker.incarnation == reply.highest_before
+            && self.witnesses.contains(&from)
+        {
+            self.confirmed.insert(from);
+            // One peer may have been away while a later boot of this node went on with the same life, whose disk was then
+            // replaced by an older copy. Such a boot was confirmed by more than half of the peers: one of them knows it.
+            if 2 * self.confirmed.len() > self.witnesses.len() {
+                self.marker = None;
+                site.minter.resume(&marker);
+            }
+        }
+        DiskFinding::Sound
+    }
+
+    /// True if this answers this boot's words.
+    #[must_use]
+    pub fn is_answer(&self, reply: &BootReply) -> bool {
+        reply.nonce == self.nonce()
+    }
+
+    /// True if the directory has been booted before: it may hold something old.
+    #[must_use]
+    pub fn has_a_past(&self) -> bool {
+        self.lineage.len() > 1
+    }
+
+    /// Something of these places is still kept: the others are nobody's concern any more.
+    pub fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
+        self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
+    }
+
+    /// This node asks what was reaped, or no longer.
+    pub fn ask_generations(&mut self, asks: bool) {
+        self.asks_generations = asks;
+    }
+
+    /// Before it may settle, this node must know what was reaped: it asks.
+    pub fn learn(&mut self, site: &mut Site) {
+        self.learning = true;
+        let connected: Vec<NodeId> = site.peers.connected().collect();
+        for peer in connected {
+            self.say(peer, site);
+        }
+    }
+
+    /// The node has begun to rebuild all its copies, and has asked its disk to say so: once this number is durable, and so
+    /// what was asked before it, peers may forget the boots that this disk knows nothing of.
+    pub fn settle(&mut self, site: &mut Site) {
+        self.settled = false;
+        self.learning = false;
+        self.settling = Some(site.ask_store(StoreOp::PutMeta(Meta::Incarnation(self.incarnation))));
+    }
+}
+
+/// What to remember of a peer after these words of it. A disk that knows of all boots heard of is the one it was, or a
+/// newer one: its own boot stands for them. Else each is kept, until the peer's disk says itself that it has forgotten.
+fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
+    // Words of an earlier boot that come late, or a disk that was replaced by an older copy: it will settle with a higher
+    // number.
+    if boot.incarnation < known.incarnation {
+        return known;
+    }
+    let mut heard = known.heard;
+    if boot.settled || !is_foreign(&known, boot) {
+        heard = [boot.nonce, 0, 0, 0];
+    } else if !heard.contains(&boot.nonce)
+        && let Some(free) = heard.iter_mut().find(|nonce| **nonce == 0)
+    {
+        *free = boot.nonce;
+    }
+    PeerMemory {
+        incarnation: boot.incarnation,
+        nonce: boot.nonce,
+        before: highest_before(&known, boot),
+        heard,
+    }
+}
+
+/// The highest number of the peer's earlier boots. While its disk lacks some of them, later ones that it knows don't count: the
+/// peer learns from the number what it may have forgotten, even if it restarts before it has settled.
+fn highest_before(known: &PeerMemory, boot: &Boot) -> u64 {
+    let follows_last = boot.incarnation > known.incarnation && boot.lineage.contains(&known.nonce);
+    if known.nonce == boot.nonce || (follows_last && is_foreign(known, boot)) {
+        known.before
+    } else {
+        known.incarnation
+    }
+}
+
+/// One number of each generation that this disk has promised to reaping.
+fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, BucketId, u64)> {
+    let promised = site
+        .generations
+        .iter()
+        .filter(|entry| entry.1.pinned > 0 && site.places.part(*entry.0).is_some());
+    promised
+        .map(|(place, generation)| (place.0, place.1, number(generation)))
+        .collect()
+}
+
+/// True if a node has promised what was reaped of a place: it is a home, and whoever becomes one takes over the promises with the copy;
+/// or it may stand in for one, and could then.
+fn has_promised(node: NodeId, place: Place, reaped: Generation, site: &Site) -> bool {
+    let is_as_then = site.places.epoch_at(place) == reaped.epoch;
+    site.places.is_home(node, place) || (is_as_then && site.places.stand_ins(place).contains(&node))
+}
+
+/// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all
+/// that tells an older copy of a disk, made since its last boot, from the disk itself.
+fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
+    let by_place = |list: &[(PartitionId, BucketId, u64)]| -> BTreeMap<Place, u64> {
+        list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
+    };
+    let (known, kept_since) = (by_place(&boot.pinned), by_place(&boot.kept_since));
+    let mut reaped = site
+        .generations
+        .iter()
+        .filter(|entry| site.places.is_home(site.id, *entry.0));
+    reaped.any(|(place, generation)| {
+        let kept_then = kept_since.get(place).is_some_and(|since| *since <= generation.epoch.0);
+        (kept_then || has_promised(peer, *place, *generation, site))
+            && known.get(place).copied().unwrap_or(0) < generation.reaped
+    })
+}
+
+/// True if a boot was heard of that the peer's disk knows nothing of.
+fn is_foreign(known: &PeerMemory, boot: &Boot) -> bool {
+    let mut heard = known.heard.iter().filter(|&&nonce| nonce != 0);
+    heard.any(|nonce| !boot.lineage.contains(nonce))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::Epoch;
+    use crate::site::tests::alone;
+
+    fn boot(incarnation: u64, lineage: &[u64], settled: bool) -> Boot {
+        Boot {
+            incarnation,
+            nonce: lineage.last().copied().expect("its own"),
+            lineage: lineage.to_vec(),
+            settled,
+            asks: false,
+            must_learn: false,
+            pinned: Vec::new(),
+            kept_since: Vec::new(),
+        }
+    }
+
+    /// What is remembered after these boots, each found as foreign as said.
+    fn after(boots: &[(Boot, bool)]) -> PeerMemory {
+        let mut known = PeerMemory::default();
+        for (boot, expected) in boots {
+            assert_eq!(is_foreign(&known, boot), *expected, "{boot:?} after {known:?}");
+            known = remember(known, boot);
+        }
+        known
+    }
+
+    #[test]
+    fn a_disk_that_remembers_all_boots_is_the_one_it_was() {
+        let known = after(&[
+            (boot(1, &[11], false), false),
+            (boot(2, &[11, 12], false), false),
+            (boot(5, &[11, 12, 13, 14, 15], false), false),
+        ]);
+        assert_eq!((known.incarnation, known.before, known.nonce), (5, 2, 15));
+        assert_eq!(known.heard, [15, 0, 0, 0]);
+    }
+
+    #[test]
+    fn a_restart_does_not_make_a_forgotten_boot_more_recent() {
+        // This peer missed that the disk was replaced. It named boot 5, and the node gave up the sound seat of that boot.
+        let known = after(&[(boot(1, &[11], false), false), (boot(5, &[21, 25], false), true)]);
+        assert_eq!(highest_before(&known, &boot(6, &[21, 25, 26], false)), 1);
+        assert_eq!(highest_before(&known, &boot(6, &[21, 36], false)), 5);
+    }
+
+    #[test]
+    fn an_older_copy_that_has_booted_as_often_is_not_the_disk_it_was() {
+        // The copy was taken after the first boot, and booted once where nobody heard of it.
+        after(&[
+            (boot(2, &[11, 12], false), false),
+            (boot(3, &[11, 22, 23], false), true),
+        ]);
+    }
+
+    #[test]
+    fn an_older_copy_that_crashed_before_its_disk_said_so_is_caught_at_its_next_boot() {
+        let known = after(&[
+            (boot(7, &[11, 17], false), false),
+            (boot(8, &[11, 28], false), true),
+            (boot(9, &[11, 28, 29], false), true),
+            // Now its marks are durable: the boots before are forgotten, and the next is no news.
+            (boot(10, &[11, 28, 29], true), true),
+            (boot(11, &[11, 28, 29, 31], false), false),
+        ]);
+        assert_eq!(known.heard, [31, 0, 0, 0]);
+    }
+
+    /// The ring has changed since the homes forgot something, so it does not say who stood in then.
+    #[test]
+    fn a_disk_is_old_if_it_has_kept_hints_since_before_a_reaping_that_it_does_not_know() {
+        let mut site = alone();
+        let (partition, bucket) = (PartitionId(3), BucketId(1));
+        let (pinned, reaped, epoch) = (2, 2, Epoch(7));
+        site.keep_generation(partition, bucket, Generation { pinned, reaped, epoch });
+        let is_old = |since, pinned| {
+            let (kept_since, pinned) = (vec![(partition, bucket, since)], vec![(partition, bucket, pinned)]);
+            is_behind(
+                NodeId(9),
+                &Boot {
+                    kept_since,
+                    pinned,
+                    ..boot(1, &[11], false)
+                },
+                &site,
+            )
+        };
+        assert!(is_old(7, 1));
+        assert!(!is_old(7, 2), "it knows its promise");
+        assert!(!is_old(8, 0), "it came later, and has promised nothing");
+    }
+
+    #[test]
+    fn words_of_an_earlier_boot_that_come_late_change_nothing() {
+        let known = after(&[(boot(1, &[11], false), false), (boot(2, &[11, 12], false), false)]);
+        assert_eq!(remember(known, &boot(1, &[11], false)), known);
+    }
+}

@@ -1,0 +1,385 @@
+//! Reading places from other homes: for a home that may have lost something, and for moves. With each question the node names the
+//! records that it has there, so it is sent only what it lacks. A second reading, or one after a restart, sends little.
+//!
+//! ```text
+//! look at an own page ──▶ ask a home for what else it has there ──▶ merge ──▶ … ──enough homes are read──▶ pulled
+//! ```
+
+mod sources;
+
+use std::collections::BTreeMap;
+
+use crate::base::id::{BucketId, NodeId, OpId, Place, Token};
+use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_MAX, PULLS_MAX_REBUILDING, SHORT_PAGE};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::model::causality::Record;
+use crate::model::causality::codec::{self, record_hash};
+use crate::model::key::RecordKey;
+use crate::model::storage::{DiskRoom, Generation, Holding, Range, ScanPage, StoreOp, StoreReply};
+use crate::protocol::message::{Message, Pull, PullReply};
+use crate::recovery::rebuild::sources::Sources;
+pub use crate::recovery::rebuild::sources::{Aim, Shortfall};
+use crate::site::Site;
+use crate::site::background::Runs;
+use crate::site::backlog::Account;
+
+/// How long an unanswered pull is waited for, in milliseconds.
+const PULL_TIMEOUT_MS: u64 = 5_000;
+/// How long a place rests of which something could not be given or merged, in milliseconds.
+const AGAIN_MS: u64 = 5_000;
+/// How long a home that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
+const REFUSED_MS: u64 = 100;
+/// How soon to look whether pages have become durable, in milliseconds.
+const MERGE_MS: u64 = 2;
+/// A record counts as so many bytes more for the pace: small ones cost the processor, not the network.
+const RECORD_COST_BYTES: u64 = 128;
+
+/// Beside clients, the gap between two pages is so many times as long as the last page took. Busy nodes so get fewer pages.
+const GAP_FACTOR: u64 = 8;
+/// No gap is shorter, in microseconds.
+const GAP_US_MIN: u64 = 2_000;
+/// No gap is longer, in microseconds: a page may have taken long only because its home is far away.
+const GAP_US_MAX: u64 = 12_000;
+
+/// A page on its way.
+#[derive(Debug)]
+struct Pulling {
+    aim: Aim,
+    from: NodeId,
+    range: Range,
+    /// This node still looks at its own page.
+    looking: Option<Token>,
+    op: OpId,
+    deadline: Time,
+}
+
+/// A bucket's rebuild as a whole.
+#[derive(Clone, Copy, Debug)]
+struct Begun {
+    at: Time,
+    /// Places that are pulled.
+    done: usize,
+}
+
+/// What is left to pull.
+#[derive(Debug, Default)]
+pub struct Rebuild {
+    left: BTreeMap<(Aim, Place), Sources>,
+    pulling: BTreeMap<Place, Pulling>,
+    /// Places of which nothing is left.
+    pulled: BTreeMap<Place, Aim>,
+    begun: BTreeMap<BucketId, Begun>,
+    /// Homes that are not asked before then.
+    refused: BTreeMap<NodeId, Time>,
+    /// The pace allows the next page then.
+    paced_until: Time,
+    /// If the last page had to spare clients: the next one is short, and is not asked for before then.
+    gap_until: Option<Time>,
+    gap_us: u64,
+    runs: Runs,
+    due: Time,
+}
+
+/// What stands for a record in a [`Pull`].
+#[must_use]
+pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
+    record_hash(key, record) as u64
+}
+
+/// Reads the first page of a range, as both sides of a pull do.
+pub fn ask_page(range: Range, is_short: bool, site: &mut Site) -> Token {
+    let (records_max, bytes_max) = if is_short {
+        SHORT_PAGE
+    } else {
+        (PULL_RECORDS_MAX, PULL_BYTES_MAX)
+    };
+    site.ask_store(StoreOp::Scan {
+        class: site.class_of(range.bucket),
+        range,
+        records_max,
+        bytes_max,
+        is_background: true,
+    })
+}
+
+impl Rebuild {
+    /// Plans to pull a place; true if there is nothing to pull: no other node holds a copy.
+    pub fn begin(&mut self, place: Place, aim: Aim, site: &Site) -> bool {
+        self.forget(place);
+        let (sources, at) = (Sources::new(place, aim, site), site.now.time);
+        if sources.is_done() {
+            return true;
+        }
+        if aim == Aim::Restore {
+            self.begun.entry(place.1).or_insert(Begun { at, done: 0 });
+        }
+        self.left.insert((aim, place), sources);
+        self.due = at;
+        false
+    }
+
+    /// Plans it once more, after a rest: some of what came could not be merged.
+    pub fn begin_again(&mut self, place: Place, aim: Aim, site: &Site) {
+        self.begin(place, aim, site);
+        self.rest(aim, place, None, site);
+    }
+
+    fn rest(&mut self, aim: Aim, place: Place, giver: Option<NodeId>, site: &Site) {
+        if let Some(sources) = self.left.get_mut(&(aim, place)) {
+            sources.rest(giver, site.now.time.plus_ms(AGAIN_MS));
+        }
+    }
+
+    /// Drops the plan of a place.
+    pub fn forget(&mut self, place: Place) {
+        for aim in [Aim::CatchUp, Aim::Restore, Aim::FirstCopy] {
+            self.left.remove(&(aim, place));
+        }
+        self.pulling.remove(&place);
+        self.pulled.remove(&place);
+    }
+
+    /// When `go_on` is due, beside the node's housekeeping.
+    #[must_use]
+    pub fn due(&self) -> Time {
+        self.due
+    }
+
+    /// Asks for the next pages. Pages that are `merging` are not durable yet, and count like those on their way.
+    pub fn go_on(&mut self, merging: usize, site: &mut Site) {
+        let now = site.now.time;
+        let late = self.pulling.extract_if(.., |_, pulling| pulling.deadline <= now);
+        for (place, pulling) in late.collect::<Vec<_>>() {
+            self.rest(pulling.aim, place, Some(pulling.from), site);
+        }
+        self.refused.retain(|_, until| *until > now);
+        self.begun.retain(|bucket, _| site.holdings.is_rebuilding(*bucket));
+        if self.runs.ends_pause(&site.background.transfers) {
+            self.paced_until = now;
+        }
+        let waits = self
+            .refused
+            .values()
+            .copied()
+            .chain([self.paced_until])
+            .chain(self.gap_until);
+        let waits = waits.chain((merging > 0).then(|| now.plus_ms(MERGE_MS)));
+        self.due = waits.filter(|until| *until > now).min().unwrap_or(Time::NEVER);
+        // An old disk would remove what comes, with all that is older than what the others have forgotten.
+        if site.is_unsettled || site.out_of_service {
+            return;
+        }
+        let pulls_max = if self.begun.is_empty() {
+            PULLS_MAX
+        } else {
+            PULLS_MAX_REBUILDING
+        };
+        while self.pulling.len() + merging < pulls_max
+            && !site.backlog.is_full(Account::Copied)
+            && self.gap_until.is_none_or(|until| until <= now)
+            && let Some((aim, place, from, range)) = self.choose(site)
+        {
+            let pulling = Pulling {
+                aim,
+                from,
+                looking: Some(ask_page(range.clone(), self.gap_until.is_some(), site)),
+                range,
+                op: OpId(site.random.next_u64()),
+                deadline: now.plus_ms(PULL_TIMEOUT_MS),
+            };
+            self.pulling.insert(place, pulling);
+            if let Some(until) = &mut self.gap_until {
+                *until = site.background.transfers.after_gap(self.gap_us, now);
+                self.due = self.due.min(*until);
+            }
+        }
+    }
+
+    /// The most urgent page that can be asked for.
+    fn choose(&self, site: &Site) -> Option<(Aim, Place, NodeId, Range)> {
+        let is_in_pace = self.paced_until <= site.now.time;
+        let may_go = |aim: Aim| match aim {
+            // Writes need both sides until it is done.
+            Aim::CatchUp => true,
+            Aim::Restore => is_in_pace,
+            Aim::FirstCopy if active(Mutant::FullStillCopies) => is_in_pace,
+            Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.room == DiskRoom::Enough,
+        };
+        let allowed = self.left.iter().take_while(|((aim, _), _)| may_go(*aim));
+        let mut idle = allowed.filter(|((_, place), _)| !self.pulling.contains_key(place));
+        idle.find_map(|(&(aim, place), sources)| {
+            let (from, next) = sources.next(|node| !self.refused.contains_key(&node), site)?;
+            let whole = site.places.partitions().range(place);
+            let start = next.unwrap_or_else(|| whole.start.clone());
+            Some((aim, place, from, Range { start, ..whole }))
+        })
+    }
+
+    /// This node's own page is read: the other home is asked. Gives the reply back if it was not asked for here.
+    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
+            return Some(reply);
+        };
+        // What can't be read here is sent again.
+        let own = if let StoreReply::Page(page) = reply {
+            page
+        } else {
+            ScanPage::default()
+        };
+        pulling.looking = None;
+        pulling.range.end = own.next.or(pulling.range.end.take());
+        let pull = Pull {
+            op: pulling.op,
+            epoch: site.places.epoch_at(place),
+            range: pulling.range.clone(),
+            is_short: self.gap_until.is_some(),
+            held: own
+                .records
+                .iter()
+                .map(|(key, record)| fingerprint(key, record))
+                .collect(),
+        };
+        site.send(&[pulling.from], Message::Pull(pull));
+        None
+    }
+
+    /// A page has come. True if its records are to be merged.
+    pub fn on_page(&mut self, from: NodeId, reply: &PullReply, site: &mut Site) -> bool {
+        let Some((
+            place,
+            Pulling {
+                aim, range, deadline, ..
+            },
+        )) = self.take_pulling(from, reply.op)
+        else {
+            return false;
+        };
+        let is_of_place = reply.records.iter().all(|(key, _)| site.places.place_of(key) == place);
+        let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
+        // A page that was read long ago may hold what all homes have forgotten since.
+        if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
+            if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
+                sources.on_failed(from);
+            }
+            self.rest(aim, place, Some(from), site);
+            return false;
+        }
+        if active(Mutant::EmptyNeverArrives) && aim == Aim::FirstCopy && reply.records.is_empty() {
+            self.rest(aim, place, None, site);
+            return false;
+        }
+        take_over(place, reply.generation, site);
+        self.count(aim, place, reply, site);
+        let took_us = site.now.time.plus_ms(PULL_TIMEOUT_MS).0 - deadline.0;
+        self.gap_us = (took_us * GAP_FACTOR).clamp(GAP_US_MIN, GAP_US_MAX);
+        let end = site.places.partitions().range(place).end;
+        let next = reply
+            .next
+            .clone()
+            .or(range.end)
+            .filter(|next| end.is_none_or(|end| *next < end));
+        if let Some(sources) = self.left.get_mut(&(aim, place)) {
+            sources.on_page(from, reply.partial, next);
+            if sources.is_done() {
+                self.left.remove(&(aim, place));
+                self.pulled.insert(place, aim);
+                self.begun
+                    .entry(place.1)
+                    .and_modify(|begun| begun.done += usize::from(aim == Aim::Restore));
+            }
+        }
+        true
+    }
+
+    fn take_pulling(&mut self, from: NodeId, op: OpId) -> Option<(Place, Pulling)> {
+        self.pulling
+            .extract_if(.., |_, pulling| (pulling.from, pulling.op) == (from, op))
+            .next()
+    }
+
+    fn count(&mut self, aim: Aim, place: Place, reply: &PullReply, site: &mut Site) {
+        let sizes = reply
+            .records
+            .iter()
+            .map(|(key, record)| key.as_bytes().len() + codec::encode(record).len());
+        let (records, bytes) = (reply.records.len() as u64, sizes.sum::<usize>() as u64);
+        match aim {
+            Aim::Restore => site.stats.rebuilt_records += records,
+            Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
+        }
+        // A copy that is missing is more urgent than the clients' latency.
+        let homes = site.places.homes(place);
+        let is_urgent = !self.begun.is_empty() || site.places.living(&homes) < homes.len();
+        let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
+        self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
+        let mut pace = site.background.transfers;
+        pace.is_yielding |= spares_clients;
+        let pause_us = pace.microseconds_for(bytes + records * RECORD_COST_BYTES);
+        self.paced_until = Time(self.paced_until.max(site.now.time).0.saturating_add(pause_us));
+    }
+
+    /// Places of which everything is pulled and, as `is_merging` says, durable.
+    pub fn take_pulled(&mut self, is_merging: impl Fn(Place) -> bool) -> Vec<(Place, Aim)> {
+        self.pulled.extract_if(.., |place, _| !is_merging(*place)).collect()
+    }
+
+    /// A peer went away: what it was giving is asked of another, or of it again.
+    pub fn on_peer_down(&mut self, node: NodeId) {
+        self.pulling.retain(|_, pulling| pulling.from != node);
+        self.left.values_mut().for_each(|sources| sources.on_peer_down(node));
+    }
+
+    /// A peer refused: it is asked again later.
+    pub fn on_refused(&mut self, node: NodeId, op: OpId, now: Time) {
+        if self.take_pulling(node, op).is_some() {
+            self.refused.insert(node, now.plus_ms(REFUSED_MS));
+            self.due = now;
+        }
+    }
+
+    fn left_of(&self, bucket: BucketId) -> impl Iterator<Item = &Sources> {
+        let left = self
+            .left
+            .iter()
+            .filter(move |((aim, place), _)| *aim == Aim::Restore && place.1 == bucket);
+        left.map(|entry| entry.1)
+    }
+
+    /// Share of a bucket's rebuild that is done, 0 to 1.
+    #[must_use]
+    pub fn progress(&self, bucket: BucketId) -> f64 {
+        let done = self.begun.get(&bucket).map_or(0, |begun| begun.done);
+        done as f64 / (done + self.left_of(bucket).count()).max(1) as f64
+    }
+
+    /// The homes without which a bucket's rebuild can't end, each once, and what they lack.
+    #[must_use]
+    pub fn waits_for(&self, bucket: BucketId, site: &Site) -> Vec<(NodeId, Shortfall)> {
+        let lacks: BTreeMap<_, _> = self
+            .left_of(bucket)
+            .flat_map(|sources| sources.waits_for(site))
+            .collect();
+        lacks.into_iter().collect()
+    }
+
+    /// How long a bucket's rebuild will take at the pace so far, in milliseconds; `None` while nothing of it is done.
+    #[must_use]
+    pub fn eta_ms(&self, bucket: BucketId, now: Time) -> Option<u64> {
+        let begun = self.begun.get(&bucket)?;
+        let share = Some(self.progress(bucket)).filter(|&share| share > 0.0)?;
+        let elapsed_us = now.0.saturating_sub(begun.at.0);
+        Some((elapsed_us as f64 / 1_000.0 * (1.0 - share) / share) as u64)
+    }
+}
+
+/// A newcomer takes over what the homes have promised of the partition. A home that has lost something must find out what.
+fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
+    let own = site.generation(partition, bucket);
+    let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
+    if is_newcomer && (given.pinned > own.pinned || given.reaped > own.reaped) {
+        let last = if given.reaped > own.reaped { given } else { own };
+        let pinned = given.pinned.max(own.pinned);
+        site.keep_generation(partition, bucket, Generation { pinned, ..last });
+    }
+}

@@ -1,0 +1,116 @@
+//! The bytes that a node holds for work that is not done, above all for writes that its disk has yet to take. Each kind of work has
+//! an account of its own, so that peers can't crowd out clients. An account that is not full takes one more piece of any size:
+//! otherwise a large record could never be written.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::base::limits::BACKLOG_BYTES_MAX;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+
+/// What a write or read takes beside its records: the job, its entries in maps, and its answer.
+pub const JOB_BYTES: usize = 512;
+
+/// What the bytes are held for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Account {
+    /// Writes that wait for their records to be loaded.
+    Loading,
+    /// What this node has signed, until the store answers.
+    Signed,
+    /// What it merges or keeps as a hint, until the store answers.
+    Merged,
+    /// Pages of rebuilds and moves, and what reaping changes, until the store answers.
+    Copied,
+    /// Reads of this replica that wait for the store.
+    Reads,
+    /// Reads that have answered their client, and wait for the other homes in order to repair them.
+    Repairs,
+    /// Commands that other nodes have forwarded.
+    Forwarded,
+}
+
+const ACCOUNTS: usize = Account::Forwarded as usize + 1;
+
+/// See the module.
+#[derive(Debug)]
+pub struct Backlog {
+    /// The bound of the largest accounts.
+    pub bytes_max: usize,
+    held: Rc<[Cell<usize>; ACCOUNTS]>,
+}
+
+impl Default for Backlog {
+    fn default() -> Self {
+        Self {
+            bytes_max: BACKLOG_BYTES_MAX,
+            held: Rc::default(),
+        }
+    }
+}
+
+impl Backlog {
+    /// True if nothing more may be charged to the account.
+    #[must_use]
+    pub fn is_full(&self, account: Account) -> bool {
+        let bytes_max = match account {
+            Account::Merged | Account::Copied | Account::Forwarded => self.bytes_max,
+            Account::Loading | Account::Signed => self.bytes_max / 2,
+            Account::Reads | Account::Repairs => self.bytes_max / 4,
+        };
+        self.of(account) >= bytes_max.max(1)
+    }
+
+    /// Counts so many bytes until the charge is dropped.
+    #[must_use]
+    pub fn charge(&self, account: Account, bytes: usize) -> Charge {
+        let held = Rc::clone(&self.held);
+        let mut charge = Charge {
+            account,
+            bytes: 0,
+            held,
+        };
+        charge.add(bytes);
+        charge
+    }
+
+    /// The bytes of all accounts. What waits for the disk counts twice, because the store keeps an encoded copy of it.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        let encoded = self.of(Account::Signed) + self.of(Account::Merged) + self.of(Account::Copied);
+        encoded + self.held.iter().map(Cell::get).sum::<usize>()
+    }
+
+    fn of(&self, account: Account) -> usize {
+        self.held[account as usize].get()
+    }
+}
+
+/// What one piece of work holds.
+#[derive(Debug)]
+pub struct Charge {
+    account: Account,
+    bytes: usize,
+    held: Rc<[Cell<usize>; ACCOUNTS]>,
+}
+
+impl Charge {
+    /// It holds so much more.
+    pub fn add(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        self.held[self.account as usize].update(|held| held + bytes);
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.held[self.account as usize].update(|held| held - self.bytes);
+    }
+}
+
+/// What a record and its name are charged.
+#[must_use]
+pub fn bytes_of(key: &RecordKey, record: Option<&Record>) -> usize {
+    key.as_bytes().len() + record.map_or(size_of::<RecordKey>(), Record::weight)
+}

@@ -1,0 +1,156 @@
+//! A change of one record as a coordinator asks for it, and what comes of it. `available::apply` makes it.
+
+use std::sync::Arc;
+
+use crate::base::id::ClientRequestId;
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::{ClientContext, Context, Dot, Lives, LwwRecord, Payload, Record, Stamp};
+use crate::model::outcome::Failure;
+
+/// What to do to one record.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Change {
+    /// Merge another replica's record.
+    Merge(Arc<Record>),
+    /// Merge what another home has signed for a client's put: a context that is too long is pruned here as it was there.
+    /// Otherwise the next comparison would bring back what the put had dropped.
+    TakePut(Arc<Record>),
+    /// Sign a new version.
+    Put(Box<PutToSign>),
+    /// Merge registers whose stamps were minted by the operation (Redis updates).
+    Registers(Registers),
+    /// Remove the record if it still hashes to this: then all homes hold the same.
+    Reap(u128),
+    /// Take the entries of lives that are over out of its context, if it still hashes to this.
+    Fold(u128, Arc<Lives>),
+}
+
+impl Change {
+    /// About how many bytes it brings.
+    #[must_use]
+    pub fn weight(&self) -> usize {
+        let of_base = |base: &Option<Arc<Record>>| base.as_deref().map_or(0, Record::weight);
+        match self {
+            Self::Merge(record) | Self::TakePut(record) => record.weight(),
+            Self::Put(put) => put.payload.bytes() + of_base(&put.base),
+            Self::Registers(update) => update.registers.payload.bytes() + of_base(&update.base),
+            Self::Reap(_) | Self::Fold(..) => 0,
+        }
+    }
+
+    /// True for a put that needs to know nothing of the record that it changes.
+    #[must_use]
+    pub fn reads_nothing(&self) -> bool {
+        let Self::Put(put) = self else { return false };
+        let is_blind = match &put.kind {
+            PutKind::Siblings { context, .. } => context.is_some(),
+            PutKind::Lww { .. } => true,
+            PutKind::ClearPartition { .. } => false,
+        };
+        // Whether a request was answered before, the damaged record alone could tell.
+        is_blind && put.base.is_none() && put.request.is_none()
+    }
+}
+
+/// Registers to merge, and what a quorum read found under the same key: the replica may have missed it.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Registers {
+    /// What the quorum holds.
+    pub base: Option<Arc<Record>>,
+    /// What the operation writes.
+    pub registers: LwwRecord,
+}
+
+/// A put to sign.
+#[derive(Clone, PartialEq, Debug)]
+pub struct PutToSign {
+    /// What a quorum read found, for puts that read first.
+    pub base: Option<Arc<Record>>,
+    /// Value or tombstone.
+    pub payload: Payload,
+    /// Absolute expiry.
+    pub expires_at: Option<Wall>,
+    /// By the bucket's conflict policy.
+    pub kind: PutKind,
+    /// The client's request id and the hash of what it asked for.
+    pub request: Option<(ClientRequestId, u64)>,
+}
+
+/// The part of a put that depends on the bucket's conflict policy.
+#[derive(Clone, PartialEq, Debug)]
+pub enum PutKind {
+    /// Replaces what `context` covers; `None`: exactly what `base` holds.
+    Siblings {
+        /// What the client has seen.
+        context: Option<Context>,
+        /// The bucket's limit.
+        siblings_max: u32,
+    },
+    /// Writes above `floor` and everything the record holds.
+    Lww {
+        /// The clock of the client's token, or of a stamp that won without being seen.
+        floor: Hlc,
+        /// Clear the fields of the key too (it is a head).
+        is_head: bool,
+        /// When a lookup had found that its request was not answered. The put counts from then, however long the disk takes:
+        /// its client may have repeated it elsewhere meanwhile, and deleted the value.
+        looked_up: Option<Hlc>,
+    },
+    /// `cleared_at` of a partition head.
+    ClearPartition {
+        /// No record of the partition that was acknowledged before is above it.
+        floor: Hlc,
+    },
+}
+
+/// What became of a change.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Changed {
+    /// The record is now this.
+    New {
+        /// The whole record.
+        record: Arc<Record>,
+        /// What the change signed.
+        signed: Signed,
+    },
+    /// The record holds all of it already.
+    Unchanged {
+        /// The whole record; `None` if an empty change met an absent record.
+        record: Option<Arc<Record>>,
+        /// For a repeated request id: what it signed the first time.
+        signed: Signed,
+    },
+    /// There is no record any more.
+    Removed,
+    /// Nothing was done.
+    Refused(Failure),
+    /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
+    Passed(Hlc),
+    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another home can sign it.
+    NotHere,
+}
+
+/// What a change signed.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Signed {
+    /// Nothing: it merged.
+    Nothing,
+    /// A dot; the context that the client gets is what it sent and this.
+    Dot(Dot, Context),
+    /// Nothing: the request was answered before, and this is its answer.
+    Repeat(Context),
+    /// A stamp.
+    Stamp(Stamp),
+}
+
+impl Signed {
+    /// What the client is handed back.
+    #[must_use]
+    pub fn client_context(&self) -> ClientContext {
+        match self {
+            Self::Dot(_, context) | Self::Repeat(context) => ClientContext::Dots(context.clone()),
+            Self::Stamp(stamp) => ClientContext::Clock(stamp.hlc),
+            Self::Nothing => ClientContext::Clock(Hlc::ZERO),
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Which forwarded commands have come to this node: a repeated or late message must not run one a second time. What is
+//! remembered outlives the session token that a forward must carry, so nothing that was forgotten can still be accepted.
+//! Each node numbers what it forwards to a peer one after the other, so that any number of them takes little room. Every boot
+//! begins at a random number.
+
+use crate::base::id::NodeId;
+use crate::base::limits::FORWARD_GAPS_MAX;
+use crate::base::map::FastMap;
+use crate::base::numbers::Numbers;
+
+/// No boot forwards so much in two rotations: numbers further apart are of two boots, and nothing between them was sent.
+const NUMBERS_OF_A_BOOT_MAX: u64 = 1 << 32;
+
+/// Forwards of this rotation of session tokens and of the one before.
+#[derive(Debug, Default)]
+pub struct ForwardsSeen {
+    now: FastMap<NodeId, Numbers>,
+    before: FastMap<NodeId, Numbers>,
+}
+
+impl ForwardsSeen {
+    /// Notes a forward; true if it has not come before.
+    pub fn note(&mut self, from: NodeId, number: u64) -> bool {
+        if self.before.get(&from).is_some_and(|seen| seen.contains(number)) {
+            return false;
+        }
+        let seen = self.now.entry(from).or_default();
+        let is_new = seen.insert(number);
+        if seen.ranges() > FORWARD_GAPS_MAX {
+            // What is missing there was lost on its way, or is so late that its sender has given it up.
+            seen.close_lowest_gap(NUMBERS_OF_A_BOOT_MAX);
+        }
+        is_new
+    }
+
+    /// Session tokens were rotated.
+    pub fn rotate(&mut self) {
+        self.before = std::mem::take(&mut self.now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forward_runs_once_for_as_long_as_its_token_may_be_accepted() {
+        let mut seen = ForwardsSeen::default();
+        assert!(seen.note(NodeId(1), 7));
+        assert!(seen.note(NodeId(2), 7), "another node's operation");
+        assert!(!seen.note(NodeId(1), 7));
+        seen.rotate();
+        assert!(!seen.note(NodeId(1), 7));
+        seen.rotate();
+        assert!(seen.note(NodeId(1), 7), "its token is too old by now");
+    }
+
+    /// Those beyond a million a minute were dropped without an answer.
+    #[test]
+    fn a_busy_peer_may_forward_as_much_as_it_likes() {
+        let mut seen = ForwardsSeen::default();
+        for number in 0..3_000_000 {
+            assert!(seen.note(NodeId(1), number), "{number}");
+        }
+        assert_eq!(seen.now[&NodeId(1)].ranges(), 1);
+    }
+
+    #[test]
+    fn a_peer_whose_messages_are_lost_all_the_time_takes_a_bounded_room() {
+        let mut seen = ForwardsSeen::default();
+        for number in 0..2 * FORWARD_GAPS_MAX as u64 {
+            assert!(seen.note(NodeId(1), 2 * number));
+        }
+        assert_eq!(seen.now[&NodeId(1)].ranges(), FORWARD_GAPS_MAX);
+        assert!(
+            !seen.note(NodeId(1), 0) && !seen.note(NodeId(1), 1),
+            "nothing runs twice for that"
+        );
+    }
+
+    /// The gap between the two boots was closed, and all that the second forwarded was dropped without an answer.
+    #[test]
+    fn what_a_restarted_peer_forwards_is_new_however_much_its_last_boot_has_lost() {
+        let mut seen = ForwardsSeen::default();
+        for number in 0..FORWARD_GAPS_MAX as u64 {
+            assert!(seen.note(NodeId(1), (1 << 40) + 2 * number));
+        }
+        for number in [5, 6, 7] {
+            assert!(seen.note(NodeId(1), number), "{number}");
+        }
+    }
+}

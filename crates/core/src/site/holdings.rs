@@ -1,0 +1,106 @@
+//! What this node holds of each partition of each bucket, as its disk says. A copy of which the disk says nothing counts for no
+//! read, whatever the ring says: so neither a new disk nor an old one is ever taken for more than it is.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{BucketId, Place};
+use crate::base::map::FastMap;
+use crate::cluster::ring::Partitions;
+use crate::model::storage::{Holding, Range};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Holdings {
+    /// Every read looks here.
+    held: FastMap<Place, Holding>,
+    /// How many places of a bucket are being rebuilt, if any.
+    rebuilding: BTreeMap<BucketId, usize>,
+    clearing: BTreeSet<Place>,
+}
+
+impl Holdings {
+    /// What is held of a place; `None`: nothing.
+    #[must_use]
+    pub fn of(&self, place: Place) -> Option<Holding> {
+        self.held.get(&place).copied()
+    }
+
+    /// True if the copy of a place can be relied on.
+    #[must_use]
+    pub fn is_complete(&self, place: Place) -> bool {
+        self.of(place) == Some(Holding::Complete)
+    }
+
+    /// True if that is so of all partitions that a range touches.
+    #[must_use]
+    pub fn are_complete(&self, range: &Range, partitions: Partitions) -> bool {
+        partitions.places(range).all(|place| self.is_complete(place))
+    }
+
+    /// Places whose copies are being rebuilt, in order.
+    pub fn rebuilding(&self) -> impl Iterator<Item = Place> {
+        let held = self.held.iter().filter(|entry| *entry.1 == Holding::Rebuilding);
+        BTreeSet::from_iter(held.map(|entry| *entry.0)).into_iter()
+    }
+
+    /// Places that are being cleared out.
+    #[must_use]
+    pub fn clearing(&self) -> &BTreeSet<Place> {
+        &self.clearing
+    }
+
+    /// Buckets of which some place is being rebuilt.
+    pub fn buckets_rebuilding(&self) -> impl Iterator<Item = BucketId> {
+        self.rebuilding.keys().copied()
+    }
+
+    /// True if some place of the bucket is being rebuilt.
+    #[must_use]
+    pub fn is_rebuilding(&self, bucket: BucketId) -> bool {
+        self.rebuilding.contains_key(&bucket)
+    }
+
+    /// Notes what is held of a place from now on.
+    pub fn set(&mut self, place: Place, holding: Option<Holding>) {
+        let before = match holding {
+            Some(holding) => self.held.insert(place, holding),
+            None => self.held.remove(&place),
+        };
+        if holding == Some(Holding::Clearing) {
+            self.clearing.insert(place);
+        } else {
+            self.clearing.remove(&place);
+        }
+        let count = self.rebuilding.entry(place.1).or_default();
+        *count += usize::from(holding == Some(Holding::Rebuilding));
+        *count -= usize::from(before == Some(Holding::Rebuilding));
+        if *count == 0 {
+            self.rebuilding.remove(&place.1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::PartitionId;
+
+    #[test]
+    fn a_copy_counts_once_it_is_said_to_be_complete() {
+        let (partitions, bucket) = (Partitions::new(4), BucketId(1));
+        let place = |partition| (PartitionId(partition), bucket);
+        let whole = Range {
+            end: partitions.range(place(3)).end,
+            ..partitions.range(place(2))
+        };
+        let mut holdings = Holdings::default();
+        assert!(!holdings.is_complete(place(2)), "of which nothing is known");
+        holdings.set(place(2), Some(Holding::Rebuilding));
+        holdings.set(place(3), Some(Holding::Rebuilding));
+        holdings.set(place(2), Some(Holding::Complete));
+        assert!(holdings.is_complete(place(2)) && holdings.is_rebuilding(bucket));
+        assert!(!holdings.are_complete(&whole, partitions));
+        holdings.set(place(3), Some(Holding::Complete));
+        assert!(holdings.are_complete(&whole, partitions) && !holdings.is_rebuilding(bucket));
+    }
+}

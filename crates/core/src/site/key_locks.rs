@@ -1,0 +1,182 @@
+//! Read-modify-writes of one key take turns at their home: two at once would each miss what the other writes.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use crate::base::id::OpId;
+use crate::base::map::FastMap;
+use crate::base::time::Time;
+use crate::model::command::UpdateKey;
+
+/// An update that waits for its key.
+#[derive(Clone, Debug)]
+pub struct WaitingUpdate {
+    /// Whose it is.
+    pub op: OpId,
+    /// What it is.
+    pub command: UpdateKey,
+    /// When it gives up.
+    pub deadline: Time,
+}
+
+/// One in the queue.
+#[derive(Debug)]
+struct Queued {
+    waiting: WaitingUpdate,
+    /// The holder has taken it along, and will tell it what became of it.
+    is_aboard: bool,
+}
+
+#[derive(Debug)]
+struct Queue {
+    holder: OpId,
+    places: VecDeque<Queued>,
+}
+
+impl Queue {
+    fn place_of(&mut self, op: OpId) -> Option<&mut Queued> {
+        self.places.iter_mut().find(|place| place.waiting.op == op)
+    }
+}
+
+/// Who holds and who waits for each key. An operation stays in its place until it ends, also while another carries it: so the
+/// lock never goes to one that is gone.
+#[derive(Debug, Default)]
+pub struct KeyLocks {
+    queues: FastMap<Bytes, Queue>,
+}
+
+impl KeyLocks {
+    /// Queues for a key; true if the lock is held at once.
+    pub fn acquire(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
+        if let Some(queue) = self.queues.get_mut(group) {
+            queue.places.push_back(Queued {
+                waiting: waiting(),
+                is_aboard: false,
+            });
+            return false;
+        }
+        let (holder, places) = (op, VecDeque::new());
+        self.queues.insert(group.clone(), Queue { holder, places });
+        true
+    }
+
+    /// Those who wait and are not taken along, the first to come first.
+    pub fn waiting(&self, group: &Bytes) -> impl Iterator<Item = &WaitingUpdate> {
+        let places = self.queues.get(group).into_iter().flat_map(|queue| &queue.places);
+        places.filter(|place| !place.is_aboard).map(|place| &place.waiting)
+    }
+
+    /// The holder takes one along; false if it does not wait any more.
+    pub fn board(&mut self, group: &Bytes, op: OpId) -> bool {
+        let place = self.queues.get_mut(group).and_then(|queue| queue.place_of(op));
+        place.is_some_and(|place| !std::mem::replace(&mut place.is_aboard, true))
+    }
+
+    /// The holder has done nothing for those that it took along: they wait again, each in its place.
+    pub fn set_down(&mut self, group: &Bytes) {
+        let queue = self.queues.get_mut(group);
+        let places = queue.into_iter().flat_map(|queue| &mut queue.places);
+        places.for_each(|place| place.is_aboard = false);
+    }
+
+    /// True if nothing was done yet for an operation that is in the queue: it waits, or has just been given the lock.
+    #[must_use]
+    pub fn is_untouched(&self, group: &Bytes, op: OpId) -> bool {
+        let is_holder = self.queues.get(group).is_some_and(|queue| queue.holder == op);
+        is_holder || self.waiting(group).any(|waiting| waiting.op == op)
+    }
+
+    /// An operation ends. If it held the lock, those that it took along are over too, and the one that is returned holds it now.
+    pub fn release(&mut self, group: &Bytes, op: OpId) -> Option<OpId> {
+        let queue = self.queues.get_mut(group)?;
+        if queue.holder != op {
+            queue.places.retain(|place| place.waiting.op != op);
+            return None;
+        }
+        queue.places.retain(|place| !place.is_aboard);
+        let next = queue.places.pop_front().map(|place| place.waiting.op);
+        match next {
+            Some(next) => queue.holder = next,
+            None => drop(self.queues.remove(group)),
+        }
+        next
+    }
+
+    /// How many keys are locked.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.queues.len()
+    }
+
+    /// True if none is.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.queues.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::id::BucketId;
+    use crate::model::command::{Options, Target};
+    use crate::model::keyspace::Update;
+
+    fn waiting(op: u64) -> WaitingUpdate {
+        let target = Target {
+            bucket: BucketId(1),
+            key: Bytes::from_static(b"k"),
+            sort: Bytes::new(),
+        };
+        let (update, options) = (Update::Del, Options::default());
+        WaitingUpdate {
+            op: OpId(op),
+            command: UpdateKey {
+                target,
+                update,
+                options,
+            },
+            deadline: Time::default(),
+        }
+    }
+
+    fn queue(ops: std::ops::RangeInclusive<u64>) -> (KeyLocks, Bytes) {
+        let mut locks = KeyLocks::default();
+        let key = Bytes::from_static(b"k");
+        assert!(locks.acquire(&key, OpId(1), || unreachable!("it need not wait")));
+        for op in ops {
+            assert!(!locks.acquire(&key, OpId(op), || waiting(op)));
+        }
+        (locks, key)
+    }
+
+    #[test]
+    fn a_lock_passes_on_in_order_and_neither_to_one_that_has_left_nor_to_one_that_was_taken_along() {
+        let (mut locks, key) = queue(2..=5);
+        assert!(locks.waiting(&key).map(|waiting| waiting.op.0).eq(2..=5));
+        assert_eq!(locks.release(&key, OpId(2)), None);
+        assert!(
+            locks.board(&key, OpId(4)) && !locks.board(&key, OpId(4)),
+            "it goes along once"
+        );
+        assert!(!locks.board(&key, OpId(1)) && !locks.board(&key, OpId(2)));
+        assert!(!locks.is_untouched(&key, OpId(4)) && locks.is_untouched(&key, OpId(1)));
+        assert_eq!(locks.release(&key, OpId(1)), Some(OpId(3)));
+        assert_eq!(locks.release(&key, OpId(4)), None, "it has been told");
+        assert_eq!(locks.release(&key, OpId(3)), Some(OpId(5)));
+        assert_eq!(locks.release(&key, OpId(5)), None);
+        assert!(locks.is_empty());
+    }
+
+    #[test]
+    fn those_that_are_set_down_wait_in_their_places_unless_they_have_gone() {
+        let (mut locks, key) = queue(2..=4);
+        assert!(locks.board(&key, OpId(2)) && locks.board(&key, OpId(3)));
+        assert_eq!(locks.release(&key, OpId(2)), None, "its time was up");
+        locks.set_down(&key);
+        assert!(locks.waiting(&key).map(|waiting| waiting.op.0).eq(3..=4));
+        assert_eq!(locks.release(&key, OpId(1)), Some(OpId(3)));
+    }
+}

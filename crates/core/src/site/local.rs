@@ -1,0 +1,61 @@
+//! Work of a node for itself, and who waits for it.
+
+use std::sync::Arc;
+
+use crate::base::id::{NodeId, OpId, RequestId};
+use crate::base::time::Time;
+use crate::model::causality::Record;
+use crate::model::command::Command;
+use crate::model::key::RecordKey;
+use crate::model::outcome::Outcome;
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, Refusal};
+use crate::site::change::{Change, PutToSign};
+use crate::site::event::Event;
+
+/// Who awaits an operation's outcome.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Origin {
+    /// A client of this node.
+    Client(RequestId),
+    /// Another node, which forwarded a client's command.
+    Forwarder(NodeId, OpId),
+    /// A batch of this node.
+    Child(OpId, usize),
+    /// Nobody: the node works for itself.
+    Nobody,
+}
+
+/// Where a command may run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RunsAt {
+    /// At the home that suits it best.
+    Anywhere,
+    /// At this node, a home of its key.
+    Here,
+    /// At this node, which stands in for a home: none of them can sign it.
+    StandIn,
+}
+
+/// Work of a node for itself, done before the step ends: the local replica is asked and answers like any other, without
+/// a message.
+#[derive(Debug)]
+pub enum Local {
+    /// A local operation asks the local replica to read.
+    Read(Attempt, ReadWant),
+    /// A local operation asks the local replica to merge records; nobody waits if there is no operation.
+    Merge(Option<Attempt>, Vec<(RecordKey, Arc<Record>)>, Space),
+    /// A local operation asks the local replica to make and commit changes, by its deadline.
+    Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
+    /// Something happened to an operation.
+    Event(OpId, Event),
+    /// A local operation asks for a signature on what this node keeps for a home, as its stand-in.
+    SignFor(NodeId, Attempt, RecordKey, Box<PutToSign>),
+    /// Begin a command for somebody.
+    Begin(Origin, Box<Command>, Time, RunsAt),
+    /// Nothing of a command was done here, and this is why: another home is to run it.
+    HandOver(Refusal, Origin, Box<Command>, Time),
+    /// An operation is over: answer whoever asked for it.
+    Finished(Origin, Outcome),
+}

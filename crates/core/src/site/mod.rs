@@ -1,0 +1,557 @@
+//! What every protocol of a node can reach: its clocks, ring, buckets and peers, the effects it asks for, and the
+//! answers that wait to be handed to local operations. Decides nothing.
+
+pub mod admission;
+pub mod background;
+pub(crate) mod backlog;
+pub(crate) mod change;
+pub mod circuit;
+mod clocks;
+pub(crate) mod damage;
+pub(crate) mod event;
+pub(crate) mod forwards;
+pub(crate) mod handovers;
+pub(crate) mod holdings;
+pub mod key_locks;
+pub(crate) mod life;
+pub(crate) mod local;
+pub mod merkle;
+pub(crate) mod peers;
+pub(crate) mod room;
+pub(crate) mod silence;
+pub(crate) mod stats;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::base::deadlines::Deadlines;
+use crate::base::id::{ActorId, BucketId, Epoch, Life, NodeId, OpId, PartitionId, Place, Token};
+use crate::base::mutants::{Mutant, active};
+use crate::base::random::Random;
+use crate::base::time::{HlcClock, Now, Time};
+use crate::cluster::places::Places;
+use crate::cluster::ring::{Ring, placement_hash};
+use crate::model::bucket::{Bucket, Catalog, StorageClass};
+use crate::model::causality::{ContextLimits, Record};
+use crate::model::command::Command;
+use crate::model::key::RecordKey;
+use crate::model::outcome::Outcome;
+use crate::model::quorum::Home;
+use crate::model::read::ReadWant;
+use crate::model::storage::{Generation, Holding, Meta, Space, Spoiled, StoreHealth, StoreOp};
+use crate::protocol::effect::{Effect, Notice, Outbox};
+use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
+use crate::site::background::{Background, Traffic};
+use crate::site::backlog::Backlog;
+use crate::site::change::{Change, PutToSign};
+use crate::site::circuit::Circuits;
+use crate::site::damage::{Damage, Mended};
+use crate::site::event::Event;
+use crate::site::handovers::Handovers;
+use crate::site::holdings::Holdings;
+use crate::site::key_locks::{KeyLocks, WaitingUpdate};
+use crate::site::life::Minter;
+use crate::site::local::{Local, Origin, RunsAt};
+use crate::site::merkle::trees::Trees;
+use crate::site::peers::Peers;
+use crate::site::room::Room;
+use crate::site::stats::Stats;
+
+/// Writes of one operation are numbered from 1 to at most this.
+const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::REMINTS_MAX;
+
+/// True if the attempt is that of a client's write: not of a read that writes back, nor of what nobody waits for.
+#[must_use]
+pub fn is_of_a_write(attempt: u16) -> bool {
+    (1..=WRITE_ATTEMPTS_MAX).contains(&attempt)
+}
+
+/// A context above its bound, for operators.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct LongContext {
+    /// Of which record.
+    pub key: RecordKey,
+    /// How many entries it had.
+    pub entries: usize,
+    /// When that was.
+    pub at: Time,
+}
+
+/// See the module.
+#[derive(Debug)]
+pub struct Site {
+    /// This node.
+    pub id: NodeId,
+    /// The clocks of this step.
+    pub now: Now,
+    /// Where things are.
+    pub places: Places,
+    /// The buckets.
+    pub catalog: Arc<Catalog>,
+    /// Where the records of buckets are that were dropped since this node started.
+    pub dropped: BTreeMap<BucketId, StorageClass>,
+    /// Hybrid logical clock.
+    pub clock: HlcClock,
+    /// Signs dots and stamps.
+    pub minter: Minter,
+    /// Peers, sessions, clock skew.
+    pub peers: Peers,
+    /// Every random choice.
+    pub random: Random,
+    /// When to wake operations.
+    pub deadlines: Deadlines,
+    /// When operations look whether those that they asked have answered.
+    pub looks: Deadlines,
+    /// How each peer answers reads.
+    pub circuits: Circuits,
+    /// For what homes answer.
+    pub room: Room,
+    /// What unfinished work holds.
+    pub backlog: Backlog,
+    /// As the shell last said; slow also while writes wait long for their turn.
+    pub health: StoreHealth,
+    /// A commit failed: no write is taken until the node is restarted.
+    pub out_of_service: bool,
+    /// The number of this boot.
+    pub incarnation: u64,
+    /// How fast background work may go.
+    pub background: Background,
+    /// Digests of this node's records.
+    pub trees: Trees,
+    /// Partitions that homes were found to lack something of, for anti-entropy to begin with.
+    pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
+    /// Counters.
+    pub stats: Stats,
+    /// Who updates which key.
+    pub locks: KeyLocks,
+    /// Partitions that are about to get another first home.
+    pub handovers: Handovers,
+    /// Whether clients use this node.
+    pub traffic: Traffic,
+    /// Damaged records.
+    pub damage: Damage,
+    /// What scrubs found damaged beyond records in this step.
+    pub spoiled: Vec<Spoiled>,
+    /// Work for this step.
+    pub local: VecDeque<Local>,
+    /// Effects of this step.
+    pub out: Outbox,
+    /// What this node's copies are worth.
+    pub holdings: Holdings,
+    /// Reap generations.
+    pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
+    /// How long all homes must have held a dead record before it is forgotten, in milliseconds.
+    pub reap_age_ms: u64,
+    /// What contexts may hold.
+    pub context_limits: ContextLimits,
+    /// The last put that met a context above its bound.
+    pub long_context: Option<LongContext>,
+    /// This node's disk is an older one, and it is not known yet what was reaped since: it signs and keeps nothing.
+    pub is_unsettled: bool,
+    clock_sound: bool,
+    clock_error_ms: i64,
+    attempts: u16,
+    next_token: u64,
+}
+
+impl Site {
+    /// A site with nothing to do.
+    #[must_use]
+    pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
+        let mut random = Random::new(seed);
+        let minter = Minter::new(id, Life(random.next_u64()));
+        let circuits = Circuits::new(std::iter::empty(), now.time);
+        let peers = Peers::new(std::iter::empty(), now, &mut random);
+        let trees = Trees::new(ring.partitions());
+        let catalog = Arc::clone(ring.catalog());
+        let places = Places::new(id, ring);
+        Self {
+            id,
+            now,
+            places,
+            catalog,
+            dropped: BTreeMap::new(),
+            clock,
+            minter,
+            peers,
+            random,
+            deadlines: Deadlines::default(),
+            looks: Deadlines::default(),
+            circuits,
+            room: Room::default(),
+            backlog: Backlog::default(),
+            health: StoreHealth::default(),
+            out_of_service: false,
+            incarnation: 0,
+            background: Background::default(),
+            trees,
+            dirty: Vec::new(),
+            stats: Stats::default(),
+            locks: KeyLocks::default(),
+            handovers: Handovers::default(),
+            traffic: Traffic::default(),
+            damage: Damage::default(),
+            spoiled: Vec::new(),
+            local: VecDeque::new(),
+            out: Outbox::new(),
+            holdings: Holdings::default(),
+            generations: BTreeMap::new(),
+            reap_age_ms: crate::base::limits::REAP_AGE_MS,
+            context_limits: ContextLimits::default(),
+            long_context: None,
+            is_unsettled: false,
+            clock_sound: true,
+            clock_error_ms: 0,
+            attempts: 0,
+            next_token: 0,
+        }
+    }
+
+    /// The record's name for a key of a bucket.
+    #[must_use]
+    pub fn record_key(&self, bucket: &Bucket, partition_key: &[u8], sort_key: &[u8]) -> RecordKey {
+        let hash = placement_hash(&bucket.name, partition_key);
+        RecordKey::new(bucket.id, hash, partition_key, sort_key)
+    }
+
+    /// The bucket of an id.
+    #[must_use]
+    pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
+        self.catalog.bucket(id).cloned()
+    }
+
+    /// Where the records of a bucket are, even if it was dropped.
+    #[must_use]
+    pub fn class_of(&self, bucket: BucketId) -> StorageClass {
+        let class = self.catalog.bucket(bucket).map(|bucket| &bucket.storage);
+        *class
+            .or_else(|| self.dropped.get(&bucket))
+            .unwrap_or(&StorageClass::Disk)
+    }
+
+    /// True if this node's copy of a record is the only one there is.
+    #[must_use]
+    pub fn is_only_copy(&self, key: &RecordKey) -> bool {
+        self.places.homes_of(key).len() == 1
+    }
+
+    /// A command of which nothing was done goes to whoever is to run it now.
+    pub fn plan_anew(&mut self, why: Refusal, origin: Origin, command: Command, deadline: Time) {
+        self.local
+            .push_back(Local::HandOver(why, origin, Box::new(command), deadline));
+    }
+
+    /// Runs every half second.
+    pub fn on_housekeeping(&mut self) {
+        self.peers.on_tick(self.now, &mut self.random);
+        self.circuits.on_tick(self.now.time);
+        self.judge_clock();
+    }
+
+    /// True if the node itself, or a peer that can be asked now.
+    #[must_use]
+    pub fn is_reachable(&self, node: NodeId) -> bool {
+        node == self.id || self.peers.is_up(node)
+    }
+
+    /// A number for the next read of an operation: different from that of its last 65,000 reads, and from those of its
+    /// own writes, which count from 1.
+    pub fn next_attempt(&mut self) -> u16 {
+        self.attempts = self.attempts.wrapping_add(1).max(WRITE_ATTEMPTS_MAX + 1);
+        self.attempts
+    }
+
+    /// Asks replicas to read the same; each answer comes as `Event::Read`.
+    pub fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
+        let Attempt { op, number, epoch } = self.as_planned(attempt, |places| places.epoch_of(want));
+        if to.contains(&self.id) {
+            let attempt = Attempt { op, number, epoch };
+            self.local.push_back(Local::Read(attempt, want.clone()));
+        }
+        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
+        if !others.is_empty() {
+            // How long a range takes says more of its length than of the peer.
+            if matches!(want, ReadWant::Records { .. }) {
+                for &node in &others {
+                    self.circuits.on_asked(node, op, number, self.now.time);
+                }
+            }
+            self.send(
+                &others,
+                Message::Read(Read {
+                    op,
+                    attempt: number,
+                    epoch,
+                    want: want.clone(),
+                }),
+            );
+        }
+    }
+
+    /// Asks replicas to merge records; with an operation, each answer comes as `Event::Wrote`.
+    pub fn ask_merge(
+        &mut self,
+        to: &[NodeId],
+        write: Option<Attempt>,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+    ) {
+        let write = write.map(|attempt| self.of_write(attempt, &records));
+        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
+        if to.contains(&self.id) {
+            self.local.push_back(Local::Merge(write, records.clone(), space));
+        }
+        if !others.is_empty() {
+            let sessions = others.iter().map(|&node| (node, self.peers.session_of(node))).collect();
+            let (number, epoch) = write.map_or_else(Default::default, |attempt| (attempt.number, attempt.epoch));
+            self.send(
+                &others,
+                Message::Write(WriteRecords {
+                    op: write.map(|attempt| attempt.op),
+                    attempt: number,
+                    epoch,
+                    sessions,
+                    stand_in_for: None,
+                    space,
+                    records,
+                }),
+            );
+        }
+    }
+
+    /// Nodes that can stand in for homes of a key now, in order: of the first 2N of its preference list those that are none
+    /// of its homes and can be asked.
+    #[must_use]
+    pub fn stand_ins(&self, key: &RecordKey) -> SmallVec<[Home; 3]> {
+        let stand_ins = self.places.stand_ins(self.places.place_of(key));
+        let reachable = stand_ins.into_iter().filter(|&node| self.is_reachable(node));
+        let home_at = |node| Home {
+            node,
+            dc: self.places.dc_of(node),
+        };
+        reachable.map(home_at).collect()
+    }
+
+    /// True if this node may keep a key's records for `home`, which is one of the key's.
+    #[must_use]
+    pub fn may_stand_in(&self, home: NodeId, key: &RecordKey) -> bool {
+        let place = self.places.place_of(key);
+        self.places.is_home(home, place) && self.places.is_stand_in(place)
+    }
+
+    /// Asks a node to keep records for a home that can't be reached; the answer comes as `Event::Wrote`.
+    pub fn ask_to_keep(
+        &mut self,
+        stand_in: NodeId,
+        home: NodeId,
+        attempt: Attempt,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+    ) {
+        let attempt = self.of_write(attempt, &records);
+        let write = WriteRecords {
+            op: Some(attempt.op),
+            attempt: attempt.number,
+            epoch: attempt.epoch,
+            sessions: SmallVec::from_slice(&[(stand_in, self.peers.session_of(stand_in))]),
+            stand_in_for: Some(home),
+            space,
+            records,
+        };
+        self.send(&[stand_in], Message::Write(write));
+    }
+
+    /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are signed and as
+    /// `Event::Wrote` when they are durable (or if the store took none of them).
+    pub fn ask_change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space, deadline: Time) {
+        let attempt = self.of_write(attempt, &changes);
+        self.local.push_back(Local::Change(attempt, changes, space, deadline));
+    }
+
+    fn of_write<T>(&self, attempt: Attempt, records: &[(RecordKey, T)]) -> Attempt {
+        self.as_planned(attempt, |places| {
+            let place = records.first().map(|record| places.place_of(&record.0));
+            place.map_or(attempt.epoch, |place| places.epoch_at(place))
+        })
+    }
+
+    /// What is asked names the epoch that it was planned with; the mutant names the node's newest.
+    fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Places) -> Epoch) -> Attempt {
+        if active(Mutant::EpochOfNode) {
+            let epoch = newest(&self.places);
+            return Attempt { epoch, ..attempt };
+        }
+        attempt
+    }
+
+    /// Asks this node to sign a put on what it keeps of the key for `home`; the answers come as those of
+    /// [`Self::ask_change`].
+    pub fn ask_signature_for(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToSign>) {
+        self.local.push_back(Local::SignFor(home, attempt, key, put));
+    }
+
+    /// This node holds this of a place from now on. The answer that its disk says so comes under the token.
+    pub fn hold(&mut self, place: Place, holding: Option<Holding>) -> Token {
+        let (partition, bucket) = place;
+        let was_rebuilding = self.holdings.is_rebuilding(bucket);
+        self.holdings.set(place, holding);
+        match (was_rebuilding, self.holdings.is_rebuilding(bucket)) {
+            (false, true) => self.notice(Notice::Rebuilding { bucket }),
+            (true, false) => self.notice(Notice::Rebuilt { bucket }),
+            (true, true) | (false, false) => {}
+        }
+        self.ask_store(StoreOp::PutMeta(Meta::Holding(partition, bucket, holding)))
+    }
+
+    /// How far reaping has come in a place.
+    #[must_use]
+    pub fn generation(&self, partition: PartitionId, bucket: BucketId) -> Generation {
+        self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
+    }
+
+    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that reaps under this epoch or a
+    /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
+    pub fn begin_keeping(&mut self, place: Place) {
+        let (own, epoch) = (self.generation(place.0, place.1), self.places.epoch_at(place));
+        if own.epoch != epoch {
+            let reaped = 0;
+            self.keep_generation(place.0, place.1, Generation { epoch, reaped, ..own });
+        }
+    }
+
+    /// Keeps a generation durably; the answer comes under the token.
+    pub fn keep_generation(&mut self, partition: PartitionId, bucket: BucketId, generation: Generation) -> Token {
+        self.generations.insert((partition, bucket), generation);
+        self.ask_store(StoreOp::PutMeta(Meta::Reaped(partition, bucket, generation)))
+    }
+
+    /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Carried` comes.
+    pub fn lock(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
+        self.locks.acquire(group, op, waiting)
+    }
+
+    /// Leaves a key's lock, held or not.
+    pub fn unlock(&mut self, group: &Bytes, op: OpId) {
+        if let Some(next) = self.locks.release(group, op) {
+            self.notify(next, Event::LockGranted);
+        }
+    }
+
+    /// Starts a command whose outcome goes to `origin`.
+    pub fn begin(&mut self, origin: Origin, command: Command, deadline: Time) {
+        self.begin_at(RunsAt::Anywhere, origin, command, deadline);
+    }
+
+    /// The same, at a place: no better one would take it.
+    pub fn begin_at(&mut self, place: RunsAt, origin: Origin, command: Command, deadline: Time) {
+        self.local
+            .push_back(Local::Begin(origin, Box::new(command), deadline, place));
+    }
+
+    /// Sends a message to other nodes.
+    pub fn send(&mut self, to: &[NodeId], message: Message) {
+        debug_assert!(!to.contains(&self.id), "a node does not send to itself");
+        let envelope = Box::new(self.envelope(message));
+        self.out.push(Effect::Send {
+            to: to.iter().copied().collect(),
+            envelope,
+        });
+    }
+
+    /// A message with what every message carries.
+    #[must_use]
+    pub fn envelope(&self, message: Message) -> Envelope {
+        Envelope {
+            epoch: self.places.ring_epoch(),
+            hlc: self.clock.last(),
+            wall: self.now.wall,
+            session: self.peers.session(),
+            message,
+        }
+    }
+
+    /// Says that nothing was done with a message.
+    pub fn refuse(&mut self, to: NodeId, op: Option<OpId>, attempt: u16, reason: Refusal) {
+        self.stats.refusals += 1;
+        self.send(&[to], Message::Refused(Refused { op, attempt, reason }));
+    }
+
+    /// Asks the store for something; the token names the answer.
+    pub fn ask_store(&mut self, op: StoreOp) -> Token {
+        self.next_token += 1;
+        let token = Token(self.next_token);
+        self.out.push(Effect::Store { token, op });
+        token
+    }
+
+    /// Ends an operation with its outcome.
+    pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
+        self.local.push_back(Local::Finished(origin, outcome));
+    }
+
+    /// Tells an operation something at the end of this step's queue.
+    pub fn notify(&mut self, op: OpId, event: Event) {
+        self.local.push_back(Local::Event(op, event));
+    }
+
+    /// Something an operator should know.
+    pub fn notice(&mut self, notice: Notice) {
+        self.out.push(Effect::Notice(notice));
+    }
+
+    /// A put has met a context above its bound, and dropped these actors' entries of it.
+    pub fn note_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
+        self.long_context = Some(LongContext {
+            key: key.clone(),
+            entries,
+            at: self.now.time,
+        });
+        if dropped.is_empty() {
+            return;
+        }
+        self.stats.context_entries_pruned += dropped.len() as u64;
+        for &actor in &dropped {
+            self.minter.note_gone(actor);
+        }
+        let key = key.clone();
+        self.notice(Notice::ContextPruned { key, dropped });
+    }
+
+    /// A record of this node is damaged: it is told once, and mended.
+    pub fn note_damage(&mut self, key: &RecordKey) {
+        if self.damage.note(key) {
+            self.stats.damaged_records += 1;
+            self.notice(Notice::DamagedRecord { key: key.clone() });
+        }
+    }
+
+    /// The only copy of a damaged record is replaced by a write that needed nothing of it: what it held is lost.
+    pub fn note_only_copy_replaced(&mut self, key: &RecordKey) {
+        self.damage.on_mended(key, Mended::Readable, self.now.time);
+        self.stats.lost_records += 1;
+        self.notice(Notice::LostRecord { key: key.clone() });
+    }
+
+    /// What the disk holds of a commit is unknown: a dot that it signed must not be signed again, and nothing more is
+    /// written until this node is restarted.
+    pub fn on_commit_failed(&mut self) {
+        if !self.out_of_service {
+            self.out_of_service = true;
+            self.new_life("a commit failed");
+            self.notice(Notice::StoreOutOfService);
+        }
+    }
+
+    /// Ends this life and begins another.
+    pub fn new_life(&mut self, reason: &'static str) {
+        let life = Life(self.random.next_u64());
+        self.minter.begin(life);
+        self.notice(Notice::NewLife { reason });
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,83 @@
+//! Whether a peer that owes an answer is there at all. Connections stay up when a process stands still, and gossip takes seconds to
+//! be sure. So whoever waits for one peer asks it now and then something that it answers at once, whatever keeps the rest.
+
+use crate::base::id::{NodeId, OpId};
+use crate::base::time::Time;
+use crate::gossip::talk::Talk;
+use crate::protocol::message::Message;
+use crate::site::Site;
+
+/// How often one looks whether anything was heard, in milliseconds.
+const LOOK_MS: u64 = 100;
+/// A peer that says nothing for so long is given up, in milliseconds: long for a network, and short enough that a client goes on
+/// within half a second.
+const SILENCE_MS_MAX: u64 = 300;
+/// Or for so many times the least in which it has answered lately, if that is longer: it may be far away.
+const SILENCE_FACTOR: u64 = 4;
+/// At least so many looks in a row must find nothing: if this node itself stood still, what came meanwhile is heard after the first.
+const QUIET_LOOKS_MIN: u8 = 2;
+
+/// The wait for an answer of one peer.
+#[derive(Debug)]
+pub struct Wait {
+    /// Whose answer.
+    pub of: NodeId,
+    asked_at: Time,
+    /// Since when silence counts: this node may have stood still after it asked.
+    since: Time,
+    looked_at: Time,
+    quiet_looks: u8,
+}
+
+impl Wait {
+    /// An operation has just asked a peer; `Event::Look` tells it to look.
+    pub fn begin(of: NodeId, op: OpId, site: &mut Site) -> Self {
+        let now = site.now.time;
+        site.looks.insert(now.plus_ms(LOOK_MS), op);
+        Self {
+            of,
+            asked_at: now,
+            since: now,
+            looked_at: now,
+            quiet_looks: 0,
+        }
+    }
+
+    /// Looks whether the peer has fallen silent; asks it whether it is there, and looks again later, if that is not sure.
+    pub fn is_in_vain(&mut self, op: OpId, site: &mut Site) -> bool {
+        let now = site.now.time;
+        let unseen_ms = self.looked_at.ms_until(now);
+        // The alarm of an earlier wait of the same operation: that of this one is still to come.
+        if unseen_ms < LOOK_MS {
+            return false;
+        }
+        // This node stood still, and what came meanwhile is not read yet.
+        if unseen_ms > 2 * LOOK_MS {
+            self.since = now;
+        }
+        let heard_at = site.peers.heard_at(self.of).max(self.since);
+        self.quiet_looks = if heard_at > self.looked_at {
+            0
+        } else {
+            self.quiet_looks.saturating_add(1)
+        };
+        self.looked_at = now;
+        // Of one that has never answered it is not known how far away it is.
+        let is_long = site.circuits.least_us(self.of).is_some_and(|least_us| {
+            let silence_us = now.0.saturating_sub(heard_at.0);
+            silence_us >= (SILENCE_MS_MAX * 1_000).max(SILENCE_FACTOR * least_us)
+        });
+        if site.peers.is_silent(self.of) || (is_long && self.quiet_looks >= QUIET_LOOKS_MIN) {
+            site.peers.note_silent(self.of);
+            return true;
+        }
+        site.send(&[self.of], Message::Gossip(Talk::Probe { nonce: 0 }));
+        site.looks.insert(now.plus_ms(LOOK_MS), op);
+        false
+    }
+
+    /// It has answered.
+    pub fn end(&self, site: &mut Site) {
+        site.circuits.on_round_trip(self.of, self.asked_at, site.now.time);
+    }
+}
