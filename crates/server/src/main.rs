@@ -1,8 +1,5 @@
 //! The `torc` program.
 
-// Its loop is made of epoll.
-#[cfg(target_os = "linux")]
-mod bench;
 mod cli;
 mod config;
 mod dev;
@@ -32,9 +29,16 @@ enum Task {
     Dev(dev::DevArgs),
     Serve(serve::ServeArgs),
     #[cfg(target_os = "linux")]
-    Bench(bench::BenchArgs),
+    #[command(mut_arg("svg", as_path), mut_arg("fsync_dir", as_path))]
+    Bench(torc_bench::BenchArgs),
     #[command(flatten)]
     Client(cli::Command),
+}
+
+/// Reads `~` as all other paths of this program do.
+#[cfg(target_os = "linux")]
+fn as_path(flag: clap::Arg) -> clap::Arg {
+    flag.value_parser(config::home::parser())
 }
 
 /// What tells whether this program opens a directory, and which nodes it serves with.
@@ -50,7 +54,7 @@ fn main() -> ExitCode {
         Task::Dev(args) => dev::run(&args, common.json),
         Task::Serve(args) => serve::run(&args, common.json),
         #[cfg(target_os = "linux")]
-        Task::Bench(args) => bench::run(args, &common),
+        Task::Bench(args) => torc_bench::run(args, || common.address()),
         Task::Client(command) => cli::run(command, &common),
     };
     logging::flush();

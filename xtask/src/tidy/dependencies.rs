@@ -9,6 +9,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("torc-core", &["torc-redis"]),
     ("torc-store", &["torc-core"]),
     ("torc-frontends", &["torc-redis", "torc-core"]),
+    ("torc-bench", &["torc-frontends"]),
     ("torc-sim", &["torc-redis", "torc-core", "torc-frontends"]),
     (
         "torc",
@@ -18,6 +19,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-scripts",
             "torc-store",
             "torc-frontends",
+            "torc-bench",
         ],
     ),
     ("torc-fuzz", &["torc-redis", "torc-core", "torc-frontends", "torc-sim"]),

@@ -12,9 +12,9 @@ use torc_core::cluster::ring::Ring;
 use torc_core::model::seal::Seals;
 use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 
-use super::clients::Clients;
-use super::clock::Clock;
 use crate::config::Config;
+use crate::shell::engine::clock::Clock;
+use crate::shell::net::clients::Clients;
 
 /// How far a node has come in stopping.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

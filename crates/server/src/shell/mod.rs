@@ -2,39 +2,17 @@
 //! served by the same thread, or by shards with threads of their own. Whoever has a socket decodes whatever has arrived and
 //! writes all answers of a turn with one call; the core is stepped for each input.
 
-mod answers;
+mod admin;
 mod budget;
-mod bursts;
-mod clients;
-mod clock;
 mod common;
-mod completions;
 mod engine;
-mod exposition;
-mod facts;
-mod farewell;
-mod faults;
-mod handover;
-mod hot_keys;
-mod http;
 #[cfg(target_os = "linux")]
 mod huge_pages;
-mod links;
-mod measures;
-mod membership;
 mod metrics;
-mod notices;
-mod outgoing;
+mod net;
 mod peers;
-mod presence;
-mod published;
-mod resp;
-mod salvage;
-mod scaling;
-mod shards;
-mod steering;
+mod queues;
 mod stop;
-mod waiters;
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -44,14 +22,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use crate::shell::engine::clock::Clock;
+use crate::shell::engine::completions::Completions;
+use crate::shell::net::shards::Shards;
+use crate::shell::peers::links::Links;
+use crate::shell::peers::membership::Membership;
 use anyhow::Context;
-use clock::Clock;
 use common::{Common, StartFacts};
-use completions::Completions;
 use engine::Engine;
-use links::Links;
-use membership::Membership;
-use shards::Shards;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalRuntime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -69,7 +47,7 @@ use crate::config::{Config, HTTP_PORT, PEER_PORT, RESP_PORT, why_not_opened};
 use crate::logging::Log;
 use crate::serve::Rebuild;
 
-pub use membership::Departure;
+pub use crate::shell::peers::membership::Departure;
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 4_096;
@@ -95,7 +73,7 @@ struct Shell {
     common: Arc<Common>,
     engine: RefCell<Engine>,
     faults: RefCell<FaultSet>,
-    scaling: RefCell<scaling::Scaling>,
+    scaling: RefCell<crate::shell::admin::scaling::Scaling>,
     /// If the node was alone at its start, and `join` names others.
     join_warning: Option<String>,
     /// When a peer last answered a call and turned this node away, and its words.
@@ -135,7 +113,7 @@ pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 
 async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
     let mut stop = stop::Stop::listen(ends_with_parent)?;
-    clients::raise_files_limit();
+    crate::shell::net::clients::raise_files_limit();
     #[cfg(target_os = "linux")]
     huge_pages::avoid_if_small(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
@@ -148,11 +126,11 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     let completions = Arc::new(Completions::default());
     let mut opened = open(&config, &completions, rebuild)?;
     if let Some((id, cluster)) = metadata::known(&opened.boot) {
-        if let Some(departure) = membership::resume(&config, id, &cluster)? {
+        if let Some(departure) = crate::shell::peers::membership::resume(&config, id, &cluster)? {
             return departure.tell(&config);
         }
     } else {
-        match membership::enter(&config, &ports, opened, &completions, &mut stop).await? {
+        match crate::shell::peers::membership::enter(&config, &ports, opened, &completions, &mut stop).await? {
             Some(entered) => opened = entered,
             None => return Ok(ExitCode::SUCCESS),
         }
@@ -192,7 +170,7 @@ fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> an
     }
     let links = Links::new(config.limits.peer_queue_bytes_max.0 as usize, seed());
     let facts = StartFacts {
-        connections_max: clients::connections_max(&config, ring.members().len(), None)?,
+        connections_max: crate::shell::net::clients::connections_max(&config, ring.members().len(), None)?,
         is_local: ports.http.local_addr()?.ip().is_loopback(),
     };
     let common = Arc::new(Common::new(node.id(), config, ring, clock, facts));
@@ -212,13 +190,13 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
     let config = &shell.common.config;
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().published).go_on());
-    tokio::task::spawn_local(presence::tell_peers(Rc::clone(shell)));
-    tokio::task::spawn_local(bursts::end_each(Rc::clone(shell)));
+    tokio::task::spawn_local(crate::shell::net::presence::tell_peers(Rc::clone(shell)));
+    tokio::task::spawn_local(crate::shell::engine::bursts::end_each(Rc::clone(shell)));
     #[cfg(target_os = "linux")]
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.common.rings()));
-    steering::start(shell);
+    crate::shell::admin::start(shell);
     let membership = Membership::start(shell, peers);
-    let accepting = tokio::task::spawn_local(farewell::accept_clients(
+    let accepting = tokio::task::spawn_local(crate::shell::net::listeners::accept_clients(
         Rc::clone(shell),
         Rc::clone(&shards),
         http,
@@ -248,7 +226,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: stop::St
 
 /// Says once that the node can be relied on, which is later than that it serves.
 async fn log_when_ready(shell: Rc<Shell>) {
-    while answers::readiness(&shell).is_err() {
+    while crate::shell::admin::documents::readiness(&shell).is_err() {
         tokio::time::sleep(READY_LOOK_EVERY).await;
     }
     tracing::info!("the node is ready");
@@ -271,7 +249,7 @@ fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild
             "as --rebuild=always asks for".to_owned()
         }
         (Ok(opened), Some(Rebuild::Salvage)) => {
-            salvage::run(&config.dir, opened)?;
+            crate::shell::admin::salvage::run(&config.dir, opened)?;
             return Ok(open()?);
         }
         (Err(error), Some(Rebuild::Salvage)) => anyhow::bail!("nothing can be salvaged: {}", why_not_opened(&error)),
@@ -284,7 +262,7 @@ fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild
         (Err(error), Some(_)) if error.is_damage() => error.to_string(),
         (Err(error), _) => anyhow::bail!("{}", why_not_opened(&error)),
     };
-    if !membership::knows_others(config) {
+    if !crate::shell::peers::membership::knows_others(config) {
         anyhow::bail!(
             "{why}; but there is no other node to rebuild from: restore {} from a copy",
             config.dir.display()

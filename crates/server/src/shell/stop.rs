@@ -9,9 +9,9 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use torc_core::node::Node;
 
-use super::Shell;
-use super::common::Stage;
-use super::shards::Shards;
+use crate::shell::Shell;
+use crate::shell::common::Stage;
+use crate::shell::net::shards::Shards;
 
 /// How long a node may take to end.
 pub const DRAIN_TIME_MAX: Duration = Duration::from_secs(10);

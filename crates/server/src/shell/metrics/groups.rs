@@ -3,7 +3,7 @@
 use torc_core::cluster::group_view::{CopyView, GroupView};
 use torc_core::node::Node;
 
-use crate::shell::exposition::Exposition;
+use crate::shell::metrics::exposition::Exposition;
 
 type Measure = fn(&GroupView, CopyView, &Node) -> u64;
 

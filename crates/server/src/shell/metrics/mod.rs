@@ -3,14 +3,18 @@
 mod background;
 mod cluster;
 mod coordination;
+pub mod counters;
+pub mod exposition;
 mod groups;
+pub mod hot_keys;
 mod peers;
+pub mod process;
 mod store;
 
-use super::Shell;
-use super::clients::State;
-use super::exposition::{Exposition, Histogram, Labels};
-use super::measures::{LATENCY_BOUNDS_US, Latency, Measures, Verdict};
+use crate::shell::Shell;
+use crate::shell::metrics::counters::{LATENCY_BOUNDS_US, Latency, Measures, Verdict};
+use crate::shell::metrics::exposition::{Exposition, Histogram, Labels};
+use crate::shell::net::clients::State;
 
 /// The Prometheus text of this moment.
 pub fn text(shell: &Shell) -> String {
@@ -26,7 +30,7 @@ pub fn text(shell: &Shell) -> String {
     clients(shell, &mut exposition);
     store::store(&engine.store().stats(), &mut exposition);
     drop(engine);
-    super::scaling::expose(shell, &mut exposition);
+    crate::shell::admin::scaling::expose(shell, &mut exposition);
     process(shell, &mut exposition);
     exposition.text()
 }
@@ -134,17 +138,17 @@ fn process(shell: &Shell, exposition: &mut Exposition) {
     exposition.gauge(
         "torc_resident_memory_bytes",
         "Resident memory of this process",
-        super::facts::resident_bytes() as f64,
+        crate::shell::metrics::process::resident_bytes() as f64,
     );
     exposition.counter_of(
         "torc_cpu_seconds",
         "CPU time of this process, user and system",
-        super::facts::cpu_seconds(),
+        crate::shell::metrics::process::cpu_seconds(),
     );
     exposition.counters_of(
         "torc_thread_cpu_seconds",
         "CPU time of this process by thread: the node's, which runs the core, its shards', the store's",
-        super::facts::thread_cpu_seconds()
+        crate::shell::metrics::process::thread_cpu_seconds()
             .into_iter()
             .map(|(thread, seconds)| (vec![("thread", thread)], seconds))
             .collect(),

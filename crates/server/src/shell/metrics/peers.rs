@@ -5,8 +5,8 @@ use torc_core::site::admission::ShedReason;
 use torc_core::site::circuit::CircuitView;
 
 use crate::shell::Shell;
-use crate::shell::exposition::{Exposition, Labels};
-use crate::shell::notices::name;
+use crate::shell::engine::notices::name;
+use crate::shell::metrics::exposition::{Exposition, Labels};
 
 /// Who waits, who is turned away, and which peers are avoided.
 pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {

@@ -1,0 +1,205 @@
+//! Asks the cluster group for a decision, waits for it, and logs what the group decides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::cluster::ring::Ring;
+use torc_core::cluster::{Answer, Command, Refusal};
+use torc_core::model::outcome::Certainty;
+use torc_core::node::Node;
+use torc_frontends::http::{Code, Problem};
+
+use crate::shell::Shell;
+use crate::shell::engine::notices::name;
+
+/// How long a request waits for voters to connect and elect: a node that has just started has none in reach.
+const MAJORITY_TIME_MAX: Duration = Duration::from_secs(3);
+/// How long it waits for the decision: several elections.
+pub(super) const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
+/// How long it then waits for the other nodes to hear of it: a silent one is out of reach by then.
+const NEWS_TIME_MAX: Duration = Duration::from_secs(10);
+/// A proposal may get lost, and is repeated so often.
+const PROPOSE_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(5);
+
+type Verdict = Result<Answer, Refusal>;
+
+/// The commands that requests of this node wait for.
+#[derive(Debug, Default)]
+pub struct Decisions {
+    awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
+    /// Buckets that were created since the last look, which follows each change of the ring. They may be gone again by then.
+    created: Vec<(BucketId, Arc<str>)>,
+}
+
+impl Decisions {
+    fn expect(&mut self, command: Command) -> oneshot::Receiver<Verdict> {
+        self.awaited.retain(|(_, sender)| !sender.is_closed());
+        let (sender, receiver) = oneshot::channel();
+        self.awaited.push((command, sender));
+        receiver
+    }
+
+    pub(super) fn take_created(&mut self) -> Vec<(BucketId, Arc<str>)> {
+        std::mem::take(&mut self.created)
+    }
+
+    /// The group has judged a command. The first verdict counts: later ones are on its repetitions.
+    pub fn on_decided(&mut self, command: &Command, verdict: Verdict) {
+        if let (Command::Create { bucket, .. }, Ok(Answer::Bucket(id))) = (command, verdict) {
+            self.created.push((id, Arc::clone(&bucket.name)));
+        }
+        for (_, sender) in self.awaited.extract_if(.., |(awaited, _)| awaited == command) {
+            // The client may have hung up.
+            let _ = sender.send(verdict);
+        }
+    }
+}
+
+/// Waits until something holds of the node; false if the time is over first.
+pub(super) async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> bool) -> bool {
+    let end = Instant::now() + time_max;
+    while !holds(shell.engine.borrow().node()) {
+        if Instant::now() >= end || shell.common.is_draining() {
+            return false;
+        }
+        sleep(POLL_EVERY).await;
+    }
+    true
+}
+
+fn lack_of_majority(node: &Node) -> Option<Problem> {
+    Problem::of_group(node.ring().cluster(), &node.survey())
+}
+
+/// Refuses before anything is proposed, so that the client knows that nothing will change.
+pub(super) async fn need_majority(shell: &Shell) -> Result<(), Problem> {
+    until(shell, MAJORITY_TIME_MAX, |node| lack_of_majority(node).is_none()).await;
+    lack_of_majority(shell.engine.borrow().node()).map_or(Ok(()), Err)
+}
+
+/// Proposes a command until it is judged, and waits until all nodes in reach act on the result.
+pub(super) async fn decide(shell: &Shell, command: Command) -> Result<Answer, Problem> {
+    let mut verdict = shell.engine.borrow_mut().decisions.expect(command.clone());
+    let end = Instant::now() + DECISION_TIME_MAX;
+    while Instant::now() < end && !shell.common.is_draining() {
+        shell.engine.borrow_mut().propose(command.clone());
+        match timeout(PROPOSE_EVERY, &mut verdict).await {
+            Ok(Ok(verdict)) => {
+                until_known(shell).await;
+                return Ok(verdict?);
+            }
+            Ok(Err(_)) => break,
+            Err(_) => {}
+        }
+    }
+    let why = lack_of_majority(shell.engine.borrow().node()).map(|problem| problem.message);
+    Err(undecided(
+        why.as_deref().unwrap_or("the cluster group gave no answer in time"),
+    ))
+}
+
+/// Waits until all nodes in reach act on what this one knows.
+pub(super) async fn until_known(shell: &Shell) {
+    let epoch = shell.engine.borrow().node().group().cluster().epoch();
+    let is_known = |node: &Node| {
+        let mut members = node.ring().members().iter();
+        members.all(|member| !node.is_reachable(member.id) || node.ring_number_of(member.id) >= epoch)
+    };
+    until(shell, NEWS_TIME_MAX, is_known).await;
+}
+
+/// A change that was asked for, and may or may not come.
+pub(super) fn undecided(why: &str) -> Problem {
+    let text = format!("the change may still be made, so look at the cluster before you ask again: {why}");
+    Problem {
+        certainty: Certainty::Unknown,
+        ..Problem::new(Code::Unavailable, text)
+    }
+}
+
+/// Logs a command that the group has taken. `ring` is the one before it.
+pub fn log(entry: u64, command: &Command, ring: &Ring) {
+    let name = |node: &NodeId| name(ring, *node);
+    match command {
+        Command::Join(_, member) => tracing::info!(entry, member = %member.name, "a node joins the cluster"),
+        Command::Describe { member, .. } => {
+            tracing::info!(entry, member = %member.name, address = %member.address, "a member has changed");
+        }
+        Command::Remove(node) => tracing::info!(entry, member = name(node), "a member is removed"),
+        Command::Create { bucket, .. } => tracing::info!(entry, bucket = %bucket.name, "a bucket is created"),
+        Command::Adjust { bucket, wanted, .. } => tracing::info!(
+            entry,
+            bucket = %bucket.name,
+            n = wanted.copies(),
+            r = bucket.r.as_text(),
+            w = bucket.w.as_text(),
+            ttl = bucket.ttl_seconds,
+            value_bytes_max = bucket.value_bytes_max,
+            siblings_max = bucket.siblings_max,
+            "a bucket is changed"
+        ),
+        Command::SetDatabases { databases, .. } if databases.is_empty() => {}
+        Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
+        Command::Found { bucket, after, voters } => {
+            let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
+            let voters = Vec::from_iter(voters.iter().map(|seat| name(&seat.node)));
+            let voters = voters.join(", ");
+            match after {
+                0 => tracing::info!(entry, bucket, voters, "the group of a consistent bucket is founded"),
+                _ => tracing::warn!(
+                    entry,
+                    bucket,
+                    voters,
+                    "the group of a consistent bucket is founded anew by a rescue"
+                ),
+            }
+        }
+        Command::Drop(id) => {
+            let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
+            tracing::info!(entry, bucket, "a bucket is dropped");
+        }
+        Command::Wish {
+            capacities,
+            removed,
+            awaited,
+            ..
+        } => {
+            for (node, capacity) in capacities {
+                match capacity {
+                    0 => tracing::info!(entry, member = name(node), "a member is to leave"),
+                    _ => tracing::info!(entry, member = name(node), capacity, "a member gets a capacity"),
+                }
+            }
+            for node in removed {
+                tracing::info!(entry, member = name(node), "a member is removed");
+            }
+            match awaited {
+                0 => tracing::info!(entry, "a change begins"),
+                nodes => tracing::info!(entry, nodes, "a change begins once the cluster has so many nodes"),
+            }
+        }
+        Command::Plan { goals, .. } => tracing::info!(entry, partitions = goals.len(), "a plan is made"),
+        Command::CallOff { .. } => tracing::warn!(
+            entry,
+            "an operator aborts the change; to resume it, run `torc cluster apply`"
+        ),
+        Command::Spare { node, .. } => {
+            tracing::warn!(
+                entry,
+                member = name(node),
+                "the moves to a node are called off: it is away for too long"
+            );
+        }
+        Command::Conclude { obstacle: None, .. } => tracing::info!(entry, "the cluster is settled"),
+        Command::Conclude {
+            obstacle: Some(why), ..
+        } => {
+            tracing::warn!(entry, ?why, "the change is blocked: see `torc cluster status`");
+        }
+        Command::Steps(_) => {}
+    }
+}

@@ -1,0 +1,145 @@
+//! Creates the buckets that the configuration lists, and keeps `DIR/buckets`: the [`BucketHistory`] that says which of them are new.
+//! A node without a list keeps it too, since it may get one.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{BucketHistory, Cluster, NameUse};
+use torc_core::model::bucket::Bucket;
+
+use crate::shell::Shell;
+use crate::shell::peers::membership::replace_file;
+
+const FILE: &str = "buckets";
+/// A proposal may get lost, and is repeated so often.
+const PROPOSE_EVERY: Duration = Duration::from_millis(250);
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    cluster: u64,
+    complete_to: u32,
+    names: BTreeSet<String>,
+}
+
+/// Begins the history of a node that founds or joins a cluster. It must be on disk before the cluster is.
+///
+/// # Errors
+/// The file system's.
+pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
+    let history = read(dir, cluster).unwrap_or_else(|_| BucketHistory::of_newcomer(cluster));
+    write(dir, cluster.id(), history)
+}
+
+/// Runs as long as the node.
+pub async fn keep(shell: Rc<Shell>) {
+    let common = &shell.common;
+    let mut rings = common.rings();
+    let cluster = Arc::clone(common.ring().cluster());
+    let (mut history, mut is_unwritten) = match read(&common.config.dir, &cluster) {
+        Ok(history) => (history, false),
+        // The directory is of a release that kept no history, and created no listed bucket in a running cluster.
+        Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
+        Err(_) => (BucketHistory::of_newcomer(&cluster), true),
+    };
+    let mut listed = common.config.listed_buckets();
+    let mut has_told_refusal = BTreeSet::new();
+    loop {
+        let cluster = Arc::clone(common.ring().cluster());
+        for (id, name) in shell.engine.borrow_mut().decisions.take_created() {
+            is_unwritten |= history.on_bucket(id, &name);
+        }
+        is_unwritten |= history.on_cluster(&cluster);
+        if is_unwritten {
+            let (dir, id, history) = (common.config.dir.clone(), cluster.id(), history.clone());
+            let result = tokio::task::spawn_blocking(move || write(&dir, id, history)).await;
+            match result.map_err(io::Error::other).flatten() {
+                Ok(()) => is_unwritten = false,
+                Err(error) => tracing::debug!(%error, "cannot note the names of the buckets"),
+            }
+        }
+        listed.retain(|bucket| is_to_create(bucket, &history, &cluster));
+        // One at a time: each creation makes the other proposals stale.
+        for bucket in &listed {
+            match propose(&shell, bucket, &cluster).await {
+                Ok(()) => break,
+                Err(why) if has_told_refusal.insert(Arc::clone(&bucket.name)) => {
+                    tracing::warn!(bucket = %bucket.name, why, "a bucket of [[buckets]] can't be created yet");
+                }
+                Err(_) => {}
+            }
+        }
+        tokio::select! {
+            changed = rings.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(PROPOSE_EVERY), if !listed.is_empty() => {}
+        }
+    }
+}
+
+/// Logs why not, unless all is as it is listed.
+fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
+    let bucket = &*listed.name;
+    let is_as_listed = |other: &Bucket| {
+        let id = other.id;
+        *other == Bucket { id, ..listed.clone() }
+    };
+    match history.use_of(bucket, cluster) {
+        NameUse::Never => return true,
+        NameUse::Current if cluster.buckets().any(|(other, _)| is_as_listed(other)) => {}
+        NameUse::Current => tracing::warn!(
+            bucket,
+            "the bucket exists with other settings than [[buckets]] lists, and keeps them: `torc bucket set` changes them"
+        ),
+        NameUse::Dropped => tracing::info!(
+            bucket,
+            "a bucket of [[buckets]] was dropped, and is not created again: `torc bucket create` does that"
+        ),
+        NameUse::Unknown => tracing::warn!(
+            bucket,
+            "this node does not create a bucket of [[buckets]], since it can't tell whether that was dropped: if no other node \
+             does and it is wanted, run `torc bucket create`"
+        ),
+    }
+    false
+}
+
+/// Proposes to create the bucket, or says why the group would refuse.
+async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<(), String> {
+    let (bucket, cluster) = (bucket.clone(), Arc::clone(cluster));
+    let command = tokio::task::spawn_blocking(move || {
+        let wanted = Wanted::Copies(bucket.n);
+        let command = cluster.to_create(bucket, wanted);
+        let trial = Cluster::clone(&cluster).apply(cluster.epoch() + 1, command.clone());
+        trial.map(|_| command).map_err(|refusal| refusal.to_string())
+    });
+    let command = command.await.map_err(|error| error.to_string())??;
+    if !shell.common.is_draining() {
+        shell.engine.borrow_mut().propose(command);
+    }
+    Ok(())
+}
+
+fn read(dir: &Path, cluster: &Cluster) -> io::Result<BucketHistory> {
+    let stored: Stored = serde_json::from_slice(&std::fs::read(dir.join(FILE))?)?;
+    if stored.cluster != cluster.id() {
+        return Err(io::Error::other("it is of another cluster"));
+    }
+    Ok(BucketHistory {
+        complete_to: stored.complete_to,
+        names: stored.names,
+    })
+}
+
+fn write(dir: &Path, cluster: u64, history: BucketHistory) -> io::Result<()> {
+    let stored = Stored {
+        cluster,
+        complete_to: history.complete_to,
+        names: history.names,
+    };
+    replace_file(dir, FILE, &serde_json::to_string(&stored)?)
+}

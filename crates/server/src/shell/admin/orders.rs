@@ -1,0 +1,139 @@
+//! Operators' orders: each is made into a command on the cluster as this node knows it, and proposed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use torc_core::cluster::{Answer, Cluster, Command, Survey, Wish};
+use torc_core::node::Node;
+use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
+
+use crate::shell::Shell;
+use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
+use crate::shell::admin::rescue;
+
+/// How long a removal waits for gossip to say whether a silent node is dead.
+const DOUBT_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
+static PLANNER: Semaphore = Semaphore::const_new(1);
+/// Changes are proposed one at a time: each would make the others stale.
+static PROPOSER: Semaphore = Semaphore::const_new(1);
+
+/// The answer to an order.
+pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
+    let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
+    let rate = shell.engine.borrow().node().move_bytes_per_second();
+    if let Order::Plan(wish) | Order::Change(wish, _) = &order {
+        let is_known = |node: &Node| wish.in_doubt(node.ring().cluster(), &node.survey()).is_none();
+        until(shell, DOUBT_TIME_MAX, |node| {
+            is_known(node) || !node.survey().can_decide()
+        })
+        .await;
+    }
+    match order {
+        Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
+        Order::DropBucket(id) => {
+            let make = move |cluster: &Cluster, _: &Survey| match cluster.to_create_unused(id) {
+                Some(_) => Err(Problem::bad_request(
+                    "this database was never used, so there is nothing to drop",
+                )),
+                None => Ok((Command::Drop(id), ())),
+            };
+            change(shell, make).await.map(done)
+        }
+        Order::SetDatabases(databases) => {
+            let make = move |cluster: &Cluster, _: &Survey| {
+                let (expected, databases) = (cluster.epoch(), databases.clone());
+                Ok((Command::SetDatabases { expected, databases }, ()))
+            };
+            change(shell, make).await.map(done)
+        }
+        Order::Abort => change(shell, |cluster, _| {
+            Ok((
+                Command::CallOff {
+                    expected: cluster.epoch(),
+                },
+                (),
+            ))
+        })
+        .await
+        .map(done),
+        Order::Plan(wish) => {
+            let (_, plan) = aside(shell, move |cluster, survey| preview(&wish, cluster, survey, rate)).await?;
+            Ok(HttpReply::document(&plan))
+        }
+        Order::Change(wish, epoch) => {
+            let make = move |cluster: &Cluster, survey: &Survey| {
+                epoch.map_or(Ok(()), |epoch| cluster.expect(epoch))?;
+                preview(&wish, cluster, survey, rate)
+            };
+            let (_, plan) = change(shell, make).await?;
+            Ok(HttpReply::document(&plan))
+        }
+        Order::PlanRescue => rescue::plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
+        Order::Rescue(agreed) => rescue::carry_out(shell, &agreed)
+            .await
+            .map(|done| HttpReply::document(&done)),
+    }
+}
+
+fn preview(wish: &Wish, cluster: &Cluster, survey: &Survey, rate: u64) -> Result<(Command, PlanView), Problem> {
+    let preview = wish.preview(cluster, survey);
+    let preview = preview.map_err(|objection| Problem::of_objection(objection, cluster))?;
+    let plan = PlanView::of(&preview, cluster, survey, rate);
+    Ok((preview.command, plan))
+}
+
+async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
+    let name = bucket.name.clone();
+    let (answer, ()) = change(shell, move |cluster, _| Ok((bucket.command(cluster)?, ()))).await?;
+    let ring = shell.common.ring();
+    let bucket = ring.catalog().named(&name);
+    let bucket = bucket.ok_or_else(|| undecided("it was decided, but this node does not have the bucket now"))?;
+    let mut reply = HttpReply::document(&BucketView::of(bucket, &ring));
+    if matches!(answer, Answer::Bucket(_)) {
+        reply.status = StatusCode::CREATED;
+    }
+    Ok(reply)
+}
+
+/// Works on the cluster of this moment, beside the node's thread.
+async fn aside<T: Send + 'static>(
+    shell: &Shell,
+    work: impl FnOnce(&Cluster, &Survey) -> Result<T, Problem> + Send + 'static,
+) -> Result<T, Problem> {
+    let turn = PLANNER.acquire().await;
+    let cluster = Arc::clone(shell.common.ring().cluster());
+    let survey = shell.engine.borrow().node().survey();
+    let result = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        work(&cluster, &survey)
+    });
+    let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
+    result.await.map_err(failed)?
+}
+
+/// Has the group decide the command that `make` gives. If another decision comes first, the command is made anew.
+async fn change<T: Send + 'static>(
+    shell: &Shell,
+    make: impl Fn(&Cluster, &Survey) -> Result<(Command, T), Problem> + Clone + Send + 'static,
+) -> Result<(Answer, T), Problem> {
+    need_majority(shell).await?;
+    let Ok(_turn) = tokio::time::timeout(DECISION_TIME_MAX, PROPOSER.acquire()).await else {
+        return Err(Problem::new(
+            Code::Unavailable,
+            "other changes wait for the cluster group; ask again later",
+        ));
+    };
+    let end = Instant::now() + DECISION_TIME_MAX;
+    loop {
+        let (command, made) = aside(shell, make.clone()).await?;
+        match decide(shell, command).await {
+            Err(problem) if problem.code == Code::RingChanged && Instant::now() < end => {}
+            result => return result.map(|answer| (answer, made)),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Rescue: first the cluster group, if it has lost its majority; then the consistent buckets that have lost theirs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use torc_core::base::id::NodeId;
+use torc_core::cluster::Cluster;
+use torc_core::consistent::{NoRescue, Rescue};
+use torc_core::model::outcome::Certainty;
+use torc_core::node::Node;
+use torc_frontends::http::{Problem, RescueView, RescueWish};
+
+use crate::shell::Shell;
+use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
+use crate::shell::admin::take_census;
+use crate::shell::engine::notices::name;
+
+/// How long a rescue waits until it is sure that there is no leader, if the majority has only just gone.
+const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(15);
+/// How long it waits for the nodes of a bucket to say what they hold.
+const CENSUS_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
+pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
+    let is_clear = |node: &Node| {
+        // Voters that have lost their disks answer too. So a voter waits until it knows a leader, or that there is none.
+        let (survey, knows_leader) = (node.survey(), node.group().leader().is_some());
+        node.rescue_plan().is_ok() || (survey.can_decide() && (knows_leader || !survey.voters.contains(&node.id())))
+    };
+    until(shell, LEADERLESS_TIME_MAX, is_clear).await;
+    let stopped = stopped_buckets(shell).await;
+    let (lost, ring) = (shell.engine.borrow().node().rescue_plan(), shell.common.ring());
+    let mut plan = RescueView::of(ring.cluster(), lost.as_deref().unwrap_or_default());
+    for (bucket, verdict) in stopped {
+        match verdict {
+            Err(why) if lost.is_err() => plan.warnings.push(not_rescued(shell, &bucket, why)),
+            verdict => plan.add(&bucket, verdict.as_ref().ok(), ring.cluster()),
+        }
+    }
+    match lost {
+        Err(why) if plan.warnings.is_empty() => Err(Problem::change_refused(why.to_string())),
+        Err(_) if plan.buckets.is_empty() => Err(Problem::change_refused(plan.warnings.join(" "))),
+        lost => {
+            let doubt = shell.why_turned_away();
+            plan.warnings
+                .extend(doubt.map(|why| format!("The others may not be lost at all: {why}.")));
+            Ok((lost.ok(), plan))
+        }
+    }
+}
+
+/// Rescues what the operator has agreed to, and says what was done.
+pub(super) async fn carry_out(shell: &Shell, agreed: &RescueWish) -> Result<RescueView, Problem> {
+    let (lost, plan) = plan(shell).await?;
+    plan.confirm(&agreed.remove)?;
+    let mut done = RescueView::of(shell.common.ring().cluster(), lost.as_deref().unwrap_or_default());
+    let has_removed = lost.is_some();
+    if let Some(lost) = lost {
+        tracing::warn!(removed = ?agreed.remove, "an operator rescues the cluster group");
+        rescue_cluster_group(shell, lost).await?;
+    }
+    for (bucket, verdict) in stopped_buckets(shell).await {
+        match verdict {
+            Ok(rescue) if agreed.buckets.iter().any(|name| **name == *bucket) => {
+                tracing::warn!(%bucket, rescue.last, rescue.is_whole, "an operator rescues a bucket");
+                match decide(shell, rescue.command.clone()).await {
+                    Ok(_) => done.add(&bucket, Some(&rescue), shell.common.ring().cluster()),
+                    Err(problem) if !has_removed && done.buckets.is_empty() => return Err(problem),
+                    // The operator must still learn what was done before.
+                    Err(mut problem) if problem.certainty == Certainty::Unknown => {
+                        let before = done.warnings.join(" ");
+                        problem.message = format!("bucket '{bucket}': {}. Done before it: {before}", problem.message);
+                        return Err(problem);
+                    }
+                    Err(Problem { message, .. }) => done
+                        .warnings
+                        .push(format!("Bucket '{bucket}' is not rescued: {message}.")),
+                }
+            }
+            Ok(_) => done
+                .warnings
+                .push(format!("Bucket '{bucket}' is not rescued: 'buckets' does not name it.")),
+            Err(why) => done.warnings.push(not_rescued(shell, &bucket, why)),
+        }
+    }
+    Ok(done)
+}
+
+async fn rescue_cluster_group(shell: &Shell, lost: Vec<NodeId>) -> Result<(), Problem> {
+    let before = shell.common.ring().epoch().number;
+    shell.engine.borrow_mut().rescue(lost.clone());
+    let is_rescued = |cluster: &Cluster| cluster.epoch() > before && lost.iter().all(|id| cluster.was_removed(*id));
+    if !until(shell, DECISION_TIME_MAX, |node| is_rescued(node.ring().cluster())).await {
+        return Err(undecided("this node has not written the new group to its disk in time"));
+    }
+    until_known(shell).await;
+    Ok(())
+}
+
+type Verdicts = Vec<(Arc<str>, Result<Rescue, NoRescue>)>;
+
+/// The buckets that have no leader, and how each can go on. It asks again for a while if more answers may come.
+async fn stopped_buckets(shell: &Shell) -> Verdicts {
+    let end = Instant::now() + CENSUS_TIME_MAX;
+    loop {
+        take_census(shell).await;
+        let engine = shell.engine.borrow();
+        let node = engine.node();
+        let (verdicts, is_open) = (verdicts(node), |why: &NoRescue| match why {
+            NoRescue::Unheard(id) => node.is_reachable(*id),
+            NoRescue::NotNeeded => true,
+        });
+        if Instant::now() >= end || !verdicts.iter().any(|(_, verdict)| verdict.as_ref().is_err_and(is_open)) {
+            return verdicts;
+        }
+    }
+}
+
+fn verdicts(node: &Node) -> Verdicts {
+    let verdicts = node.groups().into_iter().filter_map(|group| {
+        let (bucket, verdict) = (
+            node.ring().catalog().bucket(group.bucket)?,
+            node.bucket_rescue(group.bucket),
+        );
+        let is_stopped = group.is_founded && group.leader.is_none();
+        (is_stopped || verdict.is_ok()).then(|| (bucket.name.clone(), verdict))
+    });
+    verdicts.collect()
+}
+
+fn not_rescued(shell: &Shell, bucket: &str, why: NoRescue) -> String {
+    let whom = match why {
+        NoRescue::Unheard(node) => format!(" That node is {}.", name(&shell.common.ring(), node)),
+        NoRescue::NotNeeded => String::new(),
+    };
+    format!("Bucket '{bucket}' is not rescued, because {why}.{whom}")
+}

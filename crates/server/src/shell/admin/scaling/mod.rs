@@ -1,0 +1,145 @@
+//! Drives the autoscaler, and tells of it in the log, the status and the metrics.
+
+mod executor;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use torc_core::cluster::Wish;
+use torc_core::cluster::scaling::{Action, Order, Scaler, State};
+use torc_frontends::http::ScalingView;
+
+use crate::shell::Shell;
+use crate::shell::metrics::exposition::Exposition;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// What an operator may know of the autoscaler.
+#[derive(Debug, Default)]
+pub struct Scaling {
+    /// `None`: it is off.
+    state: Option<State>,
+    /// Why the last order failed, if it did.
+    failure: Option<String>,
+    orders_done: u64,
+    orders_failed: u64,
+}
+
+/// Runs as long as the node, unless scaling is off.
+pub(crate) async fn drive(shell: Rc<Shell>) {
+    let config = &shell.common.config.scaling;
+    let Some(mode) = config.mode() else { return };
+    let mut scaler = Scaler::new(mode, config.limits(), shell.common.clock.now().time);
+    while !shell.common.is_draining() {
+        match look(&shell, &mut scaler) {
+            Some(Action::Propose(command)) => shell.engine.borrow_mut().propose(command),
+            Some(Action::Drain(wish)) => drain(&shell, wish).await,
+            Some(Action::Execute(order)) => execute(&shell, &mut scaler, &order).await,
+            None => {}
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+fn look(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
+    let engine = shell.engine.borrow();
+    let (node, now) = (engine.node(), shell.common.clock.now().time);
+    let action = scaler.look(now, node.group().is_leading(), node.ring().cluster(), &node.survey());
+    let (state, mut scaling) = (scaler.state(), shell.scaling.borrow_mut());
+    if scaling.state.replace(state) != Some(state) {
+        tracing::info!("autoscaler: {}", told(shell, state).1);
+    }
+    if state == State::Following {
+        scaling.failure = None;
+    }
+    action
+}
+
+async fn drain(shell: &Shell, wish: Wish) {
+    let (ring, survey) = (shell.common.ring(), shell.engine.borrow().node().survey());
+    match tokio::task::spawn_blocking(move || wish.preview(ring.cluster(), &survey)).await {
+        Ok(Ok(preview)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(preview.command),
+        Ok(Ok(_)) => {}
+        Ok(Err(objection)) => tracing::warn!(?objection, "autoscaler: all nodes stay: there is no plan for fewer"),
+        Err(error) => tracing::error!(%error, "no plan could be made"),
+    }
+}
+
+async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
+    let Some(executor) = shell.common.config.scaling.executor() else {
+        return;
+    };
+    let (nodes, epoch) = (order.nodes, shell.common.ring().cluster().epoch());
+    tracing::info!(removed = ?order.removed, "autoscaler: it orders {nodes} nodes");
+    let result = executor::execute(&executor, order, epoch, executor::TIME_MAX).await;
+    let failure = result
+        .err()
+        .map(|error| format!("the order of {nodes} nodes failed, and will be repeated: {error:#}"));
+    let mut scaling = shell.scaling.borrow_mut();
+    if let Some(failure) = &failure {
+        tracing::warn!("autoscaler: {failure}");
+        scaling.orders_failed += 1;
+    } else {
+        scaler.on_executed(order);
+        scaling.orders_done += 1;
+    }
+    scaling.failure = failure;
+}
+
+/// A state's name, and the same for people.
+fn told(shell: &Shell, state: State) -> (&'static str, String) {
+    let ring = shell.common.ring();
+    let name = |node| ring.member(node).map_or("a former member", |member| &member.name);
+    match state {
+        State::Following => ("following", "the leader of the cluster group decides".to_owned()),
+        State::Missing(node) => ("waiting", format!("it waits until {} answers and is ready", name(node))),
+        State::Changing(nodes) => (
+            "changing",
+            format!("it waits until the ring has settled with {nodes} nodes"),
+        ),
+        State::Watching => ("watching", "it watches the load".to_owned()),
+        State::Hot(node) => (
+            "hot",
+            format!(
+                "{} is above the limits, and no nodes are added: look at its hot keys, its disk and `scaling.max`",
+                name(node)
+            ),
+        ),
+        State::Proposing(nodes) => (
+            "proposing",
+            format!("there should be {nodes} nodes: start more with --join, or run `torc cluster leave`"),
+        ),
+    }
+}
+
+/// For `/v1/status`; `None` if scaling is off.
+pub(crate) fn view(shell: &Shell) -> Option<ScalingView> {
+    let scaling = shell.scaling.borrow();
+    let nodes_wanted = match scaling.state? {
+        State::Following => None,
+        State::Changing(nodes) | State::Proposing(nodes) => Some(nodes),
+        State::Missing(_) | State::Watching | State::Hot(_) => Some(shell.common.ring().members().len()),
+    };
+    let (state, message) = told(shell, scaling.state?);
+    Some(ScalingView {
+        state,
+        message,
+        nodes_wanted,
+        failure: scaling.failure.clone(),
+    })
+}
+
+/// For `/metrics`.
+pub(crate) fn expose(shell: &Shell, exposition: &mut Exposition) {
+    let wanted = view(shell).and_then(|view| view.nodes_wanted).unwrap_or(0);
+    let help = "How many nodes the autoscaler wants; 0 if it is off or another node leads";
+    exposition.gauge("torc_scaling_nodes_wanted", help, wanted as f64);
+    let scaling = shell.scaling.borrow();
+    let orders = [("done", scaling.orders_done), ("failed", scaling.orders_failed)];
+    let orders = orders.map(|(outcome, count)| (vec![("outcome", outcome.into())], count));
+    exposition.counters(
+        "torc_scaling_orders",
+        "Orders given to the autoscaler's executor",
+        orders.into(),
+    );
+}

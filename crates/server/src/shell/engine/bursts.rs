@@ -1,0 +1,100 @@
+//! Inputs that follow one another without a pause are a burst. Their messages and commits leave together when it ends: one write
+//! to each peer, and one sync. A node with little to do never waits for more input. A busy one shares those costs among many clients.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use tokio::task::yield_now;
+use torc_core::base::time::Time;
+
+use crate::shell::Shell;
+
+/// A burst ends after so many microseconds even if inputs keep coming.
+const BURST_US_MAX: u64 = 2_000;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Burst {
+    since: Cell<Option<Time>>,
+    /// An input has come since the last look at the sockets.
+    has_grown: Cell<bool>,
+    begun: Notify,
+}
+
+impl Burst {
+    /// The core has taken an input.
+    pub fn note_input(&self, now: Time) {
+        self.has_grown.set(true);
+        if self.since.get().is_none() {
+            self.since.set(Some(now));
+            self.begun.notify_one();
+        }
+    }
+
+    /// True if its first input has waited long enough.
+    pub fn is_long(&self, now: Time) -> bool {
+        self.since.get().is_some_and(|since| now.0 >= since.0 + BURST_US_MAX)
+    }
+
+    /// Lets the other tasks run until they bring no more input, or the burst is long.
+    async fn gather(&self, now: impl Fn() -> Time) {
+        while self.has_grown.take() && !self.is_long(now()) {
+            // The runtime looks at the sockets before it goes on here.
+            yield_now().await;
+        }
+    }
+}
+
+/// Ends each burst, and gives the core its time.
+pub async fn end_each(shell: Rc<Shell>) {
+    let (burst, clock) = (Rc::clone(&shell.engine.borrow().burst), shell.common.clock);
+    let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+    loop {
+        let due = clock.instant(shell.engine.borrow_mut().end_burst());
+        burst.since.set(None);
+        burst.has_grown.set(false);
+        if due <= Instant::now() {
+            // Work that goes in slices, such as a script, waits neither for a timer nor for a burst.
+            yield_now().await;
+            continue;
+        }
+        if timer.deadline() != due.into() {
+            timer.as_mut().reset(due.into());
+        }
+        tokio::select! {
+            () = &mut timer => {}
+            () = burst.begun.notified() => {}
+        }
+        burst.gather(|| clock.time()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many inputs of a stream one burst takes, if each needs 100 microseconds.
+    fn taken_of(inputs: u64) -> u64 {
+        let (burst, taken) = (Burst::default(), Cell::new(0));
+        let now = || Time(taken.get() * 100);
+        let mut gather = pin!(burst.gather(now));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        loop {
+            if taken.get() < inputs {
+                burst.note_input(now());
+                taken.update(|taken| taken + 1);
+            }
+            if gather.as_mut().poll(&mut context).is_ready() {
+                return taken.get();
+            }
+        }
+    }
+
+    #[test]
+    fn a_burst_ends_at_the_first_pause_or_when_it_is_long() {
+        assert_eq!([1, 4, 1_000].map(taken_of), [1, 4, BURST_US_MAX / 100]);
+    }
+}

@@ -1,0 +1,67 @@
+//! Store effects that were answered on the store's threads, on their way to the node's thread.
+
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use torc_core::base::id::Token;
+use torc_core::model::storage::{StoreHealth, StoreReply};
+use torc_store::Store;
+
+use crate::shell::queues::Handover;
+use crate::shell::{Shell, TURN_INPUTS_MAX};
+
+/// The queue between the store's threads and the node's.
+#[derive(Debug, Default)]
+pub struct Completions {
+    replies: Handover<(Token, StoreReply)>,
+    health: Mutex<Option<StoreHealth>>,
+}
+
+impl torc_store::Completions for Completions {
+    fn stored(&self, batch: &mut Vec<(Token, StoreReply)>) {
+        self.replies.leave(batch);
+    }
+
+    fn health(&self, health: StoreHealth) {
+        *self.health.lock().unwrap_or_else(PoisonError::into_inner) = Some(health);
+        self.replies.wake();
+    }
+}
+
+impl Completions {
+    /// Waits for the answer to an operation that was submitted before there is an engine.
+    pub async fn answer(&self, store: &mut Store, token: Token) -> StoreReply {
+        let mut replies = Vec::new();
+        loop {
+            self.replies.take(&mut replies).await;
+            for (token, reply) in &replies {
+                drop(store.answered(*token, reply));
+            }
+            if let Some((_, reply)) = replies.drain(..).find(|answered| answered.0 == token) {
+                // News of the store's health may have come meanwhile, and are for the engine.
+                self.replies.wake();
+                return reply;
+            }
+        }
+    }
+
+    /// Hands what arrives to the engine, for ever.
+    pub async fn deliver(self: Arc<Self>, shell: Rc<Shell>) {
+        let mut replies = Vec::new();
+        loop {
+            self.replies.take(&mut replies).await;
+            let health = self.health.lock().unwrap_or_else(PoisonError::into_inner).take();
+            shell.engine.borrow_mut().begin_turn();
+            if let Some(health) = health {
+                shell.engine.borrow_mut().store_health(health);
+            }
+            for (count, (token, reply)) in replies.drain(..).enumerate() {
+                if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
+                    tokio::task::yield_now().await;
+                    shell.engine.borrow_mut().begin_turn();
+                }
+                shell.engine.borrow_mut().stored(token, reply);
+            }
+        }
+    }
+}

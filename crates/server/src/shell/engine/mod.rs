@@ -1,0 +1,535 @@
+//! Drives the core: hands it inputs and does what it asks. Everything here runs on the node's thread, that of its first shard.
+
+pub mod bursts;
+pub mod clock;
+pub mod completions;
+pub mod notices;
+pub mod waiters;
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use torc_core::base::id::{BucketId, NodeId, OpId, RequestId, Token};
+use torc_core::base::time::{Now, Time};
+use torc_core::cluster::ring::Ring;
+use torc_core::cluster::{self, Page};
+use torc_core::gossip::member::Usage;
+use torc_core::model::command::{Command, Options, Request};
+use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
+use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, StoreReply};
+use torc_core::node::Node;
+use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
+use torc_core::protocol::message::{Envelope, ForwardReply, Message};
+use torc_core::protocol::presence::Change;
+use torc_core::protocol::work::{PaceChange, Work};
+use torc_core::site::admission::AdmissionLimits;
+use torc_store::Store;
+
+use crate::shell::TURN_INPUTS_MAX;
+use crate::shell::admin::Decisions;
+use crate::shell::budget::Budget;
+use crate::shell::common::Common;
+use crate::shell::engine::bursts::Burst;
+use crate::shell::engine::clock::Clock;
+use crate::shell::engine::waiters::{Slots, Subject, Waiter, Waiting, may_block};
+use crate::shell::metrics::counters::{Measures, Operation};
+use crate::shell::metrics::hot_keys::HotKeys;
+use crate::shell::net::clients::{OWN_BYTES, Share};
+use crate::shell::net::presence::Follower;
+use crate::shell::net::published::Published;
+use crate::shell::peers::links::{Links, Postponed, Resumed};
+
+/// How often the clients' memory is reckoned anew, in milliseconds.
+const BUDGET_MS: u64 = 5;
+
+/// A node's core with its store, its peers and its clients.
+pub struct Engine {
+    common: Arc<Common>,
+    node: Node,
+    store: Store,
+    /// The connections to the other nodes.
+    pub links: Links,
+    /// What is measured of requests.
+    pub measures: Measures,
+    /// The keys that clients of this node ask for most.
+    pub hot_keys: HotKeys,
+    /// What requests wait for of the cluster group.
+    pub decisions: Decisions,
+    /// Messages for this node's subscribers.
+    pub published: Rc<Published>,
+    presence: Follower,
+    out: Outbox,
+    answered_at_once: VecDeque<(Token, StoreReply)>,
+    /// Messages that found too long a queue, for whoever waits for them.
+    unsent: VecDeque<Input>,
+    waiters: Slots<Waiting>,
+    clock: Clock,
+    now: Now,
+    slow_us: u64,
+    /// What reads have taken of the memory that clients may hold together.
+    share: Share,
+    budget: Budget,
+    budget_at: Time,
+    /// The inputs whose messages and commits have not left yet.
+    pub burst: Rc<Burst>,
+    health: StoreHealth,
+}
+
+impl Engine {
+    /// An engine around a node that has just been made, whose first effects are in `out`. Requests that take longer than
+    /// `slow_ms` are logged; 0 logs none.
+    pub fn new(mut node: Node, store: Store, mut links: Links, common: &Arc<Common>, out: Outbox) -> Self {
+        let (clock, budget) = (common.clock, Budget::of(&common.config));
+        node.set_backlog_bytes_max(budget.backlog());
+        node.set_hint_limits(budget.hints());
+        links.share(budget.peer_queues());
+        common.clients.channels.limit_unread(budget.unread_messages());
+        common.clients.channels.roster.limit(budget.roster());
+        let mut engine = Self {
+            common: Arc::clone(common),
+            node,
+            store,
+            links,
+            measures: Measures::default(),
+            hot_keys: HotKeys::default(),
+            decisions: Decisions::default(),
+            published: Rc::new(Published::new(Arc::clone(&common.clients))),
+            presence: Follower::default(),
+            out,
+            answered_at_once: VecDeque::new(),
+            unsent: VecDeque::new(),
+            waiters: Slots::default(),
+            clock,
+            now: clock.now(),
+            slow_us: common.config.slow_ms.saturating_mul(1_000),
+            share: Share::new(Arc::clone(&common.clients)),
+            budget,
+            budget_at: Time(0),
+            burst: Rc::default(),
+            health: StoreHealth::default(),
+        };
+        engine.on_ring(common.ring());
+        engine.run_effects();
+        let address = common.config.advertised_to_clients();
+        engine.node.serve_clients(engine.now, &address, &mut engine.out);
+        engine.run_effects();
+        engine
+    }
+
+    /// Reads the clocks, and how much memory clients leave to reads: at the start of every turn, before the first input.
+    pub fn begin_turn(&mut self) {
+        self.now = self.clock.now();
+        // Many tasks may run before the one that ends the burst. The disk need not wait for them.
+        if self.burst.is_long(self.now.time) {
+            self.store.write_out();
+        }
+        self.published.begin_turn();
+        if self.now.time >= self.budget_at {
+            self.budget_at = self.now.time.plus_ms(BUDGET_MS);
+            self.common
+                .clients
+                .room
+                .set_spare(self.budget.clients(self.held_bytes()));
+        }
+        self.share.holds(self.node.room_taken());
+        self.tell_room();
+    }
+
+    fn tell_room(&mut self) {
+        let bytes = self.share.may_hold();
+        self.node.set_room(bytes);
+        self.node.set_room_spent(bytes <= OWN_BYTES);
+    }
+
+    /// What the node holds beside the store and the clients' shared memory.
+    fn held_bytes(&self) -> usize {
+        let connections = self.common.clients.open() * OWN_BYTES;
+        let roster = self.common.clients.channels.roster.bytes();
+        let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
+        in_core + self.links.queued_bytes() + self.published.bytes() + roster + connections
+    }
+
+    /// The clocks of this turn.
+    pub fn now(&self) -> Now {
+        self.now
+    }
+
+    /// The outcome of a read that needs nothing but what is in memory; `None`: it must be a [`Self::request`].
+    pub fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
+        let outcome = self.node.answer_now(self.now, command, &mut self.store)?;
+        note_keys(command, &mut self.hot_keys, self.now.time);
+        self.measures.answered(Operation::of(command), &outcome, 0);
+        Some(outcome)
+    }
+
+    /// Shows a string that is in memory, without a copy of it; false: it must be a [`Self::request`].
+    pub fn show_now(
+        &mut self,
+        bucket: BucketId,
+        key: &[u8],
+        options: &Options,
+        show: &mut dyn FnMut(Option<&Bytes>),
+    ) -> bool {
+        let Some(value) = self.node.string_now(self.now, bucket, key, options, &mut self.store) else {
+            return false;
+        };
+        self.hot_keys.note(bucket, key, self.now.time);
+        self.measures.shown(value.is_some());
+        show(value.map(|value| &value.data));
+        true
+    }
+
+    /// A client of another thread has asked at `since`; that thread could not look for itself what is in memory.
+    pub fn answer_or_request(&mut self, command: Command, waiter: Waiter, since: Time) {
+        match self.answer_now(&command) {
+            Some(outcome) => waiter.answer(outcome),
+            None => self.request_of(command, waiter, since),
+        }
+    }
+
+    /// A client asks; the answer goes to `waiter`, perhaps before this returns.
+    pub fn request(&mut self, command: Command, waiter: Waiter) {
+        self.request_of(command, waiter, self.now.time);
+    }
+
+    fn request_of(&mut self, command: Command, waiter: Waiter, started: Time) {
+        let operation = Operation::of(&command);
+        note_keys(&command, &mut self.hot_keys, self.now.time);
+        let subject = Subject::of(&command);
+        let may_block = may_block(&command);
+        if may_block {
+            waiter.blocks_as(self.waiters.next_number());
+            self.common.clients.blocked.fetch_add(1, Ordering::Relaxed);
+        }
+        let id = self.waiters.insert(Waiting {
+            waiter,
+            operation,
+            started,
+            may_block,
+            subject,
+        });
+        let id = RequestId(u64::from(id));
+        let request = Request { id, command };
+        self.node.request(self.now, request, &mut self.store, &mut self.out);
+        self.run_effects();
+    }
+
+    /// Nobody waits for the blocking command of this number any more.
+    pub fn abandon(&mut self, number: u32) {
+        self.begin_turn();
+        self.step(Input::Abandon(RequestId(u64::from(number))));
+    }
+
+    /// Passes a client's message to the other nodes.
+    pub fn publish(&mut self, channel: Bytes, message: Bytes) {
+        self.step(Input::Publish { channel, message });
+    }
+
+    /// Subscriptions or connections of this node's clients have changed.
+    pub fn change_presence(&mut self, changes: Vec<Change>) {
+        self.begin_turn();
+        self.step(Input::Presence(changes));
+    }
+
+    /// This node is about to stop: all nodes send clients to another one from now on.
+    pub fn withdraw(&mut self) {
+        self.begin_turn();
+        self.step(Input::Withdraw);
+    }
+
+    /// What clients are told is brought up to date.
+    pub fn look_at_clients(&mut self) {
+        self.begin_turn();
+        self.step(Input::LookAtClients);
+    }
+
+    /// A peer says something. Its reads wait while earlier answers to it have not left.
+    pub fn message(&mut self, from: NodeId, envelope: Box<Envelope>) {
+        match self.links.postpone(from, envelope, self.now.time) {
+            Postponed::No(envelope) => self.step(Input::Message { from, envelope }),
+            Postponed::Yes => {}
+            Postponed::Full(op, attempt) => self.step(Input::Unanswered {
+                node: from,
+                op,
+                attempt,
+            }),
+        }
+    }
+
+    /// Something was written to a peer: its reads that had to wait go on, as far as there is room for their answers; those
+    /// that have waited too long are refused. True if there is more to do in another turn.
+    pub fn go_on_reading(&mut self, from: NodeId) -> bool {
+        for _ in 0..TURN_INPUTS_MAX {
+            let Some(resumed) = self.links.next_postponed(from, self.now.time) else {
+                return false;
+            };
+            self.step(match resumed {
+                Resumed::Read(envelope) => Input::Message { from, envelope },
+                Resumed::TooLate(op, attempt) => Input::Unanswered {
+                    node: from,
+                    op,
+                    attempt,
+                },
+            });
+        }
+        true
+    }
+
+    /// A connection to a peer came up or went away.
+    pub fn peer(&mut self, node: NodeId, up: bool) {
+        self.step(Input::Peer { node, up });
+    }
+
+    /// This node is about to stop: the others give their commands to other homes from now on.
+    pub fn leave(&mut self) {
+        self.begin_turn();
+        self.step(Input::Leave);
+    }
+
+    /// Nothing is heard of the other nodes any more, and nothing is waited for that they would have to say.
+    pub fn stop_hearing(&mut self) {
+        self.begin_turn();
+        for node in self.links.stop_hearing() {
+            self.peer(node, false);
+        }
+    }
+
+    /// Asks the nodes of all consistent buckets what they know. Their answers come later.
+    pub fn look_at_groups(&mut self) {
+        self.begin_turn();
+        self.step(Input::LookAtGroups);
+    }
+
+    /// Asks the cluster group for a decision. The proposal may get lost.
+    pub fn propose(&mut self, command: cluster::Command) {
+        self.begin_turn();
+        self.step(Input::Propose(Box::new(command)));
+    }
+
+    /// A node that was called has given a newer page.
+    pub fn page(&mut self, page: Box<Page>) {
+        self.begin_turn();
+        self.step(Input::Page(page));
+    }
+
+    /// An operator wants the cluster group founded anew without these members.
+    pub fn rescue(&mut self, lost: Vec<NodeId>) {
+        self.begin_turn();
+        self.step(Input::Rescue(lost));
+    }
+
+    /// What this node has measured of itself.
+    pub fn set_usage(&mut self, usage: Usage) {
+        self.node.set_usage(usage);
+    }
+
+    /// An operator changes how background work goes.
+    pub fn control(&mut self, work: Work, change: PaceChange) {
+        self.step(Input::Control { work, change });
+    }
+
+    /// Changes how many client requests run at a time.
+    pub fn set_admission(&mut self, limits: AdmissionLimits) {
+        self.node.set_admission(limits);
+    }
+
+    /// Changes how long all homes must have held a dead record before it is forgotten, in milliseconds.
+    pub fn set_reap_age_ms(&mut self, age_ms: u64) {
+        self.node.set_reap_age_ms(age_ms);
+    }
+
+    /// A store effect is answered.
+    pub fn stored(&mut self, token: Token, reply: StoreReply) {
+        for other in self.store.answered(token, &reply) {
+            let reply = reply.clone();
+            self.step(Input::Stored { token: other, reply });
+        }
+        self.node.stored(self.now, token, reply, &mut self.store, &mut self.out);
+        self.run_effects();
+    }
+
+    /// The store's health has changed.
+    pub fn store_health(&mut self, health: StoreHealth) {
+        if health != self.health {
+            notices::store_health(self.health, health);
+            self.health = health;
+            self.step(Input::StoreHealth(health));
+        }
+    }
+
+    /// Does what is due, and lets all go that has gathered. Says when something is due next.
+    pub fn end_burst(&mut self) -> Time {
+        self.begin_turn();
+        if self.now.time >= self.node.next_deadline() {
+            self.step(Input::Tick);
+        }
+        self.store.write_out();
+        self.links.write_out();
+        self.common.set_peers_wall_at_start(self.node.peers_wall_at_start());
+        self.node.next_deadline()
+    }
+
+    /// The core.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The store.
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// The store's health as told last.
+    pub fn health(&self) -> StoreHealth {
+        self.health
+    }
+
+    /// Client requests in flight.
+    pub fn requests_in_flight(&self) -> usize {
+        self.waiters.len()
+    }
+
+    /// Ends the node's life: the marker of a clean stop is written only if nothing was in flight.
+    ///
+    /// # Errors
+    /// The store's.
+    pub fn stop(&mut self) -> Result<Option<CleanMarker>, StoreError> {
+        let idle = self.node.in_flight() == 0;
+        let marker = if idle { self.node.clean_marker() } else { None };
+        self.store.stop(marker, &self.node.checkpoint())?;
+        Ok(marker)
+    }
+
+    fn step(&mut self, input: Input) {
+        self.node.step(self.now, input, &mut self.out);
+        self.run_effects();
+    }
+
+    fn run_effects(&mut self) {
+        self.burst.note_input(self.now.time);
+        loop {
+            while let Some(effect) = self.out.pop() {
+                match effect {
+                    Effect::Store { token, op } => self.ask_store(token, op),
+                    Effect::Send { to, envelope } => self.send(&to, &envelope),
+                    Effect::Reply { request, outcome } => self.reply(request, outcome),
+                    Effect::Reconnect { node } => self.links.renew(node),
+                    Effect::Notice(notice) => self.notice(&notice),
+                    Effect::Published { channel, message } => self.published.put(&channel, &message),
+                    Effect::Presence(update) => self.presence.on_update(update, &self.common),
+                    Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),
+                    Effect::Ring(ring) => self.on_ring(ring),
+                }
+            }
+            let input = if let Some((token, reply)) = self.answered_at_once.pop_front() {
+                Input::Stored { token, reply }
+            } else if let Some(unsent) = self.unsent.pop_front() {
+                unsent
+            } else {
+                return;
+            };
+            self.node.step(self.now, input, &mut self.out);
+        }
+    }
+
+    fn ask_store(&mut self, token: Token, op: StoreOp) {
+        // A group gathers its entries itself, so they leave at once.
+        let reply = if matches!(op, StoreOp::ChangeLog(_)) {
+            self.store.submit(token, op)
+        } else {
+            self.store.gather(token, op)
+        };
+        self.answered_at_once.extend(reply.map(|reply| (token, reply)));
+    }
+
+    fn on_ring(&mut self, ring: Arc<Ring>) {
+        let members = ring.members().iter().map(|member| member.id);
+        self.links.set_peers(members.filter(|id| *id != self.common.id));
+        self.common.set_ring(ring);
+    }
+
+    /// Queues a message. Whoever waits for one that finds too long a queue is told, here or at the peer.
+    fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
+        for node in self.links.send(to, envelope) {
+            if let Message::ReadReply(reply) = &envelope.message {
+                self.unsent.push_back(Input::Unanswered {
+                    node,
+                    op: reply.op,
+                    attempt: reply.attempt,
+                });
+            } else if let Message::PullReply(reply) = &envelope.message {
+                let (op, attempt) = (reply.op, 0);
+                self.unsent.push_back(Input::Unanswered { node, op, attempt });
+            } else if let Message::ForwardReply(reply) = &envelope.message {
+                // Short, and so taken whatever waits.
+                let unknown = Envelope {
+                    message: Message::ForwardReply(without_answer(reply.op)),
+                    ..envelope.clone()
+                };
+                let refused = self.links.send(&[node], &unknown);
+                debug_assert!(refused.is_empty(), "a short outcome is always queued");
+            } else if let Some(Some(op)) = envelope.message.awaited_op() {
+                let attempt = envelope.message.attempt();
+                self.unsent.push_back(Input::Unsent { node, op, attempt });
+            }
+        }
+        // A group gathers its messages itself, so they leave at once.
+        if matches!(envelope.message, Message::Consistent(_)) {
+            self.links.write_out();
+        }
+    }
+
+    fn reply(&mut self, request: RequestId, outcome: Outcome) {
+        let Some(waiting) = self.waiters.take(request.0 as u32) else {
+            tracing::error!(request = request.0, "the core answered a request that nobody waits for");
+            return;
+        };
+        let took_us = self.now.time.0.saturating_sub(waiting.started.0);
+        if waiting.may_block {
+            self.common.clients.blocked.fetch_sub(1, Ordering::Relaxed);
+            self.measures.unblocked(waiting.operation, &outcome);
+        } else {
+            self.measures.answered(waiting.operation, &outcome, took_us);
+            if self.slow_us > 0 && took_us >= self.slow_us {
+                notices::slow(request, &waiting, took_us, &outcome, self.node.catalog());
+            }
+        }
+        // The client counts what it gets, and needs the room for it.
+        self.share.holds(self.node.room_taken());
+        waiting.waiter.answer(outcome);
+        self.tell_room();
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Decided { command, result, .. } = notice {
+            self.decisions.on_decided(command, *result);
+        }
+        self.measures.noticed(notice);
+        notices::log(notice, self.node.ring(), &self.common.ring());
+    }
+}
+
+/// What the node that forwarded a command is told when the outcome is too long for what waits already: it was run, and
+/// nobody will know how that went.
+pub(crate) fn without_answer(op: OpId) -> ForwardReply {
+    let cause = Cause::Unavailable("the answer was too long for the queue between two nodes".into());
+    let certainty = Certainty::Unknown;
+    let outcome = Outcome::Failed(Failure { cause, certainty });
+    ForwardReply { op, outcome }
+}
+
+/// Counts the keys that a client names.
+fn note_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
+    if let Command::Batch(batch) = command {
+        for command in &batch.commands {
+            note_keys(command, hot_keys, now);
+        }
+    } else if let Some((bucket, key)) = command.bucket().zip(command.key()) {
+        hot_keys.note(bucket, key, now);
+    } else if let Some((bucket, key)) = command.bucket().zip(command.first_key()) {
+        hot_keys.note(bucket, &key, now);
+    }
+}

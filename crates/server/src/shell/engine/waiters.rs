@@ -1,0 +1,160 @@
+//! Who waits for the outcome of which request.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_core::base::id::{BucketId, ClientRequestId};
+use torc_core::base::time::Time;
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
+use torc_frontends::resp::Ticket;
+
+use crate::shell::metrics::counters::Operation;
+use crate::shell::net::clients::Client;
+use crate::shell::net::shards::Returns;
+
+/// Where an outcome goes.
+#[derive(Debug)]
+pub enum Waiter {
+    /// To a client's connection on this thread, which may have ended.
+    Client(Rc<Client>, Ticket),
+    /// To whoever waits in a slot of another shard, for the client at this address.
+    Shard(Rc<Returns>, u32, SocketAddr),
+}
+
+impl Waiter {
+    /// Hands the outcome over.
+    pub fn answer(self, outcome: Outcome) {
+        match self {
+            Self::Client(client, ticket) => client.put(ticket, outcome),
+            Self::Shard(returns, slot, _) => returns.put(slot, outcome),
+        }
+    }
+
+    /// Its command blocks, and can be abandoned under this number until it is answered.
+    pub fn blocks_as(&self, number: u32) {
+        match self {
+            Self::Client(client, _) => client.blocked.set(Some(number)),
+            Self::Shard(returns, slot, _) => returns.blocks_as(*slot, number),
+        }
+    }
+
+    /// Where the client is.
+    pub fn client(&self) -> SocketAddr {
+        match self {
+            Self::Client(client, _) => client.address(),
+            Self::Shard(_, _, address) => *address,
+        }
+    }
+}
+
+/// True if a command may wait for other clients.
+pub fn may_block(command: &Command) -> bool {
+    matches!(command, Command::Call(call) if call.wait_ms > 0)
+}
+
+/// A request in flight.
+#[derive(Debug)]
+pub struct Waiting {
+    /// Whose it is.
+    pub waiter: Waiter,
+    /// For the metrics.
+    pub operation: Operation,
+    /// When it came.
+    pub started: Time,
+    /// It may wait for other clients, so its time says nothing about the node.
+    pub may_block: bool,
+    /// For the log.
+    pub subject: Subject,
+}
+
+/// What a request is about: of several at once, the first.
+#[derive(Debug, Default)]
+pub struct Subject {
+    /// The bucket.
+    pub bucket: Option<BucketId>,
+    /// The key, unless the request is about a whole bucket.
+    pub key: Option<Bytes>,
+    /// What the client calls the request.
+    pub client_id: Option<ClientRequestId>,
+    /// How many there are.
+    pub commands: usize,
+}
+
+impl Subject {
+    /// What a command is about.
+    pub fn of(command: &Command) -> Self {
+        if let Command::Batch(batch) = command {
+            let first = batch.commands.first().map(Self::of).unwrap_or_default();
+            let commands = batch.commands.len();
+            return Self { commands, ..first };
+        }
+        let client_id = if let Command::Put(put) = command {
+            put.request.clone()
+        } else {
+            None
+        };
+        Self {
+            bucket: command.bucket(),
+            key: command.key().cloned(),
+            client_id,
+            commands: 1,
+        }
+    }
+}
+
+/// Those who wait, by number. Numbers are used again in the order in which they became free: the processor then
+/// sees which memory comes next, and fetches it in time.
+#[derive(Debug)]
+pub struct Slots<T> {
+    slots: Vec<Option<T>>,
+    free: VecDeque<u32>,
+}
+
+impl<T> Default for Slots<T> {
+    fn default() -> Self {
+        Self {
+            slots: Vec::new(),
+            free: VecDeque::new(),
+        }
+    }
+}
+
+impl<T> Slots<T> {
+    /// The number that the next one gets.
+    pub fn next_number(&self) -> u32 {
+        self.free.front().copied().unwrap_or(self.slots.len() as u32)
+    }
+
+    /// Numbers somebody who waits.
+    pub fn insert(&mut self, waiting: T) -> u32 {
+        match self.free.pop_front() {
+            Some(slot) => {
+                self.slots[slot as usize] = Some(waiting);
+                slot
+            }
+            None => {
+                self.slots.push(Some(waiting));
+                self.slots.len() as u32 - 1
+            }
+        }
+    }
+
+    /// Whoever waits there, and is answered now: each is answered once.
+    pub fn take(&mut self, slot: u32) -> Option<T> {
+        let waiting = self.slots.get_mut(slot as usize)?.take()?;
+        self.free.push_back(slot);
+        if self.len() == 0 {
+            self.slots.clear();
+            self.free.clear();
+        }
+        Some(waiting)
+    }
+
+    /// How many wait.
+    pub fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+}

@@ -1,0 +1,388 @@
+//! One client connection, as its shard knows it: how it stands, outcomes on their way to it, its share of the memory, and whether
+//! it has to end.
+//!
+//! ```text
+//!          first byte              whole request            answer               all is read
+//!   Idle ─────────────▶ Sending ─────────────────▶ Waiting ────────▶ Reading ─────────────────▶ Idle
+//! ```
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use torc_core::model::keyspace::KeyView;
+use torc_core::model::outcome::Outcome;
+use torc_frontends::resp::Ticket;
+
+use crate::shell::net::clients::Clients;
+use crate::shell::net::clients::room::{OWN_BYTES, Share};
+
+/// A client that has taken so much of its answers is still reading.
+const PROGRESS_BYTES: usize = 64 << 10;
+/// While memory is short, it has to take at least one part in this many of what it holds.
+const PROGRESS_PARTS: usize = 10;
+
+/// How a connection stands.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum State {
+    /// Nothing was asked.
+    Idle,
+    /// A request has begun to arrive.
+    Sending,
+    /// The node owes an answer.
+    Waiting,
+    /// The client has not read its answers.
+    Reading,
+    /// A Redis client waits for other clients: it has subscribed, or its command blocks.
+    Listening,
+}
+
+impl State {
+    /// All of them.
+    pub const ALL: [Self; 5] = [Self::Idle, Self::Sending, Self::Waiting, Self::Reading, Self::Listening];
+
+    /// As it stands in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Idle => "idle",
+            Self::Sending => "sending",
+            Self::Waiting => "waiting",
+            Self::Reading => "reading",
+            Self::Listening => "listening",
+        }
+    }
+}
+
+/// Whether a connection has to end.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ending {
+    /// No.
+    Never,
+    /// Once what it asked is answered.
+    Answered,
+    /// Now, with a last word if it can still be told one: it took too long.
+    Late,
+}
+
+/// One connection. It outlives its socket until its last request is answered.
+#[derive(Debug)]
+pub struct Client {
+    address: SocketAddr,
+    outcomes: RefCell<Vec<(Ticket, Outcome)>>,
+    waker: RefCell<Option<Waker>>,
+    sleeps: Cell<bool>,
+    state: Cell<State>,
+    /// Since it came into its state, or got on with it.
+    rounds: Cell<u32>,
+    /// Taken of its answers since then.
+    read_bytes: Cell<usize>,
+    ending: Cell<Ending>,
+    /// The number under which its blocking command waits: in the engine, or in the line of its shard.
+    pub blocked: Cell<Option<u32>>,
+    wakes_next_round: Cell<bool>,
+    share: Share,
+}
+
+impl Client {
+    /// One that has just connected.
+    pub fn new(clients: Arc<Clients>, address: SocketAddr) -> Self {
+        Self {
+            address,
+            outcomes: RefCell::default(),
+            waker: RefCell::default(),
+            sleeps: Cell::new(false),
+            state: Cell::new(State::Idle),
+            rounds: Cell::new(0),
+            read_bytes: Cell::new(0),
+            ending: Cell::new(Ending::Never),
+            blocked: Cell::new(None),
+            wakes_next_round: Cell::new(false),
+            share: Share::new(clients),
+        }
+    }
+
+    /// Where it is.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Leaves an outcome, which is the client's to hold from now on, and wakes the connection's task.
+    pub fn put(&self, ticket: Ticket, outcome: Outcome) {
+        // Nothing else is under way beside a blocking command.
+        self.blocked.set(None);
+        self.share.holds_more(read_bytes(&outcome));
+        self.outcomes.borrow_mut().push((ticket, outcome));
+        self.wake();
+    }
+
+    /// True if outcomes have come.
+    pub fn has_outcomes(&self) -> bool {
+        !self.outcomes.borrow().is_empty()
+    }
+
+    /// Gives the outcomes that have come for an empty list.
+    pub fn swap_outcomes(&self, empty: &mut Vec<(Ticket, Outcome)>) {
+        debug_assert!(empty.is_empty(), "outcomes would be lost");
+        std::mem::swap(&mut *self.outcomes.borrow_mut(), empty);
+    }
+
+    /// The outcome of the request under way, for a connection that has one at a time. Only to be awaited inside [`Self::turn`].
+    pub async fn outcome(&self) -> Outcome {
+        std::future::poll_fn(|_| match self.outcomes.borrow_mut().pop() {
+            Some((_, outcome)) => Poll::Ready(outcome),
+            None => Poll::Pending,
+        })
+        .await
+    }
+
+    /// Runs one turn of the connection's task; outcomes and endings wake it for the next.
+    pub fn turn<T>(&self, context: &mut Context<'_>, turn: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
+        self.sleeps.set(false);
+        let polled = turn(context);
+        if polled.is_pending() {
+            match &mut *self.waker.borrow_mut() {
+                Some(known) => known.clone_from(context.waker()),
+                unknown => *unknown = Some(context.waker().clone()),
+            }
+            self.sleeps.set(true);
+            if self.has_outcomes() {
+                // Woken at once, the task would run again before anybody looks whether others have sent something.
+                let _ = pin!(tokio::task::yield_now()).poll(context);
+            }
+        }
+        polled
+    }
+
+    /// Has the connection's task run again after a while.
+    pub fn wake_after(self: &Rc<Self>, time: Duration) {
+        let client = Rc::clone(self);
+        tokio::task::spawn_local(async move {
+            tokio::time::sleep(time).await;
+            client.wake();
+        });
+    }
+
+    /// Has the connection's task run again in the next round.
+    pub fn wake_next_round(&self) {
+        self.wakes_next_round.set(true);
+    }
+
+    fn wake(&self) {
+        if self.sleeps.replace(false)
+            && let Some(waker) = &*self.waker.borrow()
+        {
+            waker.wake_by_ref();
+        }
+    }
+
+    /// How it stands.
+    pub fn state(&self) -> State {
+        self.state.get()
+    }
+
+    /// It stands otherwise; its time begins anew.
+    pub fn enter(&self, state: State) {
+        if self.state.replace(state) != state {
+            self.get_on();
+        }
+    }
+
+    /// It stands as before and has got on: another request has come.
+    pub fn get_on(&self) {
+        self.rounds.set(0);
+        self.read_bytes.set(0);
+        if self.ending.get() == Ending::Late {
+            self.ending.set(Ending::Answered);
+        }
+    }
+
+    /// The client has taken so much of its answers.
+    pub fn has_read(&self, bytes: usize) {
+        let read = self.read_bytes.get() + bytes;
+        self.read_bytes.set(read);
+        if read >= PROGRESS_BYTES && read >= self.share.due_while_short() / PROGRESS_PARTS {
+            self.get_on();
+        }
+    }
+
+    /// True if nothing was asked for a whole round.
+    pub fn is_silent(&self) -> bool {
+        matches!(self.state.get(), State::Idle | State::Listening) && self.rounds.get() > 0
+    }
+
+    /// How much the connection may hold in memory; it has to ask before it reads.
+    pub fn may_hold(&self) -> usize {
+        self.share.may_hold()
+    }
+
+    /// It holds so much.
+    pub fn holds(&self, bytes: usize) {
+        self.share.holds(bytes);
+    }
+
+    /// Whether it has to end.
+    pub fn ending(&self) -> Ending {
+        self.ending.get()
+    }
+
+    /// Ends the connection once what it was asked is answered.
+    pub fn end(&self) {
+        self.ending.set(Ending::Answered);
+        self.wake();
+    }
+
+    /// Another round has passed. Ends the connection if that was one too many for how it stands, and says how it stood.
+    pub fn pass_round(&self, clients: &Clients, is_short: bool) -> Option<State> {
+        let rounds = self.rounds.get() + 1;
+        self.rounds.set(rounds);
+        let state = self.state.get();
+        // A silent connection gives back the buffers that it had kept for more.
+        if self.wakes_next_round.take() || (rounds == 1 && self.is_silent() && self.share.is_taken()) {
+            self.wake();
+        }
+        let most = clients.patience.rounds(state, is_short && self.share.is_taken());
+        // Whoever was told, and stands as before, is told once.
+        let is_told = match self.ending.get() {
+            Ending::Never => false,
+            Ending::Answered => self.is_silent(),
+            Ending::Late => true,
+        };
+        if rounds <= most || is_told {
+            return None;
+        }
+        self.ending.set(match state {
+            State::Idle | State::Listening => Ending::Answered,
+            State::Sending | State::Waiting | State::Reading => Ending::Late,
+        });
+        self.wake();
+        clients.time_out(state);
+        Some(state)
+    }
+}
+
+/// What was read for an outcome. A field that a command names many times was read once.
+fn read_bytes(outcome: &Outcome) -> usize {
+    let found = outcome.found_bytes();
+    if found > OWN_BYTES
+        && let Outcome::View(view, _) = outcome
+        && let KeyView::Hash { fields, .. } = &**view
+    {
+        let distinct: BTreeMap<_, _> = fields
+            .iter()
+            .filter_map(|(name, value)| Some((name, value.as_ref()?)))
+            .collect();
+        return distinct.iter().map(|(name, value)| name.len() + value.len()).sum();
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::LimitsConfig;
+
+    /// A connection, and how many rounds it may stay as it is.
+    fn rounds(client: &Client, clients: &Clients, is_short: bool) -> Option<u32> {
+        (0..100).find(|_| client.pass_round(clients, is_short).is_some())
+    }
+
+    fn connected(clients: &Arc<Clients>) -> Client {
+        Client::new(Arc::clone(clients), ([127, 0, 0, 1], 1).into())
+    }
+
+    fn clients() -> Arc<Clients> {
+        let limits = LimitsConfig {
+            idle_seconds_max: 50,
+            transfer_seconds_max: 20,
+            ..LimitsConfig::default()
+        };
+        Arc::new(Clients::new(1, 1, &limits))
+    }
+
+    #[test]
+    fn each_state_has_its_time_and_the_client_is_not_blamed_for_the_node() {
+        let clients = clients();
+        for (state, time, ending) in [
+            (State::Idle, Some(50), Ending::Answered),
+            (State::Sending, Some(20), Ending::Late),
+            (State::Waiting, None, Ending::Never),
+            (State::Listening, None, Ending::Never),
+            (State::Reading, Some(20), Ending::Late),
+        ] {
+            let client = connected(&clients);
+            client.enter(state);
+            assert_eq!(rounds(&client, &clients, false), time, "{state:?}");
+            assert_eq!(client.ending(), ending, "{state:?}");
+            assert_eq!(rounds(&client, &clients, false), None, "told once");
+        }
+        let counts: Vec<u64> = clients.timed_out().map(|(_, count)| count).collect();
+        assert_eq!(counts, [1, 1, 0, 1, 0]);
+    }
+
+    #[test]
+    fn whoever_holds_what_others_lack_has_a_tenth_of_the_time() {
+        let clients = clients();
+        let client = connected(&clients);
+        client.enter(State::Sending);
+        client.holds(1 << 20);
+        assert_eq!(rounds(&client, &clients, true), Some(2));
+        let small = connected(&clients);
+        small.enter(State::Sending);
+        small.holds(1_000);
+        assert_eq!(rounds(&small, &clients, true), Some(20));
+    }
+
+    /// HMGET named one field of a mebibyte 511 times, and its client could then hold twice as much as all together.
+    #[test]
+    fn a_field_that_is_named_many_times_takes_room_once() {
+        let clients = clients();
+        let client = connected(&clients);
+        let before = client.may_hold();
+        let view = KeyView::Hash {
+            fields: vec![("f".into(), Some(vec![0; 1 << 20].into())); 511],
+            next: None,
+            expires_at: None,
+        };
+        client.put(Ticket(0), Outcome::View(Box::new(view), Default::default()));
+        assert_eq!((clients.room.taken() >> 20, client.may_hold()), (1, before));
+    }
+
+    /// Eight of them kept all that clients share for most of an hour.
+    #[test]
+    fn while_memory_is_short_whoever_holds_much_has_to_read_much() {
+        let clients = clients();
+        let share = clients.room.left();
+        let stays = |held: usize, bytes: usize| {
+            let client = Client::new(Arc::clone(&clients), SocketAddr::from(([127, 0, 0, 1], 1)));
+            client.holds(held);
+            client.enter(State::Reading);
+            (0..20).all(|_| {
+                client.has_read(bytes);
+                client.pass_round(&clients, clients.room.is_short()).is_none()
+            })
+        };
+        assert!(stays(share / 2, PROGRESS_BYTES), "there is enough for all");
+        assert!(!stays(share, PROGRESS_BYTES));
+        assert!(stays(share, share / 10));
+    }
+
+    #[test]
+    fn a_client_that_reads_on_is_let_be_and_one_that_takes_a_byte_now_and_then_is_not() {
+        let clients = clients();
+        let stays = |bytes: usize| {
+            let client = connected(&clients);
+            client.enter(State::Reading);
+            (0..200).all(|_| {
+                client.has_read(bytes);
+                client.pass_round(&clients, false).is_none()
+            })
+        };
+        assert!(stays(PROGRESS_BYTES / 10));
+        assert!(!stays(1));
+    }
+}

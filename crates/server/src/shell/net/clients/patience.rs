@@ -1,0 +1,46 @@
+//! How long a connection may stay in each state. Time is counted in rounds, in which every shard looks at all its connections: a
+//! node that was itself held up does not blame its clients for it, and a request costs no look at a clock.
+
+use std::time::Duration;
+
+use crate::config::LimitsConfig;
+use crate::shell::net::clients::client::State;
+
+/// The time between two looks.
+pub const ROUND: Duration = Duration::from_secs(1);
+/// While memory is short, whoever holds some of what all share has this part of the time.
+const SHORT_PART: u32 = 10;
+
+/// The limits, in rounds.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    idle: u32,
+    transfer: u32,
+}
+
+impl Patience {
+    /// As configured.
+    pub fn new(limits: &LimitsConfig) -> Self {
+        let rounds = |seconds: u64| u32::try_from(seconds).unwrap_or(u32::MAX);
+        Self {
+            idle: match limits.idle_seconds_max {
+                0 => u32::MAX,
+                seconds => rounds(seconds),
+            },
+            transfer: rounds(limits.transfer_seconds_max),
+        }
+    }
+
+    /// The most rounds in a state. `holds_up_others`: the connection holds memory that others lack.
+    pub fn rounds(self, state: State, holds_up_others: bool) -> u32 {
+        match state {
+            State::Idle => self.idle,
+            // The node is late, not the client; requests have deadlines of their own.
+            State::Waiting => u32::MAX,
+            State::Listening if holds_up_others => self.transfer,
+            State::Listening => u32::MAX,
+            State::Sending | State::Reading if holds_up_others => (self.transfer / SHORT_PART).max(1),
+            State::Sending | State::Reading => self.transfer,
+        }
+    }
+}

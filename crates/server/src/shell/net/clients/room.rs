@@ -1,0 +1,227 @@
+//! The memory that clients' connections hold together: what they sent and is not answered, and answers that they have not read.
+//! Each may hold a little whatever the others do, so that a small command never waits for a large one. What it holds beyond
+//! that it takes from the room that all share.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use crate::shell::net::clients::Clients;
+
+/// What every connection may hold: a value of usual size, or a pipeline of small commands.
+pub const OWN_BYTES: usize = 16 << 10;
+/// Room is taken in steps, so that a busy connection seldom touches what all threads share.
+const STEP_BYTES: usize = 64 << 10;
+/// Buffers grow by doubling, and requests are copied out of them: a byte that a connection holds takes about so many.
+const MEMORY_PER_BYTE: usize = 2;
+
+/// Others may make room in a moment: a request that finds none looks again after this time, and is refused after so many looks.
+pub const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
+/// See [`LOOK_AGAIN_AFTER`].
+pub const LOOKS_MAX: u32 = 10;
+
+/// What all connections share.
+#[derive(Debug)]
+pub struct Room {
+    max: usize,
+    /// The memory that the rest of the node leaves.
+    spare: AtomicUsize,
+    taken: AtomicUsize,
+    refused: AtomicU64,
+}
+
+impl Room {
+    /// All of it is left.
+    pub fn new(max: usize) -> Self {
+        Self {
+            max,
+            spare: AtomicUsize::new(usize::MAX),
+            taken: AtomicUsize::new(0),
+            refused: AtomicU64::new(0),
+        }
+    }
+
+    /// The rest of the node leaves so much from now on. What was taken stays taken.
+    pub fn set_spare(&self, bytes: usize) {
+        self.spare.store(bytes, Ordering::Relaxed);
+    }
+
+    /// What they may hold together.
+    fn max(&self) -> usize {
+        self.max.min(self.spare.load(Ordering::Relaxed) / MEMORY_PER_BYTE)
+    }
+
+    /// Bytes taken. Threads that take some at the same moment don't see one another, so it can be a little more than there are.
+    pub fn taken(&self) -> usize {
+        self.taken.load(Ordering::Relaxed)
+    }
+
+    /// True if less than a quarter is left.
+    pub fn is_short(&self) -> bool {
+        self.left() < self.max() / 4
+    }
+
+    /// A request is refused because there is no room for it or for its answer.
+    pub fn refuse(&self) {
+        self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// How many were.
+    pub fn refused(&self) -> u64 {
+        self.refused.load(Ordering::Relaxed)
+    }
+
+    /// Bytes that may still be taken.
+    pub fn left(&self) -> usize {
+        self.max().saturating_sub(self.taken())
+    }
+}
+
+/// What one connection has taken. It is given back when the last request of the connection is answered, even if the client
+/// has long gone.
+#[derive(Debug)]
+pub struct Share {
+    clients: Arc<Clients>,
+    taken: Cell<usize>,
+    /// What it had taken when an outcome came. A read had room for that outcome, and may not have given it back yet.
+    granted: Cell<usize>,
+}
+
+impl Share {
+    /// Nothing yet.
+    pub fn new(clients: Arc<Clients>) -> Self {
+        Self {
+            clients,
+            taken: Cell::new(0),
+            granted: Cell::new(0),
+        }
+    }
+
+    /// How much the connection may hold in all. It has to ask before it reads, and before it keeps a long answer. What it has
+    /// taken beyond the room is no permission.
+    pub fn may_hold(&self) -> usize {
+        let room = &self.clients.room;
+        let of_others = room.taken().saturating_sub(self.taken.get());
+        OWN_BYTES + room.max().saturating_sub(of_others).max(self.granted.get())
+    }
+
+    /// The connection holds so much in all.
+    pub fn holds(&self, bytes: usize) {
+        let due = bytes.saturating_sub(OWN_BYTES).next_multiple_of(STEP_BYTES);
+        let taken = self.taken.replace(due);
+        self.granted.set(0);
+        let room = &self.clients.room.taken;
+        if due > taken {
+            room.fetch_add(due - taken, Ordering::Relaxed);
+        } else if due < taken {
+            room.fetch_sub(taken - due, Ordering::Relaxed);
+        }
+    }
+
+    /// A read hands over so much, for which it had room. The connection holds it until it says anew what it holds in all.
+    pub fn holds_more(&self, bytes: usize) {
+        if bytes > OWN_BYTES {
+            let more = bytes.next_multiple_of(STEP_BYTES);
+            self.taken.update(|taken| taken + more);
+            self.granted.set(self.taken.get());
+            self.clients.room.taken.fetch_add(more, Ordering::Relaxed);
+        }
+    }
+
+    /// What it has taken, if the others lack room; else nothing.
+    pub fn due_while_short(&self) -> usize {
+        if self.clients.room.is_short() {
+            self.taken.get()
+        } else {
+            0
+        }
+    }
+
+    /// True if it holds more than its own.
+    pub fn is_taken(&self) -> bool {
+        self.taken.get() > 0
+    }
+}
+
+impl Drop for Share {
+    fn drop(&mut self) {
+        self.holds(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{ByteSize, LimitsConfig};
+
+    const MIB: usize = 1 << 20;
+
+    fn clients() -> Arc<Clients> {
+        let limits = LimitsConfig {
+            in_flight_bytes_max: ByteSize(4 << 20),
+            ..LimitsConfig::default()
+        };
+        Arc::new(Clients::new(10, 1, &limits))
+    }
+
+    #[test]
+    fn what_is_small_takes_nothing_from_the_others() {
+        let clients = clients();
+        let share = Share::new(Arc::clone(&clients));
+        share.holds(OWN_BYTES);
+        assert_eq!(clients.room.taken(), 0);
+        share.holds(OWN_BYTES + 1);
+        assert_eq!(clients.room.taken(), STEP_BYTES);
+        share.holds(0);
+        assert_eq!(clients.room.taken(), 0);
+    }
+
+    /// Others took the room of an answer before its client had counted it, and the client was refused what was read for it.
+    #[test]
+    fn an_answer_has_its_room_before_the_connection_counts_anew() {
+        let clients = clients();
+        let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        share.holds_more(3 * MIB);
+        assert_eq!(other.may_hold(), MIB + OWN_BYTES);
+        assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
+        share.holds(0);
+        assert_eq!(clients.room.taken(), 0);
+    }
+
+    /// A connection that had taken more than there is was told that it may hold all of that.
+    #[test]
+    fn what_is_taken_beyond_the_room_is_no_permission() {
+        let clients = clients();
+        let share = Share::new(Arc::clone(&clients));
+        share.holds_more(6 * MIB);
+        assert_eq!(share.may_hold(), 6 * MIB + OWN_BYTES, "a read had room for it");
+        share.holds(9 * MIB);
+        assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
+    }
+
+    #[test]
+    fn connections_share_what_the_rest_of_the_node_leaves() {
+        let clients = clients();
+        let (share, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        clients.room.set_spare(6 * MIB);
+        assert_eq!(share.may_hold(), 3 * MIB + OWN_BYTES);
+        share.holds(2 * MIB + OWN_BYTES);
+        assert_eq!(other.may_hold(), MIB + OWN_BYTES);
+    }
+
+    #[test]
+    fn a_connection_has_its_own_whatever_the_others_hold_and_their_room_when_they_go() {
+        let clients = clients();
+        let (greedy, other) = (Share::new(Arc::clone(&clients)), Share::new(Arc::clone(&clients)));
+        assert_eq!(greedy.may_hold(), 4 * MIB + OWN_BYTES);
+        greedy.holds(3 * MIB + OWN_BYTES);
+        assert_eq!(other.may_hold(), MIB + OWN_BYTES);
+        assert!(!clients.room.is_short());
+        greedy.holds(4 * MIB + OWN_BYTES);
+        assert!(clients.room.is_short());
+        assert_eq!(other.may_hold(), OWN_BYTES);
+        drop(greedy);
+        assert_eq!(other.may_hold(), 4 * MIB + OWN_BYTES);
+    }
+}

@@ -1,0 +1,281 @@
+//! Connections of HTTP clients: hyper reads and writes, the frontend understands, the engine answers.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use http::request::Parts;
+use http::{HeaderValue, Request, Response, header};
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
+use torc_core::model::outcome::{Cause, Certainty, Failure};
+use torc_frontends::http as frontend;
+use torc_frontends::http::{Code, HttpReply, Planned, Problem, Route};
+use torc_frontends::resp::Ticket;
+
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::net::clients::{Client, Ending, LOOK_AGAIN_AFTER, LOOKS_MAX, State, Watched};
+use crate::shell::net::shards::Shard;
+
+/// What hyper reads at once; a head can't be longer. Every connection may hold as much.
+const READ_BYTES_MAX: usize = 32 << 10;
+/// The most time that a client may go on sending a body that is refused.
+const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
+/// When a client should try again that found no room, in milliseconds.
+const RETRY_AFTER_MS: u32 = 100;
+
+/// Serves an HTTP client until its connection ends.
+pub async fn serve(shard: &Rc<Shard>, stream: TcpStream, client: &Rc<Client>) {
+    let service = service_fn(|request| {
+        let (shard, client) = (Rc::clone(shard), Rc::clone(client));
+        async move { Ok::<_, Infallible>(answer(&shard, &client, request).await) }
+    });
+    let connection = http1::Builder::new()
+        // `Client` knows how long it may take.
+        .header_read_timeout(None)
+        // A client may shut its sending side and still wait for its answers.
+        .half_close(true)
+        .max_headers(64)
+        .max_buf_size(READ_BYTES_MAX)
+        .serve_connection(TokioIo::new(Watched::new(stream, Rc::clone(client))), service);
+    let mut connection = std::pin::pin!(connection);
+    let ended = std::future::poll_fn(|context| {
+        client.turn(context, |context| {
+            if client.ending() == Ending::Answered {
+                connection.as_mut().graceful_shutdown();
+            }
+            let polled = connection.as_mut().poll(context);
+            let must_end = match client.ending() {
+                Ending::Never => false,
+                // A node that stops does not wait for the rest of a request.
+                Ending::Answered => client.state() == State::Sending && shard.common.is_draining(),
+                // It has been told by now.
+                Ending::Late => true,
+            };
+            if polled.is_pending() && must_end {
+                return Poll::Ready(Ok(()));
+            }
+            polled
+        })
+    });
+    if let Err(error) = ended.await {
+        tracing::debug!(%error, "a client's connection ended");
+    }
+}
+
+/// Tells a client that there are too many.
+pub async fn turn_away(mut stream: TcpStream) {
+    use tokio::io::AsyncWriteExt;
+    let text = "the node has as many connections as it takes (limits.connections_max, open files); try again, or at another node";
+    let busy = Problem {
+        retry_after_ms: Some(1_000),
+        ..Problem::new(Code::Busy, text)
+    };
+    let HttpReply { status, headers, body } = busy.reply();
+    let mut answer = BytesMut::new();
+    let length = body.len();
+    answer.extend_from_slice(
+        format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n").as_bytes(),
+    );
+    for (name, value) in &headers {
+        for part in [name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"] {
+            answer.extend_from_slice(part);
+        }
+    }
+    answer.extend_from_slice(b"\r\n");
+    answer.extend_from_slice(&body);
+    drop(stream.write_all(&answer).await);
+}
+
+async fn answer(shard: &Shard, client: &Rc<Client>, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    // Its first bytes may have come while the client still read the answer before.
+    client.enter(State::Sending);
+    let (head, body) = request.into_parts();
+    let local_names = shard.common.local_names.as_deref();
+    let response = match frontend::refuse_foreign(&head.method, &head.headers, local_names) {
+        Some(problem) => refuse(&head, problem.reply().for_method(&head.method), body, false),
+        None => answer_own(shard, client, &head, body).await,
+    };
+    client.holds(response.body().size_hint().lower() as usize);
+    client.enter(State::Reading);
+    response
+}
+
+async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Response<Full<Bytes>> {
+    let target = head.uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
+    let limit = frontend::limits_of(&head.method, target, shard.ring().catalog());
+    let length = body.size_hint().exact();
+    let Unread { why, rest, is_begun } = match read(client, body, limit).await {
+        Ok(body) => {
+            client.enter(State::Waiting);
+            let reply = reply(shard, client, head, target, body).await;
+            return respond(frontend::with_warning(reply, target, &head.headers));
+        }
+        Err(unread) => unread,
+    };
+    let reply = match why {
+        Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
+        Why::NoRoom => {
+            shard.common.clients.room.refuse();
+            busy(
+                "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment",
+            )
+        }
+        Why::Late => {
+            let text = "the request took too long to arrive (limits.transfer_seconds_max); send less at once, or raise the limit";
+            Problem::bad_request(text).reply()
+        }
+        Why::Lost(error) => Problem::bad_request(format!("the body could not be read: {error}")).reply(),
+    };
+    refuse(head, reply, rest, is_begun)
+}
+
+async fn reply(shard: &Shard, client: &Rc<Client>, head: &Parts, target: &str, body: Bytes) -> HttpReply {
+    let now = shard.common.agreed_wall(shard.begin_turn());
+    let ring = shard.ring();
+    let (catalog, seals) = (ring.catalog(), &shard.common.seals);
+    match frontend::route(&head.method, target, &head.headers, body, catalog, seals, now) {
+        Route::Answer(reply) => reply,
+        Route::Node(request) => shard.document(request, &head.method).await,
+        Route::Command(Planned { command, rendering }) => {
+            let may_change = command.may_write();
+            // A connection has one request at a time: its number says nothing.
+            shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
+            let reply = rendering.reply(client.outcome().await, &*shard.ring());
+            if reply.body.len() <= client.may_hold() {
+                return reply;
+            }
+            shard.common.clients.room.refuse();
+            without_room(may_change)
+        }
+    }
+}
+
+/// What takes the place of a long answer for which there is no room.
+fn without_room(may_have_changed: bool) -> HttpReply {
+    if may_have_changed {
+        let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and the answer is long";
+        let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
+        return Problem::from(Failure { cause, certainty }).reply();
+    }
+    Problem::from(Failure::refused(Cause::NoRoom)).reply()
+}
+
+fn busy(text: &str) -> HttpReply {
+    let busy = Problem {
+        retry_after_ms: Some(RETRY_AFTER_MS),
+        ..Problem::new(Code::Busy, text)
+    };
+    busy.reply()
+}
+
+/// A body that is not read to its end.
+struct Unread {
+    why: Why,
+    rest: Incoming,
+    /// Some of it was read: then even a client that asks before it sends is sending.
+    is_begun: bool,
+}
+
+enum Why {
+    TooLarge,
+    NoRoom,
+    Late,
+    Lost(String),
+}
+
+/// Answers a request without what is left of its body, and ends the connection.
+fn refuse(head: &Parts, reply: HttpReply, rest: Incoming, is_begun: bool) -> Response<Full<Bytes>> {
+    let mut response = respond(reply);
+    response
+        .headers_mut()
+        .insert(header::CONNECTION, HeaderValue::from_static("close"));
+    // A client that asks before it sends has its answer; any other is still sending, and a connection closed over bytes that
+    // nobody has read is reset, which can take the answer with it.
+    if !rest.is_end_stream() && (is_begun || !head.headers.contains_key(header::EXPECT)) {
+        tokio::task::spawn_local(tokio::time::timeout(LINGER_TIME_MAX, discard(rest)));
+    }
+    response
+}
+
+/// Reads a body to its end and keeps none of it. While somebody reads, hyper does not close the connection.
+async fn discard(mut body: Incoming) {
+    while let Some(Ok(_)) = body.frame().await {}
+}
+
+/// The whole body, unless it is longer than `limit`, takes too long or finds no room.
+async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes, Unread> {
+    if body.is_end_stream() {
+        return Ok(Bytes::new());
+    }
+    // Most bodies come in one piece, which is kept as it is.
+    let (mut first, mut whole) = (Bytes::new(), BytesMut::new());
+    let mut is_begun = false;
+    let why = loop {
+        let read = first.len().max(whole.len());
+        if read as u64 + body.size_hint().lower() > limit as u64 {
+            break Why::TooLarge;
+        }
+        let next = std::future::poll_fn(|context| match client.ending() {
+            Ending::Late => Poll::Ready(Err(Why::Late)),
+            Ending::Never | Ending::Answered => Pin::new(&mut body).poll_frame(context).map(Ok),
+        });
+        let data = match next.await {
+            Ok(None) => return Ok(if whole.is_empty() { first } else { whole.freeze() }),
+            Ok(Some(Ok(frame))) => frame.into_data().unwrap_or_default(),
+            Ok(Some(Err(error))) => break Why::Lost(error.to_string()),
+            Err(why) => break why,
+        };
+        is_begun = true;
+        if read + data.len() > limit {
+            break Why::TooLarge;
+        }
+        // It is in hyper's buffer still, which every connection has; only with room is it kept and more read.
+        if !has_room(client, read + data.len()).await {
+            break Why::NoRoom;
+        }
+        client.holds(read + data.len());
+        if first.is_empty() {
+            first = data;
+            continue;
+        }
+        if whole.is_empty() {
+            whole.extend_from_slice(&first);
+        }
+        whole.extend_from_slice(&data);
+    };
+    Err(Unread {
+        why,
+        rest: body,
+        is_begun,
+    })
+}
+
+/// Waits a moment for others to make room, if there is none.
+async fn has_room(client: &Client, bytes: usize) -> bool {
+    for _ in 0..LOOKS_MAX {
+        if bytes <= client.may_hold() {
+            return true;
+        }
+        tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+    }
+    false
+}
+
+/// A reply as hyper sends it.
+pub fn respond(reply: HttpReply) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(reply.body));
+    *response.status_mut() = reply.status;
+    for (name, value) in reply.headers {
+        response.headers_mut().append(name, value);
+    }
+    response
+}

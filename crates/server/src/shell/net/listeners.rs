@@ -1,0 +1,78 @@
+//! When a node takes clients. One that leaves closes its clients' ports just before it is removed. Afterwards it has no links, and requests in flight
+//! would fail or stay in doubt. If the removal does not come, the ports open again.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::net::TcpListener;
+use tokio::time::{sleep, timeout};
+use torc_core::cluster::Member;
+
+use crate::config::{HTTP_PORT, RESP_PORT};
+use crate::shell::admin::documents;
+use crate::shell::common::Stage;
+use crate::shell::net::shards::{Protocol, Shards};
+use crate::shell::{Shell, bind};
+
+/// How often a leaver looks whether it is about to be removed. The steward gives it a second.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
+const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
+const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is ready, but no longer than this.
+const FIRST_WAIT_MAX: Duration = Duration::from_millis(300);
+const FIRST_LOOK_EVERY: Duration = Duration::from_millis(2);
+
+/// Accepts clients, except while this node is about to be removed.
+pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut http: TcpListener, mut redis: TcpListener) {
+    let until = Instant::now() + FIRST_WAIT_MAX;
+    while documents::readiness(&shell).is_err() && Instant::now() < until {
+        sleep(FIRST_LOOK_EVERY).await;
+    }
+    loop {
+        tokio::select! {
+            () = Rc::clone(&shards).accept(http, Protocol::Http) => {}
+            () = Rc::clone(&shards).accept(redis, Protocol::Resp) => {}
+            () = becomes_dismissible(&shell) => {}
+        }
+        tracing::info!("this node has handed over all that it held: it takes no more clients");
+        shell.common.enter(Stage::Closed);
+        let mut rings = shell.common.rings();
+        let stays = rings.wait_for(|ring| ring.cluster().member(shell.common.id).is_some_and(Member::may_hold));
+        drop(timeout(CLOSED_TIME_MAX, stays).await);
+        (http, redis) = (reopen(&shell, HTTP_PORT).await, reopen(&shell, RESP_PORT).await);
+        shell.common.enter(Stage::Serving);
+        tracing::info!("this node is still a member: it takes clients again");
+    }
+}
+
+async fn becomes_dismissible(shell: &Shell) {
+    let id = shell.common.id;
+    let is_dismissible = || {
+        let engine = shell.engine.borrow();
+        let node = engine.node();
+        node.ring().cluster().dismissible(&node.survey()).contains(&id)
+    };
+    while is_dismissible() {
+        sleep(LOOK_EVERY).await;
+    }
+    let mut rings = shell.common.rings();
+    while !is_dismissible() {
+        drop(
+            rings
+                .wait_for(|ring| ring.cluster().member(id).is_some_and(Member::is_leaving))
+                .await,
+        );
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+async fn reopen(shell: &Shell, port: u16) -> TcpListener {
+    loop {
+        match bind(&shell.common.config, port) {
+            Ok(listener) => return listener,
+            Err(error) => tracing::error!("{error:#}"),
+        }
+        sleep(BIND_AGAIN_AFTER).await;
+    }
+}

@@ -1,0 +1,9 @@
+//! The side of a node that faces clients: listeners, connections of each protocol, and the threads that serve them.
+
+pub mod clients;
+pub mod http;
+pub mod listeners;
+pub mod presence;
+pub mod published;
+pub mod resp;
+pub mod shards;

@@ -1,0 +1,65 @@
+//! Between the core's presence and the Redis port: this node's subscriptions and connections go to the core, and what the core learns of
+//! the other nodes goes to all shards.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use torc_core::protocol::presence::{Topology, Update};
+use torc_frontends::resp::{Discovery, RedisNode};
+
+use crate::config::RESP_PORT;
+use crate::shell::Shell;
+use crate::shell::common::Common;
+
+/// Changes gather for so long, for each member that has to hear of them. Most short connections are over by then.
+const GATHER_TIME: Duration = Duration::from_millis(1);
+
+/// Hands this node's changes to the core, for ever.
+pub async fn tell_peers(shell: Rc<Shell>) {
+    let roster = &shell.common.clients.channels.roster;
+    loop {
+        let changes = std::future::poll_fn(|context| roster.poll_changes(context)).await;
+        shell.engine.borrow_mut().change_presence(changes);
+        tokio::time::sleep(GATHER_TIME * shell.common.ring().members().len() as u32).await;
+    }
+}
+
+/// What the engine remembers between the core's effects.
+#[derive(Debug, Default)]
+pub struct Follower {
+    /// The last primary that there was.
+    named: Option<RedisNode>,
+    /// Updates of which some part found no room.
+    cut_updates: u64,
+}
+
+impl Follower {
+    /// Clients that ask, or listen, are told the new topology.
+    pub fn on_topology(&mut self, topology: &Topology, common: &Common) {
+        let mut discovery = Discovery::clone(&common.discovery());
+        discovery.follow(topology, common.ring().cluster().id(), RESP_PORT);
+        let discovery = Arc::new(discovery);
+        common.set_discovery(Arc::clone(&discovery));
+        if let Some(primary) = discovery.primary()
+            && let Some(before) = self.named.replace(primary.clone())
+        {
+            discovery.announce(&before, &common.clients.channels);
+        }
+    }
+
+    /// Counts follow a peer's news.
+    pub fn on_update(&mut self, update: Update, common: &Common) {
+        if common.clients.channels.roster.on_update(update) {
+            return;
+        }
+        self.cut_updates += 1;
+        if self.cut_updates.is_power_of_two() {
+            tracing::warn!(
+                so_far = self.cut_updates,
+                "PUBLISH, PUBSUB and CLIENT LIST count too few: the other nodes have more subscriptions than this one has room for; raise \
+                 memory_max, or use fewer channels and patterns"
+            );
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! The line between a shard and the node's thread: commands one way, outcomes the other, a turn's worth at a time.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use http::Method;
+use tokio::sync::oneshot;
+use torc_core::base::time::{Now, Time};
+use torc_core::model::command::Command;
+use torc_core::model::outcome::Outcome;
+use torc_frontends::http::{HttpReply, NodeRequest};
+
+use crate::shell::admin::documents;
+use crate::shell::common::Common;
+use crate::shell::engine::waiters::{Slots, Waiter, may_block};
+use crate::shell::queues::{Handover, Turn};
+use crate::shell::{Shell, TURN_INPUTS_MAX};
+
+/// Most bytes of published messages on their way to the node's thread. Publishers don't wait for it.
+const PUBLISHED_BYTES_MAX: usize = 16 << 20;
+
+/// What a shard asks of the node's thread.
+#[derive(Debug)]
+enum Ask {
+    /// Since when it waits, and for which client; the outcome goes back to this slot.
+    Command(u32, Command, Time, SocketAddr),
+    /// Nobody waits for the blocking command of this slot any more.
+    Abandon(u32),
+    /// A channel and a message for the other nodes.
+    Publish(Bytes, Bytes),
+    /// A document that the node writes by itself.
+    Document(NodeRequest, Method, oneshot::Sender<HttpReply>),
+}
+
+/// What both ends share.
+#[derive(Debug, Default)]
+pub struct Line {
+    asked: Handover<Ask>,
+    told: Handover<(u32, Outcome)>,
+    /// Commands asked and not yet answered.
+    in_flight: AtomicUsize,
+    published_bytes: AtomicUsize,
+}
+
+impl Line {
+    /// Commands asked and not yet answered.
+    pub fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Acquire)
+    }
+}
+
+/// The shard's end.
+#[derive(Debug)]
+pub struct Near {
+    line: Arc<Line>,
+    common: Arc<Common>,
+    now: Cell<Now>,
+    waiters: RefCell<Slots<Waiter>>,
+    asks: Turn<Ask>,
+}
+
+impl Near {
+    /// Of a shard that begins to serve.
+    pub fn new(line: Arc<Line>, common: Arc<Common>) -> Self {
+        Self {
+            line,
+            now: Cell::new(common.clock.now()),
+            common,
+            waiters: RefCell::default(),
+            asks: Turn::default(),
+        }
+    }
+
+    /// Reads the clocks: at the start of every turn.
+    pub fn begin_turn(&self) {
+        self.now.set(self.common.clock.now());
+    }
+
+    /// The clocks of this turn.
+    pub fn now(&self) -> Now {
+        self.now.get()
+    }
+
+    /// Asks for a command to be run.
+    pub fn request(&self, command: Command, waiter: Waiter) {
+        self.line.in_flight.fetch_add(1, Ordering::AcqRel);
+        let client = waiter.client();
+        if may_block(&command) {
+            waiter.blocks_as(self.waiters.borrow().next_number());
+        }
+        let slot = self.waiters.borrow_mut().insert(waiter);
+        self.asks.push(Ask::Command(slot, command, self.now().time, client));
+    }
+
+    /// Ends the wait of the blocking command in this slot.
+    pub fn abandon(&self, slot: u32) {
+        self.asks.push(Ask::Abandon(slot));
+    }
+
+    /// Passes a message on to the other nodes. False if too many wait.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        let waiting = &self.line.published_bytes;
+        let has_room = waiting.load(Ordering::Relaxed) < PUBLISHED_BYTES_MAX;
+        if has_room {
+            waiting.fetch_add(weight(&channel, &message), Ordering::Relaxed);
+            self.asks.push(Ask::Publish(channel, message));
+        }
+        has_room
+    }
+
+    /// Asks for a document; `None` if the node is gone.
+    pub async fn document(&self, request: NodeRequest, method: Method) -> Option<HttpReply> {
+        let (sender, receiver) = oneshot::channel();
+        self.asks.push(Ask::Document(request, method, sender));
+        receiver.await.ok()
+    }
+
+    /// Hands over what was asked in each turn, for ever.
+    pub async fn hand_over(self: Rc<Self>) {
+        self.asks.hand_over(&self.line.asked).await;
+    }
+
+    /// Gives each outcome to whoever waits for it, for ever.
+    pub async fn deliver(self: Rc<Self>) {
+        let mut told = Vec::new();
+        loop {
+            self.line.told.take(&mut told).await;
+            self.begin_turn();
+            let count = told.len();
+            for (slot, outcome) in told.drain(..) {
+                let waiter = self.waiters.borrow_mut().take(slot);
+                match waiter {
+                    Some(waiter) => waiter.answer(outcome),
+                    None => tracing::error!(slot, "a request was answered for which nobody waits"),
+                }
+            }
+            self.line.in_flight.fetch_sub(count, Ordering::AcqRel);
+        }
+    }
+}
+
+/// Outcomes on their way from the node's thread to a shard.
+#[derive(Debug, Default)]
+pub struct Returns {
+    turn: Turn<(u32, Outcome)>,
+    /// The engine's number for each slot whose command blocks.
+    blocked: RefCell<BTreeMap<u32, u32>>,
+}
+
+impl Returns {
+    /// The command of a slot blocks, and has this number in the engine.
+    pub fn blocks_as(&self, slot: u32, number: u32) {
+        self.blocked.borrow_mut().insert(slot, number);
+    }
+
+    /// Leaves an outcome for a slot.
+    pub fn put(&self, slot: u32, outcome: Outcome) {
+        self.blocked.borrow_mut().remove(&slot);
+        self.turn.push((slot, outcome));
+    }
+
+    /// Hands over the outcomes of each turn, for ever.
+    pub async fn hand_over(self: Rc<Self>, line: Arc<Line>) {
+        self.turn.hand_over(&line.told).await;
+    }
+}
+
+/// The node's end: runs what is asked, for ever.
+pub async fn serve(shell: Rc<Shell>, line: Arc<Line>, returns: Rc<Returns>) {
+    let mut asks = Vec::new();
+    loop {
+        line.asked.take(&mut asks).await;
+        shell.engine.borrow_mut().begin_turn();
+        for (count, ask) in asks.drain(..).enumerate() {
+            if count % TURN_INPUTS_MAX == TURN_INPUTS_MAX - 1 {
+                tokio::task::yield_now().await;
+                shell.engine.borrow_mut().begin_turn();
+            }
+            match ask {
+                Ask::Command(slot, command, since, client) => {
+                    let waiter = Waiter::Shard(Rc::clone(&returns), slot, client);
+                    shell.engine.borrow_mut().answer_or_request(command, waiter, since);
+                }
+                Ask::Abandon(slot) => {
+                    let number = returns.blocked.borrow_mut().remove(&slot);
+                    if let Some(number) = number {
+                        shell.engine.borrow_mut().abandon(number);
+                    }
+                }
+                Ask::Publish(channel, message) => {
+                    line.published_bytes
+                        .fetch_sub(weight(&channel, &message), Ordering::Relaxed);
+                    shell.engine.borrow_mut().publish(channel, message);
+                }
+                Ask::Document(request, method, sender) => {
+                    tokio::task::spawn_local(answer(Rc::clone(&shell), request, method, sender));
+                }
+            }
+        }
+        shell.publish();
+    }
+}
+
+fn weight(channel: &[u8], message: &[u8]) -> usize {
+    size_of::<Ask>() + channel.len() + message.len()
+}
+
+/// Writes a document, unless the client hangs up first.
+async fn answer(shell: Rc<Shell>, request: NodeRequest, method: Method, mut sender: oneshot::Sender<HttpReply>) {
+    tokio::select! {
+        biased;
+        reply = documents::answer(&shell, request, &method) => drop(sender.send(reply)),
+        () = sender.closed() => {}
+    }
+}

@@ -1,0 +1,241 @@
+//! One shard: what the client connections of a thread share, and their way to the core.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use http::Method;
+use tokio::sync::watch;
+use torc_core::base::id::BucketId;
+use torc_core::base::random::Random;
+use torc_core::base::time::Now;
+use torc_core::cluster::ring::Ring;
+use torc_core::model::command::{Command, Options};
+use torc_core::model::outcome::Outcome;
+use torc_frontends::http::{Code, HttpReply, NodeRequest, Problem};
+use torc_frontends::resp::ServerFacts;
+
+use crate::config::RESP_PORT;
+use crate::shell::Shell;
+use crate::shell::admin::documents;
+use crate::shell::common::Common;
+use crate::shell::engine::waiters::Waiter;
+use crate::shell::metrics::process;
+use crate::shell::net::clients::{Client, ROUND, Turns};
+use crate::shell::net::resp;
+use crate::shell::net::shards::line::Near;
+
+/// How a shard reaches the core.
+pub enum Way {
+    /// The core runs on this thread.
+    Here(Rc<Shell>),
+    /// It runs on the node's thread.
+    Across(Rc<Near>),
+}
+
+/// A thread's share of a node's clients.
+pub struct Shard {
+    /// What all threads of the node share.
+    pub common: Arc<Common>,
+    /// Its pipelines that wait for their turn.
+    pub pipelines: Turns,
+    /// Its subscribers that do, and are not behind.
+    pub deliveries: Turns,
+    /// Which of the node's shards it is.
+    pub number: usize,
+    way: Way,
+    /// The ring that it saw last, and what tells of the next one.
+    ring: RefCell<(Arc<Ring>, watch::Receiver<Arc<Ring>>)>,
+    random: RefCell<Random>,
+    /// The connections that it serves, by number.
+    clients: RefCell<BTreeMap<u64, Rc<Client>>>,
+}
+
+impl Shard {
+    /// A shard without clients.
+    pub fn new(common: Arc<Common>, number: usize, way: Way, seed: u64) -> Self {
+        let rings = common.rings();
+        Self {
+            ring: RefCell::new((common.ring(), rings)),
+            common,
+            pipelines: Turns::default(),
+            deliveries: Turns::default(),
+            number,
+            way,
+            random: RefCell::new(Random::new(seed)),
+            clients: RefCell::default(),
+        }
+    }
+
+    /// Reads the clocks: at the start of every turn.
+    pub fn begin_turn(&self) -> Now {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().begin_turn(),
+            Way::Across(near) => near.begin_turn(),
+        }
+        self.now()
+    }
+
+    /// The clocks of this turn.
+    pub fn now(&self) -> Now {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow().now(),
+            Way::Across(near) => near.now(),
+        }
+    }
+
+    /// The ring that the node acts on. This takes a lock only if the ring has changed.
+    pub fn ring(&self) -> Arc<Ring> {
+        let (ring, rings) = &mut *self.ring.borrow_mut();
+        if rings.has_changed().unwrap_or(false) {
+            *ring = Arc::clone(&rings.borrow_and_update());
+        }
+        Arc::clone(ring)
+    }
+
+    /// 64 random bits.
+    pub fn random(&self) -> u64 {
+        self.random.borrow_mut().next_u64()
+    }
+
+    /// A client asks; the answer goes to `waiter`, perhaps before this returns.
+    pub fn request(&self, command: Command, waiter: Waiter) {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().request(command, waiter),
+            Way::Across(near) => near.request(command, waiter),
+        }
+    }
+
+    /// Ends the wait of the client's blocking command, if it has one. The outcome comes soon.
+    pub fn abandon(&self, client: &Client) {
+        let Some(number) = client.blocked.take() else { return };
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().abandon(number),
+            Way::Across(near) => near.abandon(number),
+        }
+    }
+
+    /// Passes a message to the other nodes. False if there is no room for it.
+    pub fn publish(&self, channel: Bytes, message: Bytes) -> bool {
+        match &self.way {
+            Way::Here(shell) => {
+                shell.engine.borrow_mut().publish(channel, message);
+                true
+            }
+            Way::Across(near) => near.publish(channel, message),
+        }
+    }
+
+    /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a [`Self::request`].
+    pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().answer_now(command),
+            Way::Across(_) => None,
+        }
+    }
+
+    /// Shows a string that is in this thread's reach, without a copy of it; false: it must be a [`Self::request`].
+    pub fn show_now(
+        &self,
+        bucket: BucketId,
+        key: &[u8],
+        options: &Options,
+        show: &mut dyn FnMut(Option<&Bytes>),
+    ) -> bool {
+        match &self.way {
+            Way::Here(shell) => shell.engine.borrow_mut().show_now(bucket, key, options, show),
+            Way::Across(_) => false,
+        }
+    }
+
+    /// The next commands will probably name these keys. That helps only the thread that holds the records.
+    pub fn look_ahead(&self, bucket: BucketId, keys: &mut dyn Iterator<Item = &[u8]>) {
+        if let Way::Here(shell) = &self.way {
+            let engine = shell.engine.borrow();
+            engine.node().look_ahead(bucket, keys, engine.store());
+        }
+    }
+
+    /// What the node answers by itself.
+    pub async fn document(&self, request: NodeRequest, method: &Method) -> HttpReply {
+        match &self.way {
+            Way::Here(shell) => documents::answer(shell, request, method).await,
+            Way::Across(near) => {
+                let gone = || Problem::new(Code::Unavailable, "the node is stopping").reply();
+                near.document(request, method.clone()).await.unwrap_or_else(gone)
+            }
+        }
+    }
+
+    /// What INFO, CONFIG GET and CLIENT LIST say.
+    pub fn facts(&self) -> ServerFacts {
+        if let Way::Here(shell) = &self.way {
+            shell.publish();
+            shell.publish_store();
+        }
+        let common = &self.common;
+        ServerFacts {
+            version: env!("CARGO_PKG_VERSION").into(),
+            node: common.config.name.clone(),
+            process_id: std::process::id(),
+            host: common.config.host.clone(),
+            idle_seconds_max: common.config.limits.idle_seconds_max,
+            keepalive_seconds: resp::KEEPALIVE_TIME.as_secs(),
+            port: common.config.base_port + RESP_PORT,
+            uptime_seconds: common.started.elapsed().as_secs(),
+            run_id: common.clients.run_id.clone(),
+            used_memory_bytes: process::resident_bytes(),
+            peak_memory_bytes: process::peak_resident_bytes(),
+            connections_max: common.clients.max(),
+            memory_bytes_max: common.config.memory_max.0,
+            requests: common.requests.load(Ordering::Relaxed),
+            connections: common.clients.counts().0,
+            clients: common.clients.redis(),
+            blocked_clients: common.clients.blocked.load(Ordering::Relaxed),
+            disk_bytes: common.disk_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    /// A connection that it serves from now on.
+    pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
+        let client = Rc::new(Client::new(Arc::clone(&self.common.clients), address));
+        if !self.common.is_serving() {
+            client.end();
+        }
+        self.clients.borrow_mut().insert(id, Rc::clone(&client));
+        client
+    }
+
+    /// A connection ended.
+    pub fn remove(&self, id: u64) {
+        self.clients.borrow_mut().remove(&id);
+    }
+
+    /// Ends connections that take too long, for ever.
+    pub async fn watch(self: Rc<Self>) {
+        loop {
+            tokio::time::sleep(ROUND).await;
+            let clients = &self.common.clients;
+            let is_short = clients.room.is_short();
+            for (&id, client) in &*self.clients.borrow() {
+                if let Some(state) = client.pass_round(clients, is_short) {
+                    tracing::debug!(client = id, state = state.name(), "a client's connection took too long");
+                }
+            }
+        }
+    }
+
+    /// Ends all connections whenever the node ceases to serve.
+    pub async fn stop(self: Rc<Self>) {
+        let mut stages = self.common.stages();
+        while stages.changed().await.is_ok() {
+            if !self.common.is_serving() {
+                self.clients.borrow().values().for_each(|client| client.end());
+            }
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! A link between two members, once the handshake is over: messages are read and written until the connection ends.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use bytes::BytesMut;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::yield_now;
+use tokio::time::sleep;
+use torc_core::base::id::NodeId;
+use torc_core::protocol::wire::{Frame, FrameDecoder, WireError};
+
+use crate::shell::Shell;
+use crate::shell::peers::outgoing::Outgoing;
+
+const READ_BYTES: usize = 64 << 10;
+/// Bytes of a peer's messages that are handed to the core before other tasks of the node's thread have their turn: hundreds of
+/// short ones, or one that is long.
+const TURN_BYTES: usize = 32 << 10;
+/// Nodes say something every five seconds; a connection on which this long nothing comes is dead.
+const SILENCE_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// Lives as long as the connection; says why it ended.
+pub async fn run(shell: &Rc<Shell>, node: NodeId, stream: TcpStream, buffer: BytesMut) -> anyhow::Error {
+    let (reader, writer) = stream.into_split();
+    let Some(outgoing) = connect(shell, node) else {
+        return anyhow::anyhow!("this node takes no connection to it: it is stopping, or the other is no member");
+    };
+    let heard = Cell::new(Instant::now());
+    let Err(end) = tokio::select! {
+        end = read(shell, node, reader, buffer, &heard) => end,
+        end = write(shell, node, &outgoing, writer) => end,
+        end = watch(&heard) => end,
+        () = outgoing.until_given_up() => Err(anyhow::anyhow!("this node gave it up")),
+    };
+    let mut engine = shell.engine.borrow_mut();
+    if engine.links.disconnect(node, &outgoing) {
+        engine.begin_turn();
+        engine.peer(node, false);
+    }
+    end
+}
+
+fn connect(shell: &Shell, node: NodeId) -> Option<Rc<Outgoing>> {
+    let mut engine = shell.engine.borrow_mut();
+    engine.begin_turn();
+    let (outgoing, replaced) = engine.links.connect(node)?;
+    if replaced {
+        engine.peer(node, false);
+    }
+    engine.peer(node, true);
+    Some(outgoing)
+}
+
+async fn read(
+    shell: &Shell,
+    node: NodeId,
+    mut reader: tokio::net::tcp::OwnedReadHalf,
+    mut buffer: BytesMut,
+    heard: &Cell<Instant>,
+) -> anyhow::Result<Infallible> {
+    let decoder = FrameDecoder::new();
+    loop {
+        while hand_over(shell, node, &decoder, &mut buffer)? {
+            yield_now().await;
+        }
+        buffer.reserve(READ_BYTES);
+        anyhow::ensure!(reader.read_buf(&mut buffer).await? > 0, "the peer hung up");
+        heard.set(Instant::now());
+    }
+}
+
+/// Hands a turn's worth of what has arrived to the core; true if there is more.
+fn hand_over(shell: &Shell, node: NodeId, decoder: &FrameDecoder, buffer: &mut BytesMut) -> anyhow::Result<bool> {
+    let mut engine = shell.engine.borrow_mut();
+    engine.begin_turn();
+    anyhow::ensure!(engine.links.is_connected(node), "it is no member any more");
+    let arrived = buffer.len();
+    while arrived - buffer.len() < TURN_BYTES {
+        match decoder.next_frame(buffer) {
+            Ok(Some(Frame::Envelope(envelope))) => {
+                if !engine.links.is_deaf_to(node) {
+                    engine.message(node, envelope);
+                }
+            }
+            Ok(Some(Frame::Hello(_) | Frame::Reply(_))) => anyhow::bail!("a second handshake"),
+            Ok(None) => return Ok(false),
+            // From a newer version: skipped.
+            Err(WireError::UnknownMessage) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(true)
+}
+
+/// Ends when nothing was heard for too long.
+async fn watch(heard: &Cell<Instant>) -> anyhow::Result<Infallible> {
+    while heard.get().elapsed() < SILENCE_TIME_MAX {
+        sleep(SILENCE_TIME_MAX - heard.get().elapsed()).await;
+    }
+    anyhow::bail!("nothing was heard for {} s", SILENCE_TIME_MAX.as_secs())
+}
+
+async fn write(
+    shell: &Shell,
+    node: NodeId,
+    outgoing: &Outgoing,
+    mut writer: tokio::net::tcp::OwnedWriteHalf,
+) -> anyhow::Result<Infallible> {
+    while let Some(buffer) = outgoing.next().await {
+        writer.write_all(&buffer).await?;
+        outgoing.recycle(buffer);
+        while !outgoing.postponed().is_empty() {
+            shell.engine.borrow_mut().begin_turn();
+            if !shell.engine.borrow_mut().go_on_reading(node) {
+                break;
+            }
+            yield_now().await;
+        }
+    }
+    // The peer hangs up when it has read everything. If this node did, what is on its way could be lost.
+    writer.shutdown().await?;
+    std::future::pending().await
+}
+
+/// Messages leave at once, and a peer that vanished is noticed although nothing is sent.
+pub fn set_options(stream: &TcpStream) -> anyhow::Result<()> {
+    stream.set_nodelay(true)?;
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(SILENCE_TIME_MAX))?;
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! What clients hear from a node that has no cluster yet: it lives, it serves nothing, and what it waits for.
+
+use std::cell::RefCell;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::task::spawn_local;
+use torc_frontends::http::{Code, HttpReply, Problem};
+
+use crate::shell::Ports;
+use crate::shell::net::http::respond;
+use crate::shell::peers::membership::call::{Call, Strangers};
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Lobby {
+    /// What the last round of calls has left open.
+    pub waits_for: RefCell<String>,
+}
+
+impl Lobby {
+    /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
+    pub async fn answer_clients(&self, ports: &Ports, quiet: Duration) -> Infallible {
+        tokio::time::sleep(quiet).await;
+        let strangers = Strangers::default();
+        loop {
+            let (mut client, is_http) = tokio::select! {
+                client = strangers.accept(&ports.http) => (client, true),
+                client = strangers.accept(&ports.redis) => (client, false),
+            };
+            let words = self.words();
+            let answer = async move |call: &mut Call| {
+                if is_http {
+                    http(&mut call.stream, words).await
+                } else {
+                    redis(&mut call.stream, words).await
+                }
+            };
+            spawn_local(async move { client.in_place(answer).await });
+        }
+    }
+
+    fn words(&self) -> String {
+        let waits_for = self.waits_for.borrow();
+        let waits_for = if waits_for.is_empty() {
+            "the nodes of `join`"
+        } else {
+            &waits_for
+        };
+        format!("this node has no cluster yet; it waits for {waits_for}")
+    }
+}
+
+async fn http(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
+    let service = service_fn(|request| {
+        let reply = match request.uri().path() {
+            "/healthz" => HttpReply::healthy(),
+            _ => Problem::new(Code::Unavailable, words.clone()).reply(),
+        };
+        std::future::ready(Ok::<_, Infallible>(respond(reply.for_method(request.method()))))
+    });
+    let mut server = http1::Builder::new();
+    server.header_read_timeout(None).keep_alive(false);
+    Ok(server.serve_connection(TokioIo::new(stream), service).await?)
+}
+
+async fn redis(stream: &mut TcpStream, words: String) -> anyhow::Result<()> {
+    stream.write_all(format!("-LOADING {words}\r\n").as_bytes()).await?;
+    stream.shutdown().await?;
+    // A connection that is closed over unread bytes is reset, and the answer may go with it.
+    tokio::io::copy(stream, &mut tokio::io::sink()).await?;
+    Ok(())
+}

@@ -1,0 +1,109 @@
+//! A member answers those who call its peer port.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+use torc_core::cluster::handshake::{DoorDecision, Hello, Reply};
+use torc_core::cluster::{Arrival, Command};
+
+use crate::config::peer_address;
+use crate::shell::engine::notices::name;
+use crate::shell::peers::membership::Membership;
+use crate::shell::peers::membership::call::{Stranger, Strangers};
+
+/// A newcomer waits so long for the group's decision. Then it is told to ask again.
+const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
+/// Callers that are turned away call again and again. The log tells of one in this time.
+const WARN_EVERY: Duration = Duration::from_secs(10);
+
+/// Answers callers, for ever.
+pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
+    let strangers = Strangers::default();
+    let warn_at = Rc::new(Cell::new(Instant::now()));
+    loop {
+        let stranger = strangers.accept(&listener).await;
+        let (membership, warn_at) = (Rc::clone(&membership), Rc::clone(&warn_at));
+        tokio::task::spawn_local(async move {
+            let address = stranger.address;
+            if let Err(error) = welcome(&membership, stranger).await
+                && warn_at.get() <= Instant::now()
+            {
+                warn_at.set(Instant::now() + WARN_EVERY);
+                tracing::warn!(%address, error = format!("{error:#}"), "a caller of the peer port is turned away");
+            }
+        });
+    }
+}
+
+async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Result<()> {
+    let caller = stranger.hello().await?;
+    let (shell, origin) = (&membership.shell, stranger.origin());
+    let judge = || membership.door(&shell.common.ring()).judge(&caller, origin);
+    if let Ok(DoorDecision::Propose(command)) = judge() {
+        propose(membership, *command, &caller).await;
+    }
+    let verdict = match judge() {
+        Ok(verdict) => verdict,
+        Err(rejection) => {
+            stranger.reply(&Reply::Refused(rejection.to_string())).await?;
+            anyhow::bail!("node '{}': {rejection}", caller.member.name);
+        }
+    };
+    // A removed node must still hear of that, even if a new member has its name.
+    if let Some(why) = membership
+        .second_process(&caller)
+        .filter(|_| verdict != DoorDecision::Tell)
+    {
+        stranger.reply(&Reply::Wait(why.clone())).await?;
+        anyhow::bail!("the caller at {}: {why}", caller.member.address);
+    }
+    membership.meet(&caller);
+    if verdict == DoorDecision::Ahead {
+        let ring = caller.standing.map(|standing| standing.ring);
+        membership.ahead.set(ring.zip(peer_address(&caller.member)));
+    }
+    let call = stranger.reply(&reply(membership, &verdict, &caller)).await?;
+    if let DoorDecision::Link(peer) = verdict {
+        membership.link(peer, &caller, call).await;
+    }
+    Ok(())
+}
+
+/// Proposes a newcomer, and waits a moment for the decision.
+async fn propose(membership: &Membership, command: Command, caller: &Hello) {
+    let shell = &membership.shell;
+    if shell.common.is_draining() {
+        return;
+    }
+    shell.engine.borrow_mut().propose(command.clone());
+    let mut rings = shell.common.rings();
+    // Another newcomer may get the id first. Then this one had better ask again at once.
+    let open = Arrival::New(command);
+    let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
+    drop(timeout(DECISION_TIME_MAX, decided).await);
+}
+
+fn reply(membership: &Membership, verdict: &DoorDecision, caller: &Hello) -> Reply {
+    let engine = membership.shell.engine.borrow();
+    let (node, own) = (engine.node(), membership.hello(None));
+    let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
+    match verdict {
+        DoorDecision::Link(_) => Reply::Linked(own),
+        DoorDecision::Note | DoorDecision::Ahead => Reply::Noted(own),
+        DoorDecision::Tell if is_cut => Reply::Noted(own),
+        DoorDecision::Tell | DoorDecision::Admit => Reply::Page(own, Box::new(node.page())),
+        DoorDecision::Propose(_) => {
+            let mut why =
+                "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();
+            for voter in node.group().voters() {
+                if voter != node.id() && !engine.links.is_connected(voter) {
+                    why.push_str(&format!(", and '{}' is away", name(node.ring(), voter)));
+                }
+            }
+            Reply::Wait(why)
+        }
+    }
+}
