@@ -8,12 +8,14 @@ use std::thread;
 use torc_core::base::mutants::{Mutant, plant};
 use torc_redis::mutants as commands;
 
-use crate::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
 use crate::checkers::Violation;
-use crate::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
+use crate::consistent;
+use crate::gossip::rules;
 use crate::run::run;
-use crate::village_rules;
-use crate::{claims, consistent, scenes};
+use crate::scenario::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
+use crate::scenario::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
+use crate::scenes;
+use crate::workloads::claims;
 
 /// A planted bug, by where it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -14,23 +14,23 @@ use torc_core::protocol::work::Work;
 
 use crate::chance::Chance;
 use crate::checkers::dots::Dots;
-use crate::checkers::forgetting::Forgot;
+use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::quorums::StrictRead;
 use crate::checkers::reading_first::Signatures;
 use crate::checkers::{
-    Violation, bounds, causality, clearing, convergence, damage, durability, expiry, forgetting, hints, liveness,
-    moving, outcomes, reaping, request_ids, resurrection, scrubbing,
+    Violation, bounds, causality, clearing, convergence, damage, durability, expiry, hints, liveness, moving, outcomes,
+    reaping, request_ids, resurrection, scrubbing,
 };
-use crate::clients::Clients;
-use crate::crowd::Crowd;
-use crate::faults::Faults;
+use crate::history::shown::Shown;
 use crate::history::{Fate, History};
-use crate::leavers::Leavers;
-use crate::operator::Operator;
-use crate::redis::RedisClients;
 use crate::scenario::{ReapingPlan, Scenario};
-use crate::shown::Shown;
+use crate::workloads::clients::Clients;
+use crate::workloads::crowd::Crowd;
+use crate::workloads::leavers::Leavers;
+use crate::workloads::operator::Operator;
+use crate::workloads::redis::RedisClients;
 use crate::world::disk::Changed;
+use crate::world::faults::Faults;
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::checkers::Violation;
 use crate::history::{History, PutId};
-use crate::places;
-use crate::world::World;
+use crate::world::{World, data_centres};
 
 /// Judges a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its answer names.
 pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, world: &World) -> Result<(), Violation> {
@@ -35,7 +34,7 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
     let then = grown
         .find(|grown| Some(grown.1.len() as u8) == part_n)
         .map(|grown| &grown.1);
-    let asks = places::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.homes), asked, dcs);
+    let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.homes), asked, dcs);
     if asks.is_empty() {
         let what = format!(
             "put {id} of {:?} was acknowledged by host {asked}, where no copy is",
@@ -44,7 +43,7 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
         return Violation::new("acknowledged", what);
     }
     for (dc, count) in asks {
-        let is_there = |host: &usize| dc.is_none_or(|dc| places::dc_of(*host, dcs) == dc);
+        let is_there = |host: &usize| dc.is_none_or(|dc| data_centres::dc_of(*host, dcs) == dc);
         // By the end of such a batch the key may have fewer homes than the part needed. Then each of them must hold it.
         let left = key.homes.iter().filter(|home| is_there(home)).count() as u8;
         let count = if then.is_some() { count.min(left) } else { count };

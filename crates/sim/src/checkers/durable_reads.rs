@@ -2,8 +2,8 @@
 //! for one, as far as disks can be believed.
 
 use crate::checkers::Violation;
+use crate::history::shown::Shown;
 use crate::history::{History, KeyId};
-use crate::shown::Shown;
 use crate::world::World;
 
 /// Judges a read that was just answered, sent at `sent_us`.

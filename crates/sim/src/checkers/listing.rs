@@ -3,7 +3,7 @@
 
 use crate::checkers::Violation;
 use crate::history::History;
-use crate::shown::Shown;
+use crate::history::shown::Shown;
 
 /// One listed record: partition key and sort key.
 pub type Listed = (Vec<u8>, Vec<u8>);

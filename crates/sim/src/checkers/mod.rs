@@ -11,6 +11,7 @@ pub mod dots;
 pub mod durability;
 pub mod durable_reads;
 pub mod expiry;
+pub(crate) mod final_reads;
 pub mod forgetting;
 pub mod hints;
 pub mod listing;

@@ -3,9 +3,8 @@
 
 use crate::checkers::Violation;
 use crate::history::{Fate, History, KeyId};
-use crate::places;
-use crate::world::World;
 use crate::world::membership::Standing;
+use crate::world::{World, data_centres};
 
 /// Judges a key whose homes have just changed.
 pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violation> {
@@ -23,7 +22,7 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
         let holders = history.holders(id, world).len() + removed.filter(had_it).count();
         let stays = |home: &&usize| world.hosts[**home].standing == Standing::Wanted;
         if holders
-            < usize::from(places::least(put.size, &key.homes, world.scenario.dcs))
+            < usize::from(data_centres::least(put.size, &key.homes, world.scenario.dcs))
                 .min(key.homes.iter().filter(stays).count())
         {
             let words = format!(

@@ -4,8 +4,8 @@
 use torc_core::base::time::Hlc;
 
 use crate::checkers::Violation;
+use crate::history::shown::Shown;
 use crate::history::{Fate, History, KeyId, PutId, clock_of};
-use crate::shown::Shown;
 
 /// A strict read that was answered.
 #[derive(Clone, Debug)]

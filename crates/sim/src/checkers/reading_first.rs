@@ -9,8 +9,8 @@ use torc_core::model::causality::{Dot, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
+use crate::history::signatures::Signature;
 use crate::history::{Fate, History, KeyId, PutId, answers_of, payload_of};
-use crate::signatures::Signature;
 use crate::world::World;
 
 /// Which versions have been signed so far.

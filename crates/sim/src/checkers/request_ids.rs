@@ -4,8 +4,8 @@
 use torc_core::model::causality::ClientContext;
 
 use crate::checkers::Violation;
+use crate::history::shown::Shown;
 use crate::history::{History, KeyId, PutId, covers, own_dots};
-use crate::shown::Shown;
 
 /// Judges what a last read of a key showed.
 pub fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {

@@ -23,9 +23,9 @@ use crate::consistent::clients::Clients;
 use crate::consistent::members::Members;
 use crate::consistent::model::{KINDS, Order};
 use crate::consistent::plan::GroupPlan;
-use crate::faults::Faults;
-use crate::operator::Operator;
 use crate::run::Report;
+use crate::workloads::operator::Operator;
+use crate::world::faults::Faults;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Happening, World};
 

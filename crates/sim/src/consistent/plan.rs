@@ -4,9 +4,9 @@ use torc_core::consistent::Budget;
 use torc_core::model::bucket::Bucket;
 
 use crate::chance::Chance;
-use crate::changes::{Deed, RingPlan};
 use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
+use crate::scenario::changes::{Deed, RingPlan};
 use crate::scenario::{FaultKind, Scenario, draw_network};
 
 const STREAM: u64 = 40;

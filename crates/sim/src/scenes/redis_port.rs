@@ -10,8 +10,8 @@ use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
-use super::set::{Set, id};
 use crate::chance::Chance;
+use crate::scenes::set::{Set, id};
 use crate::world::clients::Table;
 use crate::world::lifecycle::Death;
 

@@ -18,8 +18,8 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
 
-use crate::changes::CALM_SEEDS_FROM;
 use crate::scenario::Scenario;
+use crate::scenario::changes::CALM_SEEDS_FROM;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Happening, World};

@@ -8,8 +8,8 @@ use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Page};
 use torc_core::protocol::effect::Input;
 
-use crate::places::dc_of;
 use crate::scenario::Scenario;
+use crate::world::data_centres::dc_of;
 use crate::world::lifecycle::Death;
 use crate::world::{Event, Happening, Loss, World};
 

@@ -3,7 +3,9 @@
 
 pub mod clients;
 pub mod clock;
+pub mod data_centres;
 pub mod disk;
+pub mod faults;
 pub mod image;
 pub mod lifecycle;
 pub mod membership;

@@ -1,7 +1,7 @@
 //! Clients that send back changed what nodes gave them. `cargo xtask mutants` shows that these plays find what such clients could
 //! once do.
 
-use torc_sim::claims::check;
+use torc_sim::workloads::claims::check;
 
 #[test]
 fn no_client_and_no_peer_can_hurt_a_node_with_what_it_claims() {

@@ -1,9 +1,8 @@
 //! Gossip alone: how news spreads, and who is suspected when nobody has died.
 
 use torc_core::gossip::liveness::Liveness;
-use torc_sim::gossip::{Turn, Village, Weather};
-use torc_sim::measurements::{death, peace};
-use torc_sim::village_rules;
+use torc_sim::gossip::{Turn, Village, Weather, rules};
+use torc_sim::measure::gossip::{death, peace};
 
 const SECOND_US: u64 = 1_000_000;
 
@@ -29,7 +28,7 @@ fn all_alive(village: &Village) -> bool {
 #[test]
 fn the_rules_of_liveness_hold_in_every_play() {
     for seed in 0..150 {
-        assert_eq!(village_rules::check(seed), Ok(()));
+        assert_eq!(rules::check(seed), Ok(()));
     }
 }
 

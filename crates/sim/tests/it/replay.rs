@@ -42,6 +42,6 @@ fn another_seed_gives_another_trace() {
 /// It had long ended in a panic that nobody saw, since trees were counted.
 #[test]
 fn the_rate_of_steps_can_be_measured() {
-    let rate = torc_sim::rate::measure(100_000, 1);
+    let rate = torc_sim::measure::rate::measure(100_000, 1);
     assert!(rate.steps >= 100_000 && rate.requests > 1_000, "{rate:?}");
 }

@@ -1,8 +1,8 @@
 //! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
 
-use torc_sim::calm::Calm;
-use torc_sim::placements::{Wish, World};
-use torc_sim::rate::one_by_one;
+use torc_sim::measure::calm::Calm;
+use torc_sim::measure::placements::{Wish, World};
+use torc_sim::measure::rate::one_by_one;
 
 const REQUESTS: u64 = 10_000;
 

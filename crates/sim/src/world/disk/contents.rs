@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use torc_core::base::id::GroupId;
 
-use super::Disk;
+use crate::world::disk::Disk;
 use crate::world::image::{Entry, Image, Records};
 
 impl Disk {

@@ -6,7 +6,7 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Range, ScanPage, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
 
-use super::Disk;
+use crate::world::disk::Disk;
 
 impl Disk {
     /// Answers a read.

@@ -1,6 +1,12 @@
 //! What the clients know: every put with what its client had seen, how it ended, and what is promised of it. Built from
 //! commands and outcomes; of the core's own reasoning it uses nothing.
 
+pub(crate) mod homes;
+pub mod keys;
+pub mod lookup;
+pub mod shown;
+pub mod signatures;
+
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,10 +20,10 @@ use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::keys::Key;
-use crate::lookup::Lookup;
-use crate::shown::put_of;
-use crate::signatures::Signature;
+use crate::history::keys::Key;
+use crate::history::lookup::Lookup;
+use crate::history::shown::put_of;
+use crate::history::signatures::Signature;
 use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::{Loss, World};

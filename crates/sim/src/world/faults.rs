@@ -9,8 +9,8 @@ use torc_core::model::storage::{DiskRoom, StoreError};
 
 use crate::chance::Chance;
 use crate::history::History;
-use crate::places::dc_of;
 use crate::scenario::FaultKind;
+use crate::world::data_centres::dc_of;
 use crate::world::disk::SyncMode;
 use crate::world::image::Records;
 use crate::world::lifecycle::Death;

@@ -21,10 +21,10 @@ use torc_core::protocol::effect::Notice;
 use torc_frontends::http::{HttpReply, NodeRequest, Route, inspect_context, parse_raw, percent_encode_into, route};
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
 
-use crate::calm::{Calm, NODES};
 use crate::chance::Chance;
 use crate::checkers::Violation;
-use crate::forgery::{Ending, Script};
+use crate::measure::calm::{Calm, NODES};
+use crate::workloads::forgery::{Ending, Script};
 
 const PARTITIONS: u32 = 16;
 /// The node whose words are changed, if one's are.

@@ -7,8 +7,8 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::Outcome;
 
-use crate::calm::{Calm, NODES};
 use crate::chance::Chance;
+use crate::measure::calm::{Calm, NODES};
 
 /// The bucket of Redis clients.
 const BUCKET: BucketId = BucketId(2);

@@ -8,7 +8,7 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
-use crate::changes::{CALM_SEEDS_FROM, Deed, MOVING_SEEDS_FROM, REAPING_SEEDS, RingPlan};
+use crate::scenario::changes::{CALM_SEEDS_FROM, Deed, MOVING_SEEDS_FROM, REAPING_SEEDS, RingPlan};
 use crate::scenario::{FaultKind, ReapingPlan, Scenario};
 
 /// Partitions move while writes wait in the queues of the stores.

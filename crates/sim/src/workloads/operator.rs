@@ -9,9 +9,9 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
 use crate::chance::Chance;
-use crate::changes::{Deed, RingPlan};
 use crate::scenario::FaultKind;
-use crate::scratch;
+use crate::scenario::changes::{Deed, RingPlan};
+use crate::workloads::scratch;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event, World};

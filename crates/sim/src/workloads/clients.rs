@@ -13,13 +13,13 @@ use torc_core::model::outcome::{Certainty, Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
-use crate::checkers::quorums::StrictRead;
+use crate::checkers::quorums::{self, StrictRead};
 use crate::checkers::{
-    Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, quorums, reading_first, request_ids,
+    Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, reading_first, request_ids,
 };
+use crate::history::keys::Key;
+use crate::history::shown::{Shown, value_of};
 use crate::history::{Fate, History, KeyId, PutId, PutStory};
-use crate::keys::Key;
-use crate::shown::{Shown, value_of};
 use crate::world::{Alarm, Event, World};
 
 /// How long a client waits beyond a request's timeout before it hangs up, in microseconds.

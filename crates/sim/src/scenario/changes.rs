@@ -1,4 +1,4 @@
-//! How the ring changes in a run: the part of the scenario that [`crate::operator`] carries out.
+//! How the ring changes in a run: the part of the scenario that [`crate::workloads::operator`] carries out.
 
 use std::ops::Range;
 

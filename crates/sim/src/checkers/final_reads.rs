@@ -11,8 +11,8 @@ use torc_core::model::quorum::QuorumSize;
 use crate::checkers::Violation;
 use crate::checkers::listing::{self, Listed};
 use crate::history::KeyId;
+use crate::history::shown::Shown;
 use crate::run::Run;
-use crate::shown::Shown;
 use crate::world::membership::Standing;
 
 /// How often a question is asked.

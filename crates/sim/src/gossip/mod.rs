@@ -2,6 +2,8 @@
 //! delays and is cut, and nothing else. Answers how fast news spreads, how often the living are called dead, and what it
 //! costs.
 
+pub mod rules;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 

@@ -10,7 +10,7 @@ use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
 use crate::history::PutId;
-use crate::lookup::Lookup;
+use crate::history::lookup::Lookup;
 
 /// One key.
 #[derive(Debug)]

@@ -1,6 +1,9 @@
 //! What one seed is about: the cluster, its buckets, how its network, disks and clocks behave, which faults strike, and
 //! what the clients do. Drawn once, before the run begins.
 
+pub mod changes;
+pub mod delays;
+
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
@@ -8,8 +11,9 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
-use crate::changes::{REAPING_SEEDS, RingPlan};
-use crate::consistent::{self, plan::GroupPlan};
+use crate::consistent;
+use crate::consistent::plan::GroupPlan;
+use crate::scenario::changes::{REAPING_SEEDS, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;

@@ -2,10 +2,9 @@
 
 use torc_core::model::quorum::QuorumSize;
 
+use crate::history::keys::Key;
 use crate::history::{History, KeyId, answers_of};
-use crate::keys::Key;
-use crate::places;
-use crate::world::World;
+use crate::world::{World, data_centres};
 
 impl Key {
     /// How many of its n copies a quorum asks for at a host; with `None`, at whichever host asks for the fewest.
@@ -13,8 +12,11 @@ impl Key {
     pub fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
         match asked {
             _ if dcs == 1 => answers_of(size, self.n),
-            Some(host) => places::asks(size, &self.homes, host, dcs).iter().map(|ask| ask.1).sum(),
-            None => places::least(size, &self.homes, dcs),
+            Some(host) => data_centres::asks(size, &self.homes, host, dcs)
+                .iter()
+                .map(|ask| ask.1)
+                .sum(),
+            None => data_centres::least(size, &self.homes, dcs),
         }
     }
 

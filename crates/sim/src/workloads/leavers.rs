@@ -11,8 +11,8 @@ use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::chance::Chance;
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
+use crate::history::shown::value_of;
 use crate::history::{Fate, History, PutId, PutStory};
-use crate::shown::value_of;
 use crate::world::{Alarm, Event, World};
 
 /// Of their own.

@@ -1,0 +1,6 @@
+//! Measurements of the core without faults or checkers: what a request, a plan and gossip cost.
+
+pub mod calm;
+pub mod gossip;
+pub mod placements;
+pub mod rate;

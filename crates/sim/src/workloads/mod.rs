@@ -1,0 +1,11 @@
+//! What acts on the cluster in a run: clients of several kinds, and the operator.
+
+pub mod claims;
+pub mod clients;
+pub mod crowd;
+pub(crate) mod decisions;
+pub(crate) mod forgery;
+pub mod leavers;
+pub mod operator;
+pub mod redis;
+pub(crate) mod scratch;
