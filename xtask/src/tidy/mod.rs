@@ -6,8 +6,8 @@
 mod dependencies;
 mod documents;
 mod imports;
+mod layers;
 mod layout;
-mod protocols;
 mod source;
 mod wording;
 
@@ -102,7 +102,7 @@ pub fn run(root: &Path) -> anyhow::Result<()> {
 pub fn check(tree: &[Source]) -> Vec<Violation> {
     let rules = [
         dependencies::check,
-        protocols::check,
+        layers::check,
         layout::check,
         wording::check,
         documents::check,
