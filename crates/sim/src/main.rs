@@ -97,7 +97,7 @@ fn rate_command() -> ExitCode {
     let mut best = 0.0_f64;
     for round in 0..ROUNDS {
         let before = cpu_seconds();
-        let rate = torc_sim::rate::measure(STEPS, round);
+        let rate = torc_sim::measure::rate::measure(STEPS, round);
         let seconds = cpu_seconds() - before;
         let steps = rate.steps as f64 / seconds;
         println!(
@@ -121,13 +121,13 @@ fn scenes_command(seeds: u64) -> ExitCode {
 fn cost_command() -> ExitCode {
     const REQUESTS: u64 = 10_000;
     for nodes in [3, 10, 100, 1_000] {
-        let mut calm = torc_sim::calm::Calm::of_size(nodes, 1_024, 1);
+        let mut calm = torc_sim::measure::calm::Calm::of_size(nodes, 1_024, 1);
         // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
         for keys in [1, 10_000] {
             let (mut steps, mut seconds) = (0, f64::MAX);
             for _ in 0..4 {
                 let before = cpu_seconds();
-                steps = torc_sim::rate::one_by_one(&mut calm, REQUESTS, keys);
+                steps = torc_sim::measure::rate::one_by_one(&mut calm, REQUESTS, keys);
                 seconds = seconds.min(cpu_seconds() - before);
             }
             let [steps, us] = [steps as f64, seconds * 1e6].map(|all| all / REQUESTS as f64);
@@ -140,7 +140,7 @@ fn cost_command() -> ExitCode {
 /// How gossip fares at each size, or at one: a death, and a while of a fifth of all messages lost.
 fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
     use torc_sim::gossip::Weather;
-    use torc_sim::measurements::{death, peace};
+    use torc_sim::measure::gossip::{death, peace};
     const DEATHS: u64 = 5;
     const DAY_S: u64 = 86_400;
     let sizes = match nodes {
@@ -182,7 +182,7 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
 
 /// What a plan costs at each size, in CPU time, and how many copies it moves.
 fn placement_command() -> ExitCode {
-    use torc_sim::placements::{Wish, World};
+    use torc_sim::measure::placements::{Wish, World};
     println!(
         "{:>6} {:>10}  {:<24} {:>9} {:>8}",
         "nodes", "partitions", "wish", "copies", "seconds"
