@@ -16,7 +16,7 @@ use crate::chance::Chance;
 use crate::checkers::dots::Dots;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::quorums::StrictRead;
-use crate::checkers::reading_first::Signatures;
+use crate::checkers::reading_first::Stamps;
 use crate::checkers::{
     Violation, bounds, causality, clearing, convergence, damage, durability, expiry, hints, liveness, moving, outcomes,
     reaping, request_ids, resurrection, scrubbing,
@@ -114,7 +114,7 @@ pub(crate) struct Run {
     leavers: Leavers,
     faults: Faults,
     dots: Dots,
-    signatures: Signatures,
+    stamps: Stamps,
     operator: Operator,
     pub(crate) decisions_chance: Chance,
     /// The last entry of the cluster group that each host has shown to know.
@@ -145,7 +145,7 @@ impl Run {
             world,
             history,
             dots: Dots::default(),
-            signatures: Signatures::default(),
+            stamps: Stamps::default(),
             hostile_until_us,
             is_half_over: false,
             last_reply: None,
@@ -315,7 +315,7 @@ impl Run {
                 self.clients.on_hung_up(request, &mut self.history, &mut self.world);
                 Ok(())
             }
-            Happening::Asked(name, record) => self.signatures.check(&mut self.history, &name, &record, &self.world),
+            Happening::Asked(name, record) => self.stamps.check(&mut self.history, &name, &record, &self.world),
             Happening::Applied(host, changed) | Happening::Kept(host, changed) => {
                 self.history.learn(&changed);
                 self.dots.check(&changed)?;

@@ -1,4 +1,4 @@
-//! What a write does to one record, as a pure step from the current record to the next. Minting happens here and nowhere
+//! What a write does to one record, as a pure step from the current record to the next. Stamping happens here and nowhere
 //! else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
 
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use crate::base::time::Hlc;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec::record_hash;
 use crate::model::causality::{
-    Context, Dot, Earlier, Expiry, Lives, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Stamp, Version,
+    Context, Dot, Earlier, Expiry, Lives, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp, Version,
     token,
 };
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure};
 use crate::site::Site;
-use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::life::Lineage;
 
 /// Applies one change to the current record.
@@ -39,12 +39,12 @@ pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, sit
             let incoming = Arc::new(Record::Lww(registers.registers));
             merged(current, &incoming, registers.base.as_ref())
         }
-        Change::Put(put) => signed(key, *put, current, Lineage::Record, site),
+        Change::Put(put) => stamped(key, *put, current, Lineage::Record, site),
         Change::Reap(hash) => match current {
             Some(record) if record_hash(key, record) == hash => Changed::Removed,
             record => Changed::Unchanged {
                 record: record.cloned(),
-                signed: Signed::Nothing,
+                stamped: Stamped::Nothing,
             },
         },
         Change::Fold(hash, lives) => folded(key, hash, &lives, current, site),
@@ -60,19 +60,19 @@ fn folded(key: &RecordKey, hash: u128, lives: &Lives, current: Option<&Arc<Recor
     let Some(folded) = folded else {
         return Changed::Unchanged {
             record: current.cloned(),
-            signed: Signed::Nothing,
+            stamped: Stamped::Nothing,
         };
     };
     site.stats.folded_contexts += 1;
     Changed::New {
         record: Arc::new(Record::Siblings(folded)),
-        signed: Signed::Nothing,
+        stamped: Stamped::Nothing,
     }
 }
 
 /// What was merged, with a context that is too long pruned.
 fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
-    let Changed::New { record, signed } = changed else {
+    let Changed::New { record, stamped } = changed else {
         return changed;
     };
     let entries = match &*record {
@@ -80,7 +80,7 @@ fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site
         Record::Lww(_) => 0,
     };
     if entries <= site.context_limits.entries_max {
-        return Changed::New { record, signed };
+        return Changed::New { record, stamped };
     }
     let mut record = (*record).clone();
     if let Record::Siblings(merged) = &mut record {
@@ -96,7 +96,7 @@ fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site
     }
     Changed::New {
         record: Arc::new(record),
-        signed,
+        stamped,
     }
 }
 
@@ -130,7 +130,7 @@ fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&A
     let Some(start) = on_base(current, base) else {
         return Changed::New {
             record: Arc::clone(incoming),
-            signed: Signed::Nothing,
+            stamped: Stamped::Nothing,
         };
     };
     let mut record = (*start).clone();
@@ -140,19 +140,19 @@ fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&A
     if current.is_some_and(|current| **current == record) {
         return Changed::Unchanged {
             record: current.cloned(),
-            signed: Signed::Nothing,
+            stamped: Stamped::Nothing,
         };
     }
     Changed::New {
         record: Arc::new(record),
-        signed: Signed::Nothing,
+        stamped: Stamped::Nothing,
     }
 }
 
-/// Signs a put on the current record, or on what is kept of it for a home.
-pub fn signed(
+/// Stamps a put on the current record, or on what is kept of it for a home.
+pub fn stamped(
     key: &RecordKey,
-    put: PutToSign,
+    put: PutToStamp,
     current: Option<&Arc<Record>>,
     lineage: Lineage,
     site: &mut Site,
@@ -171,7 +171,7 @@ pub fn signed(
             let record = match start.as_deref() {
                 // All but the value, which is replaced.
                 Some(Record::Lww(record)) => LwwRecord {
-                    stamp: record.stamp,
+                    timestamp: record.timestamp,
                     payload: Payload::Tombstone,
                     cleared_at: record.cleared_at,
                     expiry: record.expiry,
@@ -187,7 +187,7 @@ pub fn signed(
 
 fn put_sibling(
     key: &RecordKey,
-    put: PutToSign,
+    put: PutToStamp,
     mut record: SiblingsRecord,
     start: Option<Arc<Record>>,
     current: Option<&Arc<Record>>,
@@ -210,24 +210,29 @@ fn put_sibling(
     {
         let sent = sent.unwrap_or(context);
         let answer = match earlier {
-            // Whichever signing was answered: a home that holds one of them may not know of the others.
-            Earlier::Answered(mark) => record.marks.signings_of(mark.dot).dots.into_iter().fold(sent, with_dot),
+            // Whichever stamping was answered: a home that holds one of them may not know of the others.
+            Earlier::Answered(mark) => record
+                .marks
+                .stampings_of(mark.dot)
+                .dots
+                .into_iter()
+                .fold(sent, with_dot),
             // Nobody needs its name any more.
             Earlier::Replaced => sent,
             Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
         };
-        return repeated(start, current, Signed::Repeat(answer));
+        return repeated(start, current, Stamped::Repeat(answer));
     }
     let bucket = site.catalog.bucket(key.bucket());
     let bytes_max = bucket.map_or(SIBLINGS_BYTES_MAX, |bucket| bucket.siblings_bytes_max());
     if let Err(cause) = check_growth(&record, &context, &put.payload, siblings_max, bytes_max) {
         return Changed::Refused(Failure::refused(cause));
     }
-    let dot = site.minter.mint_dot(&record.seen, lineage);
+    let dot = site.stamper.next_dot(&record.seen, lineage);
     if bucket.is_some_and(|bucket| bucket.storage == StorageClass::Memory) {
-        site.minter.note_signed_in_memory();
+        site.stamper.note_stamped_in_memory();
     }
-    let written_at = site.clock.mint(site.now.wall, Hlc::ZERO);
+    let written_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
     let limits = site.context_limits;
     let long_from = limits.timed_from.min(limits.entries_max);
     let may_be_long = record.seen.entries() + context.entries() + 1 > long_from || !record.growth.is_empty();
@@ -256,7 +261,7 @@ fn put_sibling(
         }
         if entries > limits.entries_max {
             let fresh = [record.grown_since(&before), replaced].concat();
-            // A stand-in does not know which siblings the homes hold: they prune what it signed.
+            // A stand-in does not know which siblings the homes hold: they prune what it stamped.
             let dropped = match lineage {
                 Lineage::Record => record.prune(&limits, &fresh),
                 Lineage::Kept(_) => Vec::new(),
@@ -273,7 +278,7 @@ fn put_sibling(
     };
     Changed::New {
         record: Arc::new(Record::Siblings(record)),
-        signed: Signed::Dot(dot, with_dot(sent, dot)),
+        stamped: Stamped::Dot(dot, with_dot(sent, dot)),
     }
 }
 
@@ -311,7 +316,7 @@ fn check_growth(
 }
 
 fn put_lww(
-    put: PutToSign,
+    put: PutToStamp,
     mut record: LwwRecord,
     start: Option<Arc<Record>>,
     current: Option<&Arc<Record>>,
@@ -320,16 +325,16 @@ fn put_lww(
     if let Some((id, body)) = &put.request
         && let Some(earlier) = record.marks.find(id, *body, site.now.wall)
     {
-        let stamp = match earlier {
-            Earlier::Answered(mark) => Stamp {
+        let timestamp = match earlier {
+            Earlier::Answered(mark) => Timestamp {
                 hlc: mark.order,
                 dot: mark.dot,
             },
             // What replaced it stands above it.
-            Earlier::Replaced => record.stamp,
+            Earlier::Replaced => record.timestamp,
             Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
         };
-        return repeated(start, current, Signed::Stamp(stamp));
+        return repeated(start, current, Stamped::Timestamp(timestamp));
     }
     let (floor, is_head, looked_up) = match put.kind {
         PutKind::Lww {
@@ -341,37 +346,37 @@ fn put_lww(
         PutKind::Siblings { .. } => unreachable!("checked by the caller"),
     };
     let floor = floor.max(record.highest());
-    let stamp = match looked_up {
-        Some(at) if at > floor => site.minter.stamp_at(at),
+    let timestamp = match looked_up {
+        Some(at) if at > floor => site.stamper.timestamp_at(at),
         Some(_) => return Changed::Passed(floor),
-        None => site.minter.mint_stamp(&mut site.clock, site.now.wall, floor),
+        None => site.stamper.next_timestamp(&mut site.clock, site.now.wall, floor),
     };
-    record.stamp = stamp;
+    record.timestamp = timestamp;
     record.payload = put.payload;
     if is_head {
-        record.cleared_at = stamp.hlc;
+        record.cleared_at = timestamp.hlc;
     }
     if put.expires_at.is_some() {
         record.expiry = Expiry {
-            stamp,
+            timestamp,
             at: put.expires_at,
         };
     }
     if let Some(request) = put.request {
-        record.mark(RequestMark::new(stamp.hlc, site.now.wall, request, stamp.dot));
+        record.mark(RequestMark::new(timestamp.hlc, site.now.wall, request, timestamp.dot));
     }
     Changed::New {
         record: Arc::new(Record::Lww(record)),
-        signed: Signed::Stamp(stamp),
+        stamped: Stamped::Timestamp(timestamp),
     }
 }
 
 /// A request that was answered before. Where only the other homes know of it, this one takes it over from them: it must
 /// not count as a holder of what it does not hold.
-fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, signed: Signed) -> Changed {
+fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, stamped: Stamped) -> Changed {
     match start {
-        Some(record) if current != Some(&record) => Changed::New { record, signed },
-        record => Changed::Unchanged { record, signed },
+        Some(record) if current != Some(&record) => Changed::New { record, stamped },
+        record => Changed::Unchanged { record, stamped },
     }
 }
 

@@ -35,18 +35,18 @@ pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
     }
 }
 
-/// True if this node may sign what the command writes: its store takes it and its clock is near its peers'. On a full
+/// True if this node may stamp what the command writes: its store takes it and its clock is near its peers'. On a full
 /// disk deletes pass.
 #[must_use]
-pub fn can_sign_promptly(command: &Command, site: &Site) -> bool {
-    !site.health.slow && is_able_to_sign(command, site)
+pub fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
+    !site.health.slow && is_able_to_stamp(command, site)
 }
 
-/// The same at one of these homes of the key. A node whose syncs are slow signs if no other home is known to be better:
+/// The same at one of these homes of the key. A node whose syncs are slow stamps if no other home is known to be better:
 /// a write is refused only if too few can take it.
 #[must_use]
-pub fn can_sign(command: &Command, homes: &[Home], site: &Site) -> bool {
-    is_able_to_sign(command, site) && is_fast_enough(homes, site)
+pub fn can_stamp(command: &Command, homes: &[Home], site: &Site) -> bool {
+    is_able_to_stamp(command, site) && is_fast_enough(homes, site)
 }
 
 /// True unless this node's syncs are slow, and another of these homes is known to be better.
@@ -58,15 +58,15 @@ pub fn is_fast_enough(homes: &[Home], site: &Site) -> bool {
     !site.health.slow || !homes.iter().any(is_better)
 }
 
-/// True if nothing but slow syncs keeps this node from signing.
+/// True if nothing but slow syncs keeps this node from stamping.
 #[must_use]
 pub fn is_merely_slow(command: &Command, site: &Site) -> bool {
-    site.health.slow && is_able_to_sign(command, site)
+    site.health.slow && is_able_to_stamp(command, site)
 }
 
-/// True if this node may sign what the command writes, be its syncs slow or not.
+/// True if this node may stamp what the command writes, be its syncs slow or not.
 #[must_use]
-pub fn is_able_to_sign(command: &Command, site: &Site) -> bool {
+pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
     let has_room = site.health.room.takes(Space::of_write(command.frees_space()));
     has_room
         && !site.out_of_service
@@ -106,13 +106,13 @@ pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
 pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
     let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
     if is_better_elsewhere {
-        site.plan_anew(Refusal::CannotMint, origin, command, deadline);
+        site.plan_anew(Refusal::CannotStamp, origin, command, deadline);
     }
     is_better_elsewhere
 }
 
-/// True if this node may sign a put as a stand-in: slow syncs are better than no write.
+/// True if this node may stamp a put as a stand-in: slow syncs are better than no write.
 #[must_use]
 pub fn can_stand_in(command: &Command, site: &Site) -> bool {
-    is_able_to_sign(command, site)
+    is_able_to_stamp(command, site)
 }

@@ -107,12 +107,12 @@ mod tests {
         let ids: Vec<OpId> = numbers
             .map(|number| {
                 let id = operations.reserve(usize::MAX).expect("there is room");
-                let (request, signed) = (RequestId(number), Hlc::ZERO);
+                let (request, stamped) = (RequestId(number), Hlc::ZERO);
                 operations.insert(
                     id,
                     Operation::PutAlone(PutAlone {
                         origin: Origin::Client(request),
-                        signed,
+                        stamped,
                     }),
                 );
                 id

@@ -52,15 +52,15 @@ pub type CommitId = u64;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Life(pub u64);
 
-/// Who signs dots: one life of one replica's memory, and the birth of the key's record in that life, so that a key
+/// Who stamps dots: one life of one replica's memory, and the birth of the key's record in that life, so that a key
 /// that was forgotten and written anew never meets its own old dots (riak_kv #679).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorId {
-    /// The node that mints.
+    /// The node that stamps.
     pub node: NodeId,
     /// Its life.
     pub life: Life,
-    /// Drawn from a per-life counter whenever the minter holds no entry of this life for the key.
+    /// Drawn from a per-life counter whenever the stamper holds no entry of this life for the key.
     pub birth: u64,
 }
 

@@ -32,7 +32,7 @@ pub const CAPACITY_MAX: u32 = 1_000_000;
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
 pub const SIBLINGS_MAX: u32 = 100;
-/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Homes that sign at the same time each
+/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Homes that stamp at the same time each
 /// allow so many, and what they merge must still fit into a frame.
 pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 /// Context entries past which a key is reported and, on client puts only, pruned.
@@ -91,12 +91,12 @@ pub const ROOM_WAIT_MS_MAX: u64 = 500;
 pub const ROOM_WAIT_MS: u64 = 20;
 /// Most payload bytes of the answer to one command that shows a whole key or bucket (HGETALL, KEYS).
 pub const GATHER_BYTES_MAX: usize = 64 << 20;
-/// A node whose clock is further than this off the median of its peers neither mints nor expires, in milliseconds.
+/// A node whose clock is further than this off the median of its peers neither stamps nor expires, in milliseconds.
 pub const CLOCK_SKEW_MS_MAX: u64 = 10_000;
 /// A reading further ahead than this is merged but does not move the local clock, in milliseconds.
 pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
-/// How often one put may mint anew above a winning stamp that it had not seen: with more others write faster than it can pass them.
-pub const REMINTS_MAX: u16 = 8;
+/// How often one put may stamp anew above a winning timestamp that it had not seen: with more others write faster than it can pass them.
+pub const RESTAMPS_MAX: u16 = 8;
 /// How soon a home is asked again that does not know a change of the ring yet, or knows one that the asker does not, in
 /// milliseconds.
 pub const RING_WAIT_MS: u64 = 20;

@@ -6,7 +6,7 @@
 pub enum Mutant {
     /// Merging drops concurrent siblings.
     MergeDropsSiblings,
-    /// What replaces a request that two homes have signed replaces it under one of its names alone.
+    /// What replaces a request that two homes have stamped replaces it under one of its names alone.
     ReplacedUnderOneName,
     /// A context covers one counter more than it has seen.
     CoversOffByOne,
@@ -14,11 +14,11 @@ pub enum Mutant {
     QuorumOfOne,
     /// Operation ids start at the same number at every boot.
     OperationIdsRestart,
-    /// A local quorum is formed wherever the home stands that signs.
+    /// A local quorum is formed wherever the home stands that stamps.
     LocalQuorumElsewhere,
     /// A repeated acknowledgement counts again.
     DuplicateAcksCount,
-    /// A node whose disk was lost signs with its old life.
+    /// A node whose disk was lost stamps with its old life.
     ActorReused,
     /// A write is acknowledged before it is durable.
     AcknowledgeBeforeDurable,
@@ -45,7 +45,7 @@ pub enum Mutant {
     /// A rebuilding replica's answer counts for r.
     RebuildingCounts,
     /// A forwarded put is tried at another home although the first may have run it.
-    ForwardMintedTwice,
+    ForwardStampedTwice,
     /// A member is called dead when this node alone fails to reach it.
     DeadOnOneSource,
     /// A node that stood still takes its own pause for the others' silence.
@@ -76,7 +76,7 @@ pub enum Mutant {
     ExpiryDecidedLocally,
     /// A node on an older disk keeps what the other homes have forgotten.
     NoQuarantine,
-    /// What a stand-in has signed counts before it is durable there.
+    /// What a stand-in has stamped counts before it is durable there.
     StandInCountsUndurable,
     /// Pruning drops the entries of live siblings too.
     PruneLiveActor,
@@ -144,7 +144,7 @@ pub enum Mutant {
     BannedAccepted,
     /// A change whose giver was removed ends before the homes that stay know of it.
     StayersNotTold,
-    /// A new home goes on counting with the actor under which it signed as a stand-in.
+    /// A new home goes on counting with the actor under which it stamped as a stand-in.
     OwnDotAgain,
     /// A step that is repeated late counts for the partition's next change.
     ArrivedTwice,
@@ -162,8 +162,8 @@ pub enum Mutant {
     NoRest,
     /// A replica takes other homes' writes however much waits for its disk.
     MergesUnbounded,
-    /// A node signs writes however much waits for its disk.
-    SignsUnbounded,
+    /// A node stamps writes however much waits for its disk.
+    StampsUnbounded,
     /// Commits are bounded by their number, not by the bytes of their records.
     GrowthUncharged,
     /// A stand-in takes hints however much waits for its disk.
@@ -319,7 +319,7 @@ impl Mutant {
         Self::UnreadReplaced,
         Self::StaleEpochAccepted,
         Self::RebuildingCounts,
-        Self::ForwardMintedTwice,
+        Self::ForwardStampedTwice,
         Self::DeadOnOneSource,
         Self::PauseIsSilence,
         Self::NeverRefutes,
@@ -378,7 +378,7 @@ impl Mutant {
         Self::NameTaken,
         Self::NoRest,
         Self::MergesUnbounded,
-        Self::SignsUnbounded,
+        Self::StampsUnbounded,
         Self::GrowthUncharged,
         Self::HintsUnbounded,
         Self::BusyHomeLost,

@@ -34,7 +34,7 @@ pub struct Wall(pub u64);
 pub struct Now {
     /// For deadlines.
     pub time: Time,
-    /// For expiry and stamps.
+    /// For expiry and timestamps.
     pub wall: Wall,
 }
 
@@ -46,7 +46,7 @@ pub struct Hlc(pub u64);
 impl Hlc {
     /// Before every write.
     pub const ZERO: Self = Self(0);
-    /// No sound clock gets here: it is the year 6429. Who signs above a reading below it never comes to an end.
+    /// No sound clock gets here: it is the year 6429. Who stamps above a reading below it never comes to an end.
     pub const IMPOSSIBLE: Self = Self(1 << 63);
 
     /// The first reading of a millisecond.
@@ -107,8 +107,8 @@ impl HlcClock {
     }
 
     /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns one record: what
-    /// is signed above it leaves the clock where it was.
-    pub fn mint(&mut self, wall: Wall, floor: Hlc) -> Hlc {
+    /// is stamped above it leaves the clock where it was.
+    pub fn stamp(&mut self, wall: Wall, floor: Hlc) -> Hlc {
         let own = Hlc::at(wall).max(self.last.next());
         let reading = own.max(floor.possible().next());
         if reading == own || reading.is_near(wall) || active(Mutant::ClockFollowsClients) {
@@ -130,14 +130,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minted_reading_is_above_the_wall_the_last_one_and_the_floor() {
+    fn a_stamped_reading_is_above_the_wall_the_last_one_and_the_floor() {
         let mut clock = HlcClock::default();
-        let first = clock.mint(Wall(5), Hlc::ZERO);
+        let first = clock.stamp(Wall(5), Hlc::ZERO);
         assert_eq!(first, Hlc::at(Wall(5)));
-        assert!(clock.mint(Wall(5), Hlc::ZERO) > first);
+        assert!(clock.stamp(Wall(5), Hlc::ZERO) > first);
         let floor = Hlc::at(Wall(900));
-        assert!(clock.mint(Wall(5), floor) > floor);
-        assert!(clock.mint(Wall(6), Hlc::ZERO) > floor, "the clock never goes back");
+        assert!(clock.stamp(Wall(5), floor) > floor);
+        assert!(clock.stamp(Wall(6), Hlc::ZERO) > floor, "the clock never goes back");
     }
 
     #[test]
@@ -151,15 +151,15 @@ mod tests {
 
     /// A client's context had named the end of time: the clock went there, and no write after it was above another.
     #[test]
-    fn what_is_signed_above_a_far_future_is_above_it_and_leaves_the_clock_alone() {
+    fn what_is_stamped_above_a_far_future_is_above_it_and_leaves_the_clock_alone() {
         let mut clock = HlcClock::default();
-        let now = clock.mint(Wall(1_000), Hlc::ZERO);
+        let now = clock.stamp(Wall(1_000), Hlc::ZERO);
         let far = Hlc::at(Wall(1_000_000_000));
-        assert!(clock.mint(Wall(1_000), far) > far);
+        assert!(clock.stamp(Wall(1_000), far) > far);
         assert_eq!(clock.last(), now);
-        let first = clock.mint(Wall(1_000), Hlc(u64::MAX));
-        assert!(first < Hlc::IMPOSSIBLE && clock.mint(Wall(1_000), first) > first);
-        assert_eq!(clock.mint(Wall(1_000), Hlc::ZERO), now.next());
+        let first = clock.stamp(Wall(1_000), Hlc(u64::MAX));
+        assert!(first < Hlc::IMPOSSIBLE && clock.stamp(Wall(1_000), first) > first);
+        assert_eq!(clock.stamp(Wall(1_000), Hlc::ZERO), now.next());
     }
 
     #[test]

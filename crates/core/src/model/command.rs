@@ -390,7 +390,7 @@ impl Command {
         matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
     }
 
-    /// What is signed at one home, and how sure of it the client wants to be; `None` for every other command.
+    /// What is stamped at one home, and how sure of it the client wants to be; `None` for every other command.
     #[must_use]
     pub fn write(&self) -> Option<(&Target, &Options)> {
         match self {

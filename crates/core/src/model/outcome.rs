@@ -80,7 +80,7 @@ pub struct Sibling {
     pub dot: Dot,
     /// Its bytes.
     pub value: Value,
-    /// When it was minted.
+    /// When it was stamped.
     pub written_at: Hlc,
     /// When it expires.
     pub expires_at: Option<Wall>,

@@ -334,7 +334,7 @@ impl DiskRoom {
 pub struct StoreHealth {
     /// What it has room for.
     pub room: DiskRoom,
-    /// Syncs take longer than their limit: this node does not sign while others can.
+    /// Syncs take longer than their limit: this node does not stamp while others can.
     pub slow: bool,
     /// It has met a damaged file, of which the next scrub will tell.
     pub is_damaged: bool,

@@ -1,4 +1,4 @@
-//! Where the node's backlog meets its peers and its driver: a node whose disk is behind lets other homes sign, and takes only so many
+//! Where the node's backlog meets its peers and its driver: a node whose disk is behind lets other homes stamp, and takes only so many
 //! bytes of their commands.
 
 use super::Node;
@@ -6,7 +6,7 @@ use crate::base::id::{NodeId, OpId};
 use crate::model::command::Command;
 use crate::site::backlog::{Account, JOB_BYTES};
 
-/// A disk is behind if a write waits so long to be signed, in milliseconds: as long as a slow sync takes.
+/// A disk is behind if a write waits so long to be stamped, in milliseconds: as long as a slow sync takes.
 const BEHIND_MS: u64 = 500;
 /// The node calls itself slow for so long after that, in milliseconds, so that writes don't swing between homes.
 const SLOW_MS: u64 = 2_000;

@@ -147,7 +147,7 @@ impl Node {
     }
 
     /// A file of the store is damaged: the copies that may have records in it count for nothing from now on, and once that
-    /// is durable the store gives the file up. Without it older versions may show, so nothing of this life is signed again.
+    /// is durable the store gives the file up. Without it older versions may show, so nothing of this life is stamped again.
     pub(super) fn give_up(&mut self, spoiled: Spoiled) {
         let (places, can_rebuild) = scrub::touched(&spoiled, &self.site);
         let can_rebuild = can_rebuild && self.consistent.can_copy(&spoiled.first, &spoiled.last);

@@ -95,7 +95,7 @@ impl Node {
         !self.uninformed.iter().any(|node| self.site.peers.is_up(*node))
     }
 
-    /// What a peer has said of itself steers who is asked to read, and who to sign.
+    /// What a peer has said of itself steers who is asked to read, and who to stamp.
     pub(super) fn note_load(&mut self, node: NodeId) {
         let is_slow = self.gossip.state(node).is_some_and(|state| state.load.slow);
         self.site.circuits.set_slow(node, is_slow);

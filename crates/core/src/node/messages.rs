@@ -3,7 +3,7 @@
 use super::Node;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
-use crate::available::eligibility::{can_sign, can_stand_in};
+use crate::available::eligibility::{can_stamp, can_stand_in};
 use crate::available::replica::Asker;
 use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
 use crate::base::limits::TIMEOUT_MS_MAX;
@@ -47,7 +47,7 @@ impl Node {
         self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
         if self.site.peers.observe(from, session, wall.0, self.site.now) {
-            // A node that starts with a wrong clock is to know it before it signs by it, not half a second later.
+            // A node that starts with a wrong clock is to know it before it stamps by it, not half a second later.
             self.site.judge_clock();
         }
         self.gossip.on_direct(from, self.site.now.time);
@@ -194,7 +194,7 @@ impl Node {
         }
         // It would be removed with what is older than what the others have forgotten.
         if self.site.is_unsettled {
-            self.site.refuse(from, write.op, write.attempt, Refusal::CannotMint);
+            self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;
         }
         let places = &self.site.places;
@@ -240,7 +240,7 @@ impl Node {
             return;
         }
         if self.is_leaving {
-            self.site.refuse(from, Some(forward.op), 0, Refusal::CannotMint);
+            self.site.refuse(from, Some(forward.op), 0, Refusal::CannotStamp);
             return;
         }
         let place = if forward.stand_in {
@@ -275,19 +275,19 @@ impl Node {
         let site = &self.site;
         let (is_in_place, can_run) = match place {
             RunsAt::StandIn => (
-                put::may_be_signed_by_stand_in(command) && site.places.is_stand_in(site.places.place_of(&plan.key)),
+                put::may_be_stamped_by_stand_in(command) && site.places.is_stand_in(site.places.place_of(&plan.key)),
                 can_stand_in(command, site),
             ),
             RunsAt::Here | RunsAt::Anywhere => (
                 plan.homes.iter().any(|home| home.node == site.id),
-                can_sign(command, &plan.homes, site),
+                can_stamp(command, &plan.homes, site),
             ),
         };
         match (is_in_place, can_run) {
             (false, _) => Some(Refusal::NotHome),
             (true, true) => None,
             (true, false) if site.health.room != DiskRoom::Enough => Some(Refusal::DiskFull),
-            (true, false) => Some(Refusal::CannotMint),
+            (true, false) => Some(Refusal::CannotStamp),
         }
     }
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use crate::available::anti_entropy::Entropy;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::{Meta, Operation, Progress, validate};
-use crate::available::eligibility::{can_sign, drawback_of, is_able_to_sign};
+use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
 use crate::available::hints::Hints;
 use crate::available::leftovers::Leftovers;
 use crate::available::operations::Operations;
@@ -74,7 +74,7 @@ pub struct Node {
     replica: Replica,
     /// The store says that its syncs are slow.
     has_slow_syncs: bool,
-    /// Writes have waited long to be signed: the node calls itself slow until then.
+    /// Writes have waited long to be stamped: the node calls itself slow until then.
     behind_until: Time,
     boots: Boots,
     rebuild: Rebuild,
@@ -126,7 +126,7 @@ impl Node {
         site.incarnation = boot.incarnation;
         let operations = Operations::new(&mut site.random);
         if boot.marker.is_some() {
-            site.minter.await_resumption();
+            site.stamper.await_resumption();
         }
         let generations = boot.generations.iter();
         site.generations = generations.map(|entry| ((entry.0, entry.1), entry.2)).collect();
@@ -299,13 +299,13 @@ impl Node {
         }
     }
 
-    /// The homes to try for a command that signs, if this node is not the one to run it. Commands that fail their checks
+    /// The homes to try for a command that stamps, if this node is not the one to run it. Commands that fail their checks
     /// run here, to say so.
     fn homes_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Home>> {
         let site = &self.site;
         if let Command::Put(put) = command {
             let homes = crate::available::coordinator::put::homes_of(put, site)?;
-            if homes.iter().any(|home| home.node == site.id) && can_sign(command, homes, site) {
+            if homes.iter().any(|home| home.node == site.id) && can_stamp(command, homes, site) {
                 return None;
             }
             let plan = crate::available::coordinator::put::plan_of(put, site).ok()?;
@@ -313,7 +313,7 @@ impl Node {
         }
         let (target, _) = command.write()?;
         let plan = validate::plan(target, site).ok()?;
-        let is_able = plan.homes.iter().any(|home| home.node == site.id) && is_able_to_sign(command, site);
+        let is_able = plan.homes.iter().any(|home| home.node == site.id) && is_able_to_stamp(command, site);
         let can_run = |node: &NodeId| {
             if *node == site.id {
                 is_able
@@ -367,7 +367,7 @@ impl Node {
                     self.boots.on_stored(token, is_done, &mut self.site);
                 }
                 // Hints take from the same room.
-                self.replica.sign_waiting(&mut self.site);
+                self.replica.stamp_waiting(&mut self.site);
             }
         }
     }
@@ -460,8 +460,8 @@ impl Node {
                 Local::Change(attempt, changes, space, deadline) => {
                     self.replica.change(attempt, changes, space, deadline, &mut self.site);
                 }
-                Local::SignFor(home, attempt, key, put) => {
-                    self.hints.sign(home, attempt, key, *put, &mut self.site);
+                Local::StampFor(home, attempt, key, put) => {
+                    self.hints.stamp(home, attempt, key, *put, &mut self.site);
                 }
                 Local::Begin(origin, command, deadline, place) => match (origin, place, &mut storage) {
                     (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {

@@ -1,4 +1,4 @@
-//! A client's request, taken with what the store has at hand: a plain put of what only this node holds is signed and on its
+//! A client's request, taken with what the store has at hand: a plain put of what only this node holds is stamped and on its
 //! way to the disk at once, without a read of the store and without a quorum of one. Whatever is not plain
 //! takes the way of every `Input::Request`, which answers the same. So do the puts of a batch, most of which begin when the store
 //! has answered an earlier one.
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::available::coordinator::Operation;
 use crate::available::coordinator::put_alone::{self, PutAlone};
-use crate::available::eligibility::can_sign_promptly;
+use crate::available::eligibility::can_stamp_promptly;
 use crate::base::id::Token;
 use crate::base::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
 use crate::base::time::{Now, Time};
@@ -39,7 +39,7 @@ impl Node {
     pub(super) fn begin_at_hand(&mut self, origin: Origin, command: Command, deadline: Time, storage: &mut dyn AtHand) {
         let is_begun = if let Command::Put(put) = &command
             && !self.waits_for_ring(&command)
-            && can_sign_promptly(&command, &self.site)
+            && can_stamp_promptly(&command, &self.site)
         {
             self.put_alone(origin, put, deadline, storage).is_some()
         } else {
@@ -50,7 +50,7 @@ impl Node {
         }
     }
 
-    /// Begins a put that this node may sign; `None`: nothing was done.
+    /// Begins a put that this node may stamp; `None`: nothing was done.
     fn put_alone(
         &mut self,
         origin: Origin,
@@ -63,16 +63,16 @@ impl Node {
         let put = put_alone::plain(command, bucket, site)?;
         let bucket = Arc::clone(bucket);
         let id = self.operations.reserve(OPERATIONS_MAX)?;
-        let Some(stamp) = self
+        let Some(timestamp) = self
             .replica
-            .sign_at_hand(id, &key, put, &bucket, &mut self.site, storage)
+            .stamp_at_hand(id, &key, put, &bucket, &mut self.site, storage)
         else {
             self.operations.remove(id);
             return None;
         };
-        let signed = stamp.hlc;
+        let stamped = timestamp.hlc;
         self.operations
-            .insert(id, Operation::PutAlone(PutAlone { origin, signed }));
+            .insert(id, Operation::PutAlone(PutAlone { origin, stamped }));
         self.site.deadlines.insert(deadline, id);
         Some(())
     }

@@ -46,7 +46,7 @@ impl Node {
     pub fn clean_marker(&self) -> Option<CleanMarker> {
         let marker = self
             .site
-            .minter
+            .stamper
             .marker(self.site.clock.last(), self.boots.incarnation());
         (!self.site.out_of_service).then_some(marker)
     }
@@ -374,7 +374,7 @@ impl Node {
     /// The current actor's life, for `/v1/status`.
     #[must_use]
     pub fn life(&self) -> Life {
-        self.site.minter.life()
+        self.site.stamper.life()
     }
 
     /// This boot's number.
@@ -389,7 +389,7 @@ impl Node {
         self.site.peers.clock_skew_ms(self.site.now)
     }
 
-    /// False while this node's clock is too far off its peers': it neither signs nor lets keys expire.
+    /// False while this node's clock is too far off its peers': it neither stamps nor lets keys expire.
     #[must_use]
     pub fn is_clock_sound(&self) -> bool {
         self.site.is_clock_sound()

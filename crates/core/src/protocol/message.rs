@@ -9,7 +9,7 @@ use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId, Place
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::talk::Talk;
-use crate::model::causality::{Record, Stamp};
+use crate::model::causality::{Record, Timestamp};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
@@ -23,7 +23,7 @@ pub struct Envelope {
     pub epoch: RingEpoch,
     /// The sender's hybrid logical clock.
     pub hlc: Hlc,
-    /// The sender's wall clock: a node that is far off the median of its peers stops minting.
+    /// The sender's wall clock: a node that is far off the median of its peers stops stamping.
     pub wall: Wall,
     /// The session token that the sender currently issues: writes to it must carry this one or its predecessor.
     pub session: u64,
@@ -242,7 +242,7 @@ pub struct ReadAnswer {
     /// `cleared_at` of the partitions and buckets that the answer touches, where there is one.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
     /// If a partition's head was asked for: no record of that partition and bucket has a higher clock. What clears the
-    /// partition is signed above it.
+    /// partition is stamped above it.
     pub highest: Hlc,
     /// This replica is rebuilding: what it holds is merged, but it counts for no r.
     pub rebuilding: bool,
@@ -314,11 +314,11 @@ pub struct WriteReply {
 /// What became of a write at one replica.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WriteResult {
-    /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest stamp that now stands there above one of
+    /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest timestamp that now stands there above one of
     /// the records sent.
     Done {
         /// `None` if what was sent won.
-        winner: Option<Stamp>,
+        winner: Option<Timestamp>,
     },
     /// The replica's disk is full. Nothing was written.
     DiskFull,
@@ -344,7 +344,7 @@ pub struct Forward {
     pub session: u64,
     /// An earlier home may have run it: ask N−W+1 homes for its client request id first.
     pub retry: bool,
-    /// No home can sign it, as far as the sender knows: the receiver is to stand in for one.
+    /// No home can stamp it, as far as the sender knows: the receiver is to stand in for one.
     pub stand_in: bool,
 }
 
@@ -380,8 +380,8 @@ pub enum Refusal {
     Busy,
     /// The session token is older than two rotations, or from an earlier boot.
     StaleSession,
-    /// The receiver's clock or store keeps it from minting.
-    CannotMint,
+    /// The receiver's clock or store keeps it from stamping.
+    CannotStamp,
     /// The receiver's disk is full.
     DiskFull,
     /// The receiver does not know yet whether the sender's disk is the one that it had.

@@ -215,7 +215,7 @@ impl Boots {
             if active(Mutant::ActorReused)
                 && let Some(marker) = marker
             {
-                site.minter.resume(&marker);
+                site.stamper.resume(&marker);
             }
             self.incarnation = self.incarnation.max(reply.highest_before.saturating_add(1));
             if !active(Mutant::ActorReused) {
@@ -233,7 +233,7 @@ impl Boots {
             // replaced by an older copy. Such a boot was confirmed by more than half of the peers: one of them knows it.
             if 2 * self.confirmed.len() > self.witnesses.len() {
                 self.marker = None;
-                site.minter.resume(&marker);
+                site.stamper.resume(&marker);
             }
         }
         DiskFinding::Sound

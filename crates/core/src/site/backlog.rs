@@ -17,8 +17,8 @@ pub const JOB_BYTES: usize = 512;
 pub enum Account {
     /// Writes that wait for their records to be loaded.
     Loading,
-    /// What this node has signed, until the store answers.
-    Signed,
+    /// What this node has stamped, until the store answers.
+    Stamped,
     /// What it merges or keeps as a hint, until the store answers.
     Merged,
     /// Pages of rebuilds and moves, and what reaping changes, until the store answers.
@@ -56,7 +56,7 @@ impl Backlog {
     pub fn is_full(&self, account: Account) -> bool {
         let bytes_max = match account {
             Account::Merged | Account::Copied | Account::Forwarded => self.bytes_max,
-            Account::Loading | Account::Signed => self.bytes_max / 2,
+            Account::Loading | Account::Stamped => self.bytes_max / 2,
             Account::Reads | Account::Repairs => self.bytes_max / 4,
         };
         self.of(account) >= bytes_max.max(1)
@@ -78,7 +78,7 @@ impl Backlog {
     /// The bytes of all accounts. What waits for the disk counts twice, because the store keeps an encoded copy of it.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        let encoded = self.of(Account::Signed) + self.of(Account::Merged) + self.of(Account::Copied);
+        let encoded = self.of(Account::Stamped) + self.of(Account::Merged) + self.of(Account::Copied);
         encoded + self.held.iter().map(Cell::get).sum::<usize>()
     }
 

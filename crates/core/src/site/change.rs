@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::base::id::ClientRequestId;
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{ClientContext, Context, Dot, Lives, LwwRecord, Payload, Record, Stamp};
+use crate::model::causality::{ClientContext, Context, Dot, Lives, LwwRecord, Payload, Record, Timestamp};
 use crate::model::outcome::Failure;
 
 /// What to do to one record.
@@ -12,12 +12,12 @@ use crate::model::outcome::Failure;
 pub enum Change {
     /// Merge another replica's record.
     Merge(Arc<Record>),
-    /// Merge what another home has signed for a client's put: a context that is too long is pruned here as it was there.
+    /// Merge what another home has stamped for a client's put: a context that is too long is pruned here as it was there.
     /// Otherwise the next comparison would bring back what the put had dropped.
     TakePut(Arc<Record>),
-    /// Sign a new version.
-    Put(Box<PutToSign>),
-    /// Merge registers whose stamps were minted by the operation (Redis updates).
+    /// Stamp a new version.
+    Put(Box<PutToStamp>),
+    /// Merge registers whose timestamps were stamped by the operation (Redis updates).
     Registers(Registers),
     /// Remove the record if it still hashes to this: then all homes hold the same.
     Reap(u128),
@@ -61,9 +61,9 @@ pub struct Registers {
     pub registers: LwwRecord,
 }
 
-/// A put to sign.
+/// A put to stamp.
 #[derive(Clone, PartialEq, Debug)]
-pub struct PutToSign {
+pub struct PutToStamp {
     /// What a quorum read found, for puts that read first.
     pub base: Option<Arc<Record>>,
     /// Value or tombstone.
@@ -88,7 +88,7 @@ pub enum PutKind {
     },
     /// Writes above `floor` and everything the record holds.
     Lww {
-        /// The clock of the client's token, or of a stamp that won without being seen.
+        /// The clock of the client's token, or of a timestamp that won without being seen.
         floor: Hlc,
         /// Clear the fields of the key too (it is a head).
         is_head: bool,
@@ -110,15 +110,15 @@ pub enum Changed {
     New {
         /// The whole record.
         record: Arc<Record>,
-        /// What the change signed.
-        signed: Signed,
+        /// What the change stamped.
+        stamped: Stamped,
     },
     /// The record holds all of it already.
     Unchanged {
         /// The whole record; `None` if an empty change met an absent record.
         record: Option<Arc<Record>>,
-        /// For a repeated request id: what it signed the first time.
-        signed: Signed,
+        /// For a repeated request id: what it stamped the first time.
+        stamped: Stamped,
     },
     /// There is no record any more.
     Removed,
@@ -126,30 +126,30 @@ pub enum Changed {
     Refused(Failure),
     /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
     Passed(Hlc),
-    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another home can sign it.
+    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another home can stamp it.
     NotHere,
 }
 
-/// What a change signed.
+/// What a change stamped.
 #[derive(Clone, PartialEq, Debug)]
-pub enum Signed {
+pub enum Stamped {
     /// Nothing: it merged.
     Nothing,
     /// A dot; the context that the client gets is what it sent and this.
     Dot(Dot, Context),
     /// Nothing: the request was answered before, and this is its answer.
     Repeat(Context),
-    /// A stamp.
-    Stamp(Stamp),
+    /// A timestamp.
+    Timestamp(Timestamp),
 }
 
-impl Signed {
+impl Stamped {
     /// What the client is handed back.
     #[must_use]
     pub fn client_context(&self) -> ClientContext {
         match self {
             Self::Dot(_, context) | Self::Repeat(context) => ClientContext::Dots(context.clone()),
-            Self::Stamp(stamp) => ClientContext::Clock(stamp.hlc),
+            Self::Timestamp(timestamp) => ClientContext::Clock(timestamp.hlc),
             Self::Nothing => ClientContext::Clock(Hlc::ZERO),
         }
     }

@@ -8,7 +8,7 @@ use crate::protocol::effect::Notice;
 const CLOCK_JUMP_MS: i64 = 500;
 
 impl Site {
-    /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is minted by it.
+    /// A step begins. If the wall clock jumped, its soundness is judged anew before anything is stamped by it.
     pub fn enter(&mut self, now: Now) {
         let jumped = self.has_jumped(now);
         self.now = now;
@@ -24,7 +24,7 @@ impl Site {
         (offset(now) - offset(self.now)).abs() > CLOCK_JUMP_MS
     }
 
-    /// Compares the clock with those of the peers; an unsound one signs nothing and lets nothing expire.
+    /// Compares the clock with those of the peers; an unsound one stamps nothing and lets nothing expire.
     pub fn judge_clock(&mut self) {
         let sound = self.peers.is_clock_sound(self.now);
         if self.clock_sound && !sound {

@@ -1,4 +1,4 @@
-//! This node's life: who signs its dots. A life continues after a restart only if it was stopped cleanly and more than half of
+//! This node's life: who stamps its dots. A life continues after a restart only if it was stopped cleanly and more than half of
 //! the peers confirm that nothing happened since; a failed commit or damage on the disk ends it. What contexts say never does:
 //! they come from clients.
 
@@ -7,13 +7,13 @@ use crate::base::limits::CONTEXT_ENTRIES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::numbers::Numbers;
 use crate::base::time::{Hlc, HlcClock, Wall};
-use crate::model::causality::{Context, Dot, Record, Stamp};
+use crate::model::causality::{Context, Dot, Record, Timestamp};
 use crate::model::storage::CleanMarker;
 
 /// Ranges of births that are remembered as reaped; with more a new life begins, of which none was.
 const REAPED_RANGES_MAX: usize = 100_000;
 
-/// An actor that would have to count further signs no more. No node signs a key this often: a context that says so was forged,
+/// An actor that would have to count further stamps no more. No node stamps a key this often: a context that says so was forged,
 /// and one more would be too much for a counter.
 const COUNTER_MAX: u64 = 1 << 62;
 
@@ -23,34 +23,34 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Which actor the next dot of a key continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lineage {
-    /// This node is a home: its record names all that it ever signed for the key.
+    /// This node is a home: its record names all that it ever stamped for the key.
     Record,
-    /// This node keeps the key for a home, and remembers this dot as the last that it signed for it. What it signed may have been
+    /// This node keeps the key for a home, and remembers this dot as the last that it stamped for it. What it stamped may have been
     /// handed over and forgotten here, and come back in part with what others keep: nothing but the dot tells.
     Kept(Option<Dot>),
 }
 
-/// Mints dots and stamps.
+/// Stamps dots and timestamps.
 #[derive(Debug)]
-pub struct Minter {
+pub struct Stamper {
     node: NodeId,
     life: Life,
     birth: u64,
-    /// Counter of stamps, which have no record of their own to count in.
-    stamps: u64,
-    has_minted: bool,
-    /// Births of this life whose record was reaped, or whose entry was pruned: none of them signs again.
+    /// Counter of timestamps, which have no record of their own to count in.
+    timestamps: u64,
+    has_stamped: bool,
+    /// Births of this life whose record was reaped, or whose entry was pruned: none of them stamps again.
     reaped: Numbers,
-    /// Births that signed for other homes: what they signed may be known here in part. If this node becomes a home itself, it does not
+    /// Births that stamped for other homes: what they stamped may be known here in part. If this node becomes a home itself, it does not
     /// go on with them.
     stood_in: Numbers,
-    /// It has signed a record that no stop leaves: of a memory bucket.
-    signs_in_memory: bool,
+    /// It has stamped a record that no stop leaves: of a memory bucket.
+    stamps_in_memory: bool,
     /// The life before the clean stop may still go on in place of this one.
     may_resume: bool,
 }
 
-impl Minter {
+impl Stamper {
     /// A new life.
     #[must_use]
     pub fn new(node: NodeId, life: Life) -> Self {
@@ -58,11 +58,11 @@ impl Minter {
             node,
             life,
             birth: 0,
-            stamps: 0,
-            has_minted: false,
+            timestamps: 0,
+            has_stamped: false,
             reaped: Numbers::default(),
             stood_in: Numbers::default(),
-            signs_in_memory: false,
+            stamps_in_memory: false,
             may_resume: false,
         }
     }
@@ -73,10 +73,10 @@ impl Minter {
         self.life
     }
 
-    /// The current life, if no other life of this node can sign any more.
+    /// The current life, if no other life of this node can stamp any more.
     #[must_use]
     pub fn settled_life(&self) -> Option<Life> {
-        let may_change = self.may_resume && !self.has_minted;
+        let may_change = self.may_resume && !self.has_stamped;
         (!may_change).then_some(self.life)
     }
 
@@ -85,26 +85,26 @@ impl Minter {
         self.may_resume = true;
     }
 
-    /// Ends the current life. Whoever has signed since its start goes back to none before it, whatever peers may confirm
+    /// Ends the current life. Whoever has stamped since its start goes back to none before it, whatever peers may confirm
     /// yet: it may have said that they are over.
     pub fn begin(&mut self, life: Life) {
         *self = Self {
             may_resume: self.may_resume,
-            has_minted: self.has_minted,
+            has_stamped: self.has_stamped,
             ..Self::new(self.node, life)
         };
     }
 
-    /// Goes on with the life that was stopped cleanly, unless something was minted under the new one already.
+    /// Goes on with the life that was stopped cleanly, unless something was stamped under the new one already.
     /// Says whether it does.
     pub fn resume(&mut self, marker: &CleanMarker) -> bool {
-        if self.has_minted {
+        if self.has_stamped {
             return false;
         }
         self.may_resume = false;
         self.life = marker.life;
         self.birth = marker.birth;
-        self.stamps = marker.birth;
+        self.timestamps = marker.birth;
         true
     }
 
@@ -112,8 +112,8 @@ impl Minter {
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
         // Which births were reaped is not kept, and records in memory are not either: a client's context may bring back a part
-        // of what these actors had signed. The next boot goes on with a life of which nothing is gone.
-        let is_whole = self.reaped.is_empty() && self.stood_in.is_empty() && !self.signs_in_memory;
+        // of what these actors had stamped. The next boot goes on with a life of which nothing is gone.
+        let is_whole = self.reaped.is_empty() && self.stood_in.is_empty() && !self.stamps_in_memory;
         let life = if is_whole {
             self.life
         } else {
@@ -121,7 +121,7 @@ impl Minter {
         };
         CleanMarker {
             life,
-            birth: self.birth.max(self.stamps),
+            birth: self.birth.max(self.timestamps),
             hlc,
             incarnation,
         }
@@ -129,10 +129,10 @@ impl Minter {
 
     /// The next dot for a key of which `seen` is all that this replica knows. An actor continues only on a record that
     /// holds an entry of it: otherwise an older, handed-off dot of our own could be covered by the new one (riak_kv #679).
-    /// One that was reaped or pruned never does: a client's context may bring back a part of what it had signed, and the next
+    /// One that was reaped or pruned never does: a client's context may bring back a part of what it had stamped, and the next
     /// number after that part was used.
-    pub fn mint_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
-        self.has_minted = true;
+    pub fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
+        self.has_stamped = true;
         let mine = |actor: &ActorId| {
             let is_of_this_life = actor.node == self.node && actor.life == self.life;
             // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has replaced them.
@@ -164,7 +164,7 @@ impl Minter {
         }
     }
 
-    /// An actor that the context does not name yet: one that it names before its birth was made up, and what it signs would count as
+    /// An actor that the context does not name yet: one that it names before its birth was made up, and what it stamps would count as
     /// replaced.
     fn new_actor(&mut self, seen: &Context) -> ActorId {
         loop {
@@ -180,41 +180,41 @@ impl Minter {
         }
     }
 
-    /// The next stamp: above the wall clock, everything this node has seen, and `floor`.
-    pub fn mint_stamp(&mut self, clock: &mut HlcClock, wall: Wall, floor: Hlc) -> Stamp {
-        self.stamp_at(clock.mint(wall, floor))
+    /// The next timestamp: above the wall clock, everything this node has seen, and `floor`.
+    pub fn next_timestamp(&mut self, clock: &mut HlcClock, wall: Wall, floor: Hlc) -> Timestamp {
+        self.timestamp_at(clock.stamp(wall, floor))
     }
 
-    /// A stamp of a reading that was minted for it.
-    pub fn stamp_at(&mut self, hlc: Hlc) -> Stamp {
-        self.has_minted = true;
-        self.stamps += 1;
+    /// A timestamp of a reading that was stamped for it.
+    pub fn timestamp_at(&mut self, hlc: Hlc) -> Timestamp {
+        self.has_stamped = true;
+        self.timestamps += 1;
         let actor = ActorId {
             node: self.node,
             life: self.life,
             birth: 0,
         };
-        Stamp {
+        Timestamp {
             hlc,
             dot: Dot {
                 actor,
-                counter: self.stamps,
+                counter: self.timestamps,
             },
         }
     }
 
-    /// The dot that was minted last is of a record in memory.
-    pub fn note_signed_in_memory(&mut self) {
-        self.signs_in_memory = true;
+    /// The dot that was stamped last is of a record in memory.
+    pub fn note_stamped_in_memory(&mut self) {
+        self.stamps_in_memory = true;
     }
 
     /// True if a record may hold a dot of this life.
     #[must_use]
-    pub fn has_signed_dots(&self) -> bool {
+    pub fn has_stamped_dots(&self) -> bool {
         self.birth > 0
     }
 
-    /// A record was reaped: the actors that signed it sign no more.
+    /// A record was reaped: the actors that stamped it stamp no more.
     pub fn note_reaped(&mut self, record: &Record) {
         let Record::Siblings(record) = record else { return };
         let actors = record.seen.vector().iter().map(|entry| entry.0);
@@ -223,7 +223,7 @@ impl Minter {
         }
     }
 
-    /// An actor's entry is gone from a record that goes on: it signs no more.
+    /// An actor's entry is gone from a record that goes on: it stamps no more.
     pub fn note_gone(&mut self, actor: ActorId) {
         if actor.node != self.node {
             return;
@@ -232,7 +232,7 @@ impl Minter {
             self.reaped.insert(actor.birth);
         } else if self.may_resume {
             // The life before the stop would go on without knowing: it is over.
-            self.has_minted = true;
+            self.has_stamped = true;
         }
     }
 
@@ -248,27 +248,27 @@ mod tests {
     use super::*;
     use crate::model::causality::SiblingsRecord;
 
-    fn minter() -> Minter {
-        Minter::new(NodeId(1), Life(7))
+    fn stamper() -> Stamper {
+        Stamper::new(NodeId(1), Life(7))
     }
 
     #[test]
     fn a_key_without_a_record_gets_an_actor_of_its_own() {
-        let mut minter = minter();
-        let first = minter.mint_dot(&Context::new(), Lineage::Record);
-        let second = minter.mint_dot(&Context::new(), Lineage::Record);
+        let mut stamper = stamper();
+        let first = stamper.next_dot(&Context::new(), Lineage::Record);
+        let second = stamper.next_dot(&Context::new(), Lineage::Record);
         assert_eq!((first.counter, second.counter), (1, 1));
         assert_ne!(first.actor, second.actor);
     }
 
     #[test]
     fn a_key_with_a_record_of_this_life_continues_its_actor() {
-        let mut minter = minter();
-        let first = minter.mint_dot(&Context::new(), Lineage::Record);
+        let mut stamper = stamper();
+        let first = stamper.next_dot(&Context::new(), Lineage::Record);
         let mut seen = Context::new();
         seen.insert(first);
         assert_eq!(
-            minter.mint_dot(&seen, Lineage::Record),
+            stamper.next_dot(&seen, Lineage::Record),
             Dot {
                 actor: first.actor,
                 counter: 2
@@ -277,133 +277,133 @@ mod tests {
     }
 
     #[test]
-    fn a_stand_in_continues_only_what_it_signed_last_on_what_it_still_keeps() {
-        let mut minter = minter();
-        let first = minter.mint_dot(&Context::new(), Lineage::Kept(None));
+    fn a_stand_in_continues_only_what_it_stamped_last_on_what_it_still_keeps() {
+        let mut stamper = stamper();
+        let first = stamper.next_dot(&Context::new(), Lineage::Kept(None));
         let mut seen = Context::new();
         seen.insert(first);
-        let second = minter.mint_dot(&seen, Lineage::Kept(Some(first)));
+        let second = stamper.next_dot(&seen, Lineage::Kept(Some(first)));
         assert_eq!((second.actor, second.counter), (first.actor, 2));
         // The second was handed over and forgotten here; an older record with the first comes from elsewhere.
-        let third = minter.mint_dot(&seen, Lineage::Kept(None));
+        let third = stamper.next_dot(&seen, Lineage::Kept(None));
         assert_ne!(third.actor, first.actor, "or it would be the second again");
     }
 
-    /// It had signed for a home that was away, handed that over, and then got the partition itself, from a home that knew a part of it.
+    /// It had stamped for a home that was away, handed that over, and then got the partition itself, from a home that knew a part of it.
     #[test]
     fn who_becomes_a_home_does_not_go_on_where_it_stood_in() {
-        let mut minter = minter();
-        let first = minter.mint_dot(&Context::new(), Lineage::Kept(None));
+        let mut stamper = stamper();
+        let first = stamper.next_dot(&Context::new(), Lineage::Kept(None));
         let mut seen = Context::new();
         seen.insert(first);
-        minter.mint_dot(&seen, Lineage::Kept(Some(first)));
-        assert_ne!(minter.mint_dot(&seen, Lineage::Record).actor, first.actor);
+        stamper.next_dot(&seen, Lineage::Kept(Some(first)));
+        assert_ne!(stamper.next_dot(&seen, Lineage::Record).actor, first.actor);
     }
 
     #[test]
     fn a_new_life_never_continues_an_old_actor() {
-        let mut minter = minter();
+        let mut stamper = stamper();
         let mut seen = Context::new();
-        seen.insert(minter.mint_dot(&Context::new(), Lineage::Record));
-        minter.begin(Life(8));
-        let dot = minter.mint_dot(&seen, Lineage::Record);
+        seen.insert(stamper.next_dot(&Context::new(), Lineage::Record));
+        stamper.begin(Life(8));
+        let dot = stamper.next_dot(&seen, Lineage::Record);
         assert_eq!((dot.actor.life, dot.counter), (Life(8), 1));
     }
 
     #[test]
-    fn a_life_resumes_only_before_anything_was_minted() {
+    fn a_life_resumes_only_before_anything_was_stamped() {
         let marker = CleanMarker {
             life: Life(3),
             birth: 9,
             hlc: Hlc::ZERO,
             incarnation: 1,
         };
-        let mut fresh = minter();
+        let mut fresh = stamper();
         assert!(fresh.resume(&marker));
         assert_eq!(
-            fresh.mint_dot(&Context::new(), Lineage::Record).actor,
+            fresh.next_dot(&Context::new(), Lineage::Record).actor,
             ActorId {
                 node: NodeId(1),
                 life: Life(3),
                 birth: 10
             }
         );
-        let mut used = minter();
-        used.mint_dot(&Context::new(), Lineage::Record);
+        let mut used = stamper();
+        used.next_dot(&Context::new(), Lineage::Record);
         assert!(!used.resume(&marker));
     }
 
     /// Reaped after two writes; then a client that had read between them put with its old context at another home. The
     /// actor went on from there: its second dot named two writes, and a context that had seen the first covered the second.
     #[test]
-    fn an_actor_whose_record_was_reaped_never_signs_again() {
-        let mut minter = minter();
+    fn an_actor_whose_record_was_reaped_never_stamps_again() {
+        let mut stamper = stamper();
         let mut record = SiblingsRecord::default();
-        let first = minter.mint_dot(&record.seen, Lineage::Record);
+        let first = stamper.next_dot(&record.seen, Lineage::Record);
         record.seen.insert(first);
         let after_first = record.seen.clone();
-        record.seen.insert(minter.mint_dot(&record.seen, Lineage::Record));
-        minter.note_reaped(&Record::Siblings(record));
-        assert_ne!(minter.mint_dot(&after_first, Lineage::Record).actor, first.actor);
+        record.seen.insert(stamper.next_dot(&record.seen, Lineage::Record));
+        stamper.note_reaped(&Record::Siblings(record));
+        assert_ne!(stamper.next_dot(&after_first, Lineage::Record).actor, first.actor);
     }
 
     /// The stop lost the record; a client put with an old context of it, and the actor went on from there.
     #[test]
-    fn a_life_that_signed_in_memory_does_not_go_on_after_a_stop() {
-        let mut minter = minter();
-        minter.mint_dot(&Context::new(), Lineage::Record);
-        assert_eq!(minter.marker(Hlc::ZERO, 1).life, Life(7));
-        minter.note_signed_in_memory();
-        assert_ne!(minter.marker(Hlc::ZERO, 1).life, Life(7));
-        minter.begin(Life(8));
+    fn a_life_that_stamped_in_memory_does_not_go_on_after_a_stop() {
+        let mut stamper = stamper();
+        stamper.next_dot(&Context::new(), Lineage::Record);
+        assert_eq!(stamper.marker(Hlc::ZERO, 1).life, Life(7));
+        stamper.note_stamped_in_memory();
+        assert_ne!(stamper.marker(Hlc::ZERO, 1).life, Life(7));
+        stamper.begin(Life(8));
         assert_eq!(
-            minter.marker(Hlc::ZERO, 1).life,
+            stamper.marker(Hlc::ZERO, 1).life,
             Life(8),
-            "which has signed nothing yet"
+            "which has stamped nothing yet"
         );
     }
 
     #[test]
     fn a_life_is_settled_once_no_earlier_one_can_go_on() {
-        let mut minter = minter();
-        assert_eq!(minter.settled_life(), Some(Life(7)));
-        minter.await_resumption();
-        minter.begin(Life(8));
-        assert_eq!(minter.settled_life(), None, "the one before the stop may go on");
-        minter.mint_dot(&Context::new(), Lineage::Record);
-        assert_eq!(minter.settled_life(), Some(Life(8)));
-        minter.begin(Life(9));
-        assert_eq!(minter.settled_life(), Some(Life(9)));
+        let mut stamper = stamper();
+        assert_eq!(stamper.settled_life(), Some(Life(7)));
+        stamper.await_resumption();
+        stamper.begin(Life(8));
+        assert_eq!(stamper.settled_life(), None, "the one before the stop may go on");
+        stamper.next_dot(&Context::new(), Lineage::Record);
+        assert_eq!(stamper.settled_life(), Some(Life(8)));
+        stamper.begin(Life(9));
+        assert_eq!(stamper.settled_life(), Some(Life(9)));
         let before_the_stop = CleanMarker {
             life: Life(3),
             birth: 9,
             hlc: Hlc::ZERO,
             incarnation: 1,
         };
-        assert!(!minter.resume(&before_the_stop), "it was said to be over");
+        assert!(!stamper.resume(&before_the_stop), "it was said to be over");
     }
 
     /// A client's context had named the last counter there is: the next dot had no number, and the key could not be written.
     #[test]
     fn a_context_that_says_it_has_seen_all_of_an_actor_does_not_silence_the_node() {
-        let mut minter = minter();
-        let first = minter.mint_dot(&Context::new(), Lineage::Record);
+        let mut stamper = stamper();
+        let first = stamper.next_dot(&Context::new(), Lineage::Record);
         let coming = ActorId {
             birth: first.actor.birth + 1,
             ..first.actor
         };
         let forged = Context::from_parts([(first.actor, u64::MAX), (coming, 7)], []);
-        let dot = minter.mint_dot(&forged, Lineage::Record);
+        let dot = stamper.next_dot(&forged, Lineage::Record);
         assert_eq!((dot.actor, dot.counter), (coming, 8), "what is there goes on above it");
         let forged = Context::from_parts([(first.actor, u64::MAX), (coming, u64::MAX)], []);
-        let dot = minter.mint_dot(&forged, Lineage::Record);
+        let dot = stamper.next_dot(&forged, Lineage::Record);
         assert!(dot.counter == 1 && !forged.covers(dot), "{dot:?}");
         let unborn = ActorId {
             birth: dot.actor.birth + 1,
             ..dot.actor
         };
         let forged = Context::from_parts([(unborn, u64::MAX)], []);
-        let dot = minter.mint_dot(&forged, Lineage::Record);
+        let dot = stamper.next_dot(&forged, Lineage::Record);
         assert!(dot.counter == 1 && !forged.covers(dot), "{dot:?}");
     }
 }

@@ -11,7 +11,7 @@ use crate::model::outcome::Outcome;
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal};
-use crate::site::change::{Change, PutToSign};
+use crate::site::change::{Change, PutToStamp};
 use crate::site::event::Event;
 
 /// Who awaits an operation's outcome.
@@ -34,7 +34,7 @@ pub enum RunsAt {
     Anywhere,
     /// At this node, a home of its key.
     Here,
-    /// At this node, which stands in for a home: none of them can sign it.
+    /// At this node, which stands in for a home: none of them can stamp it.
     StandIn,
 }
 
@@ -50,8 +50,8 @@ pub enum Local {
     Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
     /// Something happened to an operation.
     Event(OpId, Event),
-    /// A local operation asks for a signature on what this node keeps for a home, as its stand-in.
-    SignFor(NodeId, Attempt, RecordKey, Box<PutToSign>),
+    /// A local operation asks for a stamp on what this node keeps for a home, as its stand-in.
+    StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command for somebody.
     Begin(Origin, Box<Command>, Time, RunsAt),
     /// Nothing of a command was done here, and this is why: another home is to run it.

@@ -46,14 +46,14 @@ use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
 use crate::site::background::{Background, Traffic};
 use crate::site::backlog::Backlog;
-use crate::site::change::{Change, PutToSign};
+use crate::site::change::{Change, PutToStamp};
 use crate::site::circuit::Circuits;
 use crate::site::damage::{Damage, Mended};
 use crate::site::event::Event;
 use crate::site::handovers::Handovers;
 use crate::site::holdings::Holdings;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
-use crate::site::life::Minter;
+use crate::site::life::Stamper;
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::merkle::trees::Trees;
 use crate::site::peers::Peers;
@@ -61,7 +61,7 @@ use crate::site::room::Room;
 use crate::site::stats::Stats;
 
 /// Writes of one operation are numbered from 1 to at most this.
-const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::REMINTS_MAX;
+const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::RESTAMPS_MAX;
 
 /// True if the attempt is that of a client's write: not of a read that writes back, nor of what nobody waits for.
 #[must_use]
@@ -95,8 +95,8 @@ pub struct Site {
     pub dropped: BTreeMap<BucketId, StorageClass>,
     /// Hybrid logical clock.
     pub clock: HlcClock,
-    /// Signs dots and stamps.
-    pub minter: Minter,
+    /// Stamps dots and timestamps.
+    pub stamper: Stamper,
     /// Peers, sessions, clock skew.
     pub peers: Peers,
     /// Every random choice.
@@ -149,7 +149,7 @@ pub struct Site {
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node's disk is an older one, and it is not known yet what was reaped since: it signs and keeps nothing.
+    /// This node's disk is an older one, and it is not known yet what was reaped since: it stamps and keeps nothing.
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
@@ -162,7 +162,7 @@ impl Site {
     #[must_use]
     pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
         let mut random = Random::new(seed);
-        let minter = Minter::new(id, Life(random.next_u64()));
+        let stamper = Stamper::new(id, Life(random.next_u64()));
         let circuits = Circuits::new(std::iter::empty(), now.time);
         let peers = Peers::new(std::iter::empty(), now, &mut random);
         let trees = Trees::new(ring.partitions());
@@ -175,7 +175,7 @@ impl Site {
             catalog,
             dropped: BTreeMap::new(),
             clock,
-            minter,
+            stamper,
             peers,
             random,
             deadlines: Deadlines::default(),
@@ -364,7 +364,7 @@ impl Site {
         self.send(&[stand_in], Message::Write(write));
     }
 
-    /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are signed and as
+    /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are stamped and as
     /// `Event::Wrote` when they are durable (or if the store took none of them).
     pub fn ask_change(&mut self, attempt: Attempt, changes: Vec<(RecordKey, Change)>, space: Space, deadline: Time) {
         let attempt = self.of_write(attempt, &changes);
@@ -387,10 +387,10 @@ impl Site {
         attempt
     }
 
-    /// Asks this node to sign a put on what it keeps of the key for `home`; the answers come as those of
+    /// Asks this node to stamp a put on what it keeps of the key for `home`; the answers come as those of
     /// [`Self::ask_change`].
-    pub fn ask_signature_for(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToSign>) {
-        self.local.push_back(Local::SignFor(home, attempt, key, put));
+    pub fn ask_stamp_for(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
+        self.local.push_back(Local::StampFor(home, attempt, key, put));
     }
 
     /// This node holds this of a place from now on. The answer that its disk says so comes under the token.
@@ -514,7 +514,7 @@ impl Site {
         }
         self.stats.context_entries_pruned += dropped.len() as u64;
         for &actor in &dropped {
-            self.minter.note_gone(actor);
+            self.stamper.note_gone(actor);
         }
         let key = key.clone();
         self.notice(Notice::ContextPruned { key, dropped });
@@ -535,7 +535,7 @@ impl Site {
         self.notice(Notice::LostRecord { key: key.clone() });
     }
 
-    /// What the disk holds of a commit is unknown: a dot that it signed must not be signed again, and nothing more is
+    /// What the disk holds of a commit is unknown: a dot that it stamped must not be stamped again, and nothing more is
     /// written until this node is restarted.
     pub fn on_commit_failed(&mut self) {
         if !self.out_of_service {
@@ -548,7 +548,7 @@ impl Site {
     /// Ends this life and begins another.
     pub fn new_life(&mut self, reason: &'static str) {
         let life = Life(self.random.next_u64());
-        self.minter.begin(life);
+        self.stamper.begin(life);
         self.notice(Notice::NewLife { reason });
     }
 }

@@ -317,7 +317,7 @@ impl Peers {
         peers.filter_map(|peer| peer.offset.max(peer.offset_before))
     }
 
-    /// True if this node's clock is near enough to its peers' for minting and expiring.
+    /// True if this node's clock is near enough to its peers' for stamping and expiring.
     #[must_use]
     pub fn is_clock_sound(&self, now: Now) -> bool {
         is_near(self.clock_skew_ms(now))

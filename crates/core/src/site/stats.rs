@@ -23,8 +23,8 @@ pub struct Stats {
     pub slow_homes_called: u64,
     /// Strict reads that wrote back before they answered.
     pub write_backs: u64,
-    /// Puts and updates signed anew above a stamp that they had not seen.
-    pub remints: u64,
+    /// Puts and updates stamped anew above a timestamp that they had not seen.
+    pub restamps: u64,
     /// Updates that went along with another of the same key.
     pub updates_carried: u64,
     /// Commands sent to a home.
@@ -55,8 +55,8 @@ pub struct Stats {
     pub copied_bytes: u64,
     /// Records taken to keep them for a home that was away.
     pub hints_kept: u64,
-    /// Puts that this node signed as a stand-in, since no home could.
-    pub hints_signed: u64,
+    /// Puts that this node stamped as a stand-in, since no home could.
+    pub hints_stamped: u64,
     /// Writes that this node refused to keep for a home, for want of room.
     pub hints_refused: u64,
     /// Hints looked at to find what can be sent.

@@ -178,7 +178,7 @@ fn a_batch_writes_with_the_records_at_hand_what_it_writes_once_they_are_read() {
     for bucket in [DEFAULT, REDIS] {
         let (mut slow, mut quick) = (alone(), alone());
         let node = slow.names[0];
-        // On one key, so that both sign in one order.
+        // On one key, so that both stamp in one order.
         let commands = puts(bucket)[..4].to_vec();
         let batch = Command::Batch(Batch { commands });
         let slowly = slow.ask(node, batch.clone());

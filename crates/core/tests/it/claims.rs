@@ -66,11 +66,11 @@ fn an_import_that_was_written_in_the_future_is_refused() {
     let mut cleared = sound.clone();
     cleared.cleared_at = ahead(HOUR_MS);
     let mut expires = sound.clone();
-    expires.expiry.stamp.hlc = Hlc(u64::MAX);
+    expires.expiry.timestamp.hlc = Hlc(u64::MAX);
     let mut written = sound.clone();
-    written.stamp.hlc = ahead(CLOCK_AHEAD_MS_MAX + 2);
+    written.timestamp.hlc = ahead(CLOCK_AHEAD_MS_MAX + 2);
     let mut near = sound;
-    near.stamp.hlc = ahead(CLOCK_AHEAD_MS_MAX / 2);
+    near.timestamp.hlc = ahead(CLOCK_AHEAD_MS_MAX / 2);
     for forged in [cleared, expires, written] {
         let outcome = import(&mut cluster, REDIS, Record::Lww(forged));
         let is_refused = matches!(&outcome, Outcome::Failed(failure) if matches!(failure.cause, Cause::BadRequest(_)));
@@ -134,9 +134,9 @@ fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
     );
 }
 
-/// Forged contexts name what a home never signed: it does not take its own memory for damaged.
+/// Forged contexts name what a home never stamped: it does not take its own memory for damaged.
 #[test]
-fn a_context_beyond_what_a_home_has_signed_begins_no_rebuild() {
+fn a_context_beyond_what_a_home_has_stamped_begins_no_rebuild() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let ClientContext::Dots(seen) = cluster.put(node, DEFAULT, "k", "v", None) else {
@@ -224,9 +224,9 @@ fn an_import_is_held_to_all_limits_of_a_put() {
     }
 }
 
-/// Homes that can't hear one another may each sign as much as puts may. A backup of that must be restorable.
+/// Homes that can't hear one another may each stamp as much as puts may. A backup of that must be restorable.
 #[test]
-fn an_import_may_have_larger_siblings_than_one_home_would_sign() {
+fn an_import_may_have_larger_siblings_than_one_home_would_stamp() {
     let [mut cluster, mut elsewhere] = [(); 2].map(|()| Cluster::new(3));
     let value = "v".repeat(1 << 20);
     for _ in 0..5 {

@@ -32,9 +32,9 @@ fn values(cluster: &mut Cluster, node: NodeId, key: &str) -> Vec<Bytes> {
     found.siblings.into_iter().map(|sibling| sibling.value.data).collect()
 }
 
-/// A clear was signed by its home's clock alone, and whatever a faster clock had signed outlived it.
+/// A clear was stamped by its home's clock alone, and whatever a faster clock had stamped outlived it.
 #[test]
-fn a_clear_hides_what_a_fast_clock_had_signed() {
+fn a_clear_hides_what_a_fast_clock_had_stamped() {
     let mut cluster = Cluster::new(3);
     let [fast, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(fast, REDIS, "k", "old", Some(FAST));
@@ -47,9 +47,9 @@ fn a_clear_hides_what_a_fast_clock_had_signed() {
     }
 }
 
-/// The clear stands an hour ahead: a home that missed it signed below it, was acknowledged, and showed nothing.
+/// The clear stands an hour ahead: a home that missed it stamped below it, was acknowledged, and showed nothing.
 #[test]
-fn a_put_after_a_clear_that_its_home_has_missed_is_signed_above_it() {
+fn a_put_after_a_clear_that_its_home_has_missed_is_stamped_above_it() {
     let mut cluster = Cluster::new(3);
     let [fast, other, away] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(fast, REDIS, "k", "old", Some(FAST));
@@ -70,7 +70,7 @@ fn a_put_after_a_clear_that_its_home_has_missed_is_signed_above_it() {
 
 /// Its clock starts at what the wall says: only the records themselves know that it was ahead before.
 #[test]
-fn a_node_that_has_forgotten_how_far_its_clock_was_clears_what_it_signed() {
+fn a_node_that_has_forgotten_how_far_its_clock_was_clears_what_it_stamped() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     cluster.put(node, REDIS, "k", "old", Some(FAST));
@@ -92,7 +92,7 @@ fn a_node_that_has_forgotten_how_far_its_clock_was_clears_what_it_signed() {
     assert!(values(&mut cluster, node, "k").is_empty());
 }
 
-/// With too few homes to ask, nothing is signed.
+/// With too few homes to ask, nothing is stamped.
 #[test]
 fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
     let mut cluster = Cluster::new(3);

@@ -59,18 +59,18 @@ fn context_of(outcome: Outcome) -> ClientContext {
     }
 }
 
-/// Sets the clocks right, and writes the key at `home`. No stamp of the future must be left, in the record or in that node's clock.
-fn assert_no_stamp_is_ahead(cluster: &mut Cluster, home: NodeId) {
+/// Sets the clocks right, and writes the key at `home`. No timestamp of the future must be left, in the record or in that node's clock.
+fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, home: NodeId) {
     cluster.clocks_off.clear();
     let outcome = cluster.ask(home, put(REDIS, "k", "next", None, Options::default()));
-    let ClientContext::Clock(stamp) = context_of(outcome) else {
+    let ClientContext::Clock(timestamp) = context_of(outcome) else {
         unreachable!()
     };
-    let ahead_ms = stamp.wall().0.saturating_sub(cluster.now.wall.0);
+    let ahead_ms = timestamp.wall().0.saturating_sub(cluster.now.wall.0);
     assert_eq!(ahead_ms, 0, "the next write is stamped in the future");
 }
 
-/// The home dated the request an hour back. Another home took its id for forgotten, and signed the repeat anew.
+/// The home dated the request an hour back. Another home took its id for forgotten, and stamped the repeat anew.
 #[test]
 fn a_repeat_undoes_no_delete_after_a_clock_jumped_back() {
     for waits_for in [WaitsFor::Disk, WaitsFor::Peers] {
@@ -92,7 +92,7 @@ fn a_put_is_not_stamped_by_a_clock_that_jumped_ahead() {
         let homes = cluster.preference_list(REDIS, "k").0;
         context_of(across_a_jump(&mut cluster, homes[0], vec![command], waits_for, HOUR_MS).remove(0));
         assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["v"]);
-        assert_no_stamp_is_ahead(&mut cluster, homes[0]);
+        assert_no_timestamp_is_ahead(&mut cluster, homes[0]);
     }
 }
 
@@ -110,7 +110,7 @@ fn updates_are_not_stamped_by_a_clock_that_jumped_ahead() {
         assert!(matches!(outcome, Outcome::Updated(..)), "{outcome:?}");
     }
     assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["vvv"]);
-    assert_no_stamp_is_ahead(&mut cluster, homes[0]);
+    assert_no_timestamp_is_ahead(&mut cluster, homes[0]);
 }
 
 fn put_for_ten_minutes() -> Command {
@@ -124,7 +124,7 @@ fn put_for_ten_minutes() -> Command {
     Command::Put(put)
 }
 
-/// The node let another one sign, but counted the time to live from its own clock: the value had expired when it was acknowledged.
+/// The node let another one stamp, but counted the time to live from its own clock: the value had expired when it was acknowledged.
 #[test]
 fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() {
     for by_ms in [-HOUR_MS, HOUR_MS] {
@@ -185,9 +185,9 @@ fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     }
 }
 
-/// The sound node forgot its dead peer's clock, and lost the tie. The slow one remembered that it was outvoted. So nobody signed.
+/// The sound node forgot its dead peer's clock, and lost the tie. The slow one remembered that it was outvoted. So nobody stamped.
 #[test]
-fn a_sound_node_goes_on_signing_beside_a_slow_one_when_the_third_dies() {
+fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     let mut cluster = Cluster::new(3);
     let [sound, dead, slow] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.clocks_off.insert(slow, -HOUR_MS);
@@ -215,7 +215,7 @@ fn what_had_expired_by_a_fast_clock_is_not_reaped_after_that_was_set_right() {
     assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);
 }
 
-/// By the fast clock the imported value had expired. So it was not signed anew above the delete, and the import said that it was done.
+/// By the fast clock the imported value had expired. So it was not stamped anew above the delete, and the import said that it was done.
 #[test]
 fn a_node_whose_clock_is_off_imports_nothing() {
     let mut cluster = Cluster::new(3);

@@ -36,7 +36,7 @@ fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
     cluster.run_for_ms(2_000);
 }
 
-/// A key that one node has signed in this many lives, each of which replaced what was there.
+/// A key that one node has stamped in this many lives, each of which replaced what was there.
 fn after_lives(lives: u64) -> (Cluster, NodeId, ClientContext) {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
@@ -96,7 +96,7 @@ fn a_short_context_is_not_folded() {
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 4));
 }
 
-/// The put drops them at the home that signs and at those that take it: at one alone, the others would give them back.
+/// The put drops them at the home that stamps and at those that take it: at one alone, the others would give them back.
 #[test]
 fn a_context_above_its_bound_is_pruned_by_a_put_at_all_homes_and_told_of() {
     let (mut cluster, node, context) = after_lives(6);

@@ -129,9 +129,9 @@ fn a_damaged_record_stays_unknown_while_another_home_is_away() {
     assert!(cluster.disks[&node].damaged.is_empty());
 }
 
-/// Dots that only the damaged record held must not be signed a second time.
+/// Dots that only the damaged record held must not be stamped a second time.
 #[test]
-fn what_a_node_signs_after_a_mend_it_signs_under_a_new_actor() {
+fn what_a_node_stamps_after_a_mend_it_stamps_under_a_new_actor() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let before = cluster.put(node, DEFAULT, "k", "v", None);
@@ -142,7 +142,7 @@ fn what_a_node_signs_after_a_mend_it_signs_under_a_new_actor() {
     assert!(cluster.disks[&node].damaged.is_empty());
     let after = cluster.put(node, DEFAULT, "k", "v2", Some(before.clone()));
     assert_ne!(before, after);
-    // Whoever minted it: if it was this node, it has another life now.
+    // Whoever stamped it: if it was this node, it has another life now.
     if cluster.nodes[&node].life() == life {
         let found = cluster.get(node, DEFAULT, "k");
         assert!(found.siblings.iter().all(|sibling| sibling.dot.actor.node != node));
@@ -238,7 +238,7 @@ fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
     assert_ne!(
         cluster.nodes[&node].life(),
         life,
-        "older versions may show: nothing is signed twice"
+        "older versions may show: nothing is stamped twice"
     );
     cluster.run_for_ms(20_000);
     assert!(cluster.disks[&node].spoiled.is_empty(), "given up");
@@ -303,9 +303,9 @@ fn a_page_that_cannot_be_read_begins_a_scrub() {
     }
 }
 
-/// The home that met the damage refused the put, although two others could have signed it.
+/// The home that met the damage refused the put, although two others could have stamped it.
 #[test]
-fn a_put_at_a_home_whose_copy_is_damaged_is_signed_by_another_home() {
+fn a_put_at_a_home_whose_copy_is_damaged_is_stamped_by_another_home() {
     let mut cluster = Cluster::new(3);
     let [node, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     for home in [node, other, third] {

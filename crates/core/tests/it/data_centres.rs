@@ -1,4 +1,4 @@
-//! Two data centres of three nodes: a local quorum is one of the data centre that was asked, whoever signs.
+//! Two data centres of three nodes: a local quorum is one of the data centre that was asked, whoever stamps.
 
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId};
@@ -116,7 +116,7 @@ fn a_data_centre_that_is_alone_serves_local_quorums() {
 
 /// A round trip to the other data centre costs more than the whole put.
 #[test]
-fn a_put_is_signed_near_where_it_was_asked() {
+fn a_put_is_stamped_near_where_it_was_asked() {
     let mut cluster = cluster();
     for at in 0..12 {
         let key = format!("k{at}");
@@ -133,7 +133,7 @@ fn a_put_is_signed_near_where_it_was_asked() {
             "{key}: {forwards:?}"
         );
         cluster.deliver();
-        // With all near homes away, a far one signs.
+        // With all near homes away, a far one stamps.
         near.iter().for_each(|&home| cluster.cut(home));
         let far = cluster.ask(asked, put(WIDE, &key, "far", None, write(QuorumSize::One, true)));
         assert!(matches!(far, Outcome::Written(_)), "{far:?}");
@@ -242,7 +242,7 @@ fn a_home_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
             put(WIDE, &key, "v", None, write(QuorumSize::LocalQuorum, false)),
         );
         assert!(matches!(outcome, Outcome::Written(_)), "{key}: {outcome:?}");
-        // With both homes away, the third node of this data centre signs for one of them.
+        // With both homes away, the third node of this data centre stamps for one of them.
         cluster.cut(near[0]);
         let third = first(&cluster, &key).1;
         let outcome = cluster.ask(third, put(WIDE, &key, "v", None, write(QuorumSize::LocalOne, false)));

@@ -20,7 +20,7 @@ fn fill(cluster: &mut Cluster) {
 }
 
 /// The other homes looked at the record that it left, not at what was asked for: beside a value a tombstone was refused,
-/// and stood at the home that had signed it alone.
+/// and stood at the home that had stamped it alone.
 #[test]
 fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     let mut cluster = Cluster::new(3);

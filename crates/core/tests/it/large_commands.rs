@@ -6,7 +6,7 @@ use bytes::Bytes;
 use torc_core::base::id::RequestId;
 use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX};
 use torc_core::base::time::{Hlc, Wall};
-use torc_core::model::causality::{LwwRecord, Record, Stamp};
+use torc_core::model::causality::{LwwRecord, Record, Timestamp};
 use torc_core::model::command::{Batch, Clear, Command, KeysStart, KeysWant, Options, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Certainty, Outcome};
@@ -105,9 +105,9 @@ fn what_a_batch_has_not_begun_by_its_deadline_was_not_applied() {
 /// Records of deleted keys, on every disk.
 fn bury(cluster: &mut Cluster, count: usize) {
     let hlc = Hlc::at(Wall(1_600_000_000_000));
-    let stamp = Stamp { hlc, ..Stamp::ZERO };
+    let timestamp = Timestamp { hlc, ..Timestamp::ZERO };
     let record = Arc::new(Record::Lww(LwwRecord {
-        stamp,
+        timestamp,
         ..LwwRecord::default()
     }));
     for key in (0..count).map(|at| format!("gone{at}")) {

@@ -21,7 +21,7 @@ const ALL: Options = Options {
 fn overtaken(command: Command, deleted_at: impl Fn(&[NodeId]) -> NodeId) -> (Cluster, Outcome) {
     let mut cluster = Cluster::new(3);
     let homes = cluster.preference_list(REDIS, "k").0;
-    // The home signs once its own copies of the key are read, and then the wire holds what it sends.
+    // The home stamps once its own copies of the key are read, and then the wire holds what it sends.
     let asked = cluster.begin(homes[0], command);
     let mut late = cluster.hold_back(homes[2]);
     while !cluster.wire.is_empty() {
@@ -45,7 +45,7 @@ fn assert_deleted(cluster: &mut Cluster) {
     }
 }
 
-/// It was signed anew above the delete: the value was back.
+/// It was stamped anew above the delete: the value was back.
 #[test]
 fn a_put_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
     for deleted_at in [0, 1] {

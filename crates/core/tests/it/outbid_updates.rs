@@ -23,7 +23,7 @@ const ONE_AND_ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// A home of the key `k`, when another one has acknowledged alone what a fast clock signed under this sort key.
+/// A home of the key `k`, when another one has acknowledged alone what a fast clock stamped under this sort key.
 fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster, NodeId) {
     let [home, other, ..] = cluster.preference_list(REDIS, "k").0[..] else {
         panic!("three homes")
@@ -67,7 +67,7 @@ fn a_hash_set_counts_the_fields_that_others_had_not_set() {
     let set = Update::HashSet(vec![pair("a"), pair("b"), pair("c")]);
     let reply = update(&mut cluster, home, set, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(3), "its own read had found none");
-    assert_eq!(cluster.nodes[&home].stats().remints, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn what_is_appended_is_appended_once() {
     let append = Update::Append(Bytes::from_static(b"xy"));
     let reply = update(&mut cluster, home, append, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(2));
-    assert_eq!(cluster.nodes[&home].stats().remints, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
     assert_eq!(string(&mut cluster, home), UpdateReply::Integer(2));
 }
 
@@ -89,6 +89,6 @@ fn a_delete_says_that_there_was_something() {
     let (mut cluster, home) = with_a_greater_record(cluster, b"");
     let reply = update(&mut cluster, home, Update::Del, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(1));
-    assert_eq!(cluster.nodes[&home].stats().remints, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
     assert_eq!(string(&mut cluster, home), UpdateReply::Integer(0), "it is gone");
 }

@@ -129,7 +129,7 @@ fn three_times_the_load_costs_nothing_of_what_can_be_done_and_leaves_nothing_beh
 }
 
 #[test]
-fn a_node_that_says_that_its_syncs_are_slow_is_avoided_by_reads_and_does_not_sign() {
+fn a_node_that_says_that_its_syncs_are_slow_is_avoided_by_reads_and_does_not_stamp() {
     let mut cluster = Cluster::new(3);
     let [slow, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.step(slow, Input::StoreHealth(SLOW));
@@ -156,12 +156,12 @@ fn a_node_that_says_that_its_syncs_are_slow_is_avoided_by_reads_and_does_not_sig
     cluster.deliver();
     let outcome = write(&mut cluster, slow, "after");
     assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
-    assert_eq!(cluster.nodes[&slow].stats().forwards - forwards, 20, "it signs again");
+    assert_eq!(cluster.nodes[&slow].stats().forwards - forwards, 20, "it stamps again");
 }
 
 /// A write is refused only if too few can take it.
 #[test]
-fn where_all_homes_are_slow_they_sign() {
+fn where_all_homes_are_slow_they_stamp() {
     for count in [1, 2, 3] {
         let mut cluster = Cluster::new(count);
         for node in cluster.names.clone() {

@@ -1,4 +1,4 @@
-//! A request that is signed at a home which nobody hears, and again at another when its client repeats it, is one write:
+//! A request that is stamped at a home which nobody hears, and again at another when its client repeats it, is one write:
 //! what replaces it there replaces it everywhere.
 
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -29,8 +29,8 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> ClientConte
     }
 }
 
-/// The node signs, and what it sends to `deaf` homes is lost. Then it is cut off, and its client can't tell.
-fn sign_unheard(cluster: &mut Cluster, node: NodeId, deaf: &[NodeId], command: Command) {
+/// The node stamps, and what it sends to `deaf` homes is lost. Then it is cut off, and its client can't tell.
+fn stamp_unheard(cluster: &mut Cluster, node: NodeId, deaf: &[NodeId], command: Command) {
     let id = cluster.begin(node, command);
     while let Some((from, to, envelope)) = cluster.wire.pop_front() {
         let is_lost = from == node && deaf.contains(&to) && matches!(envelope.message, Message::Write(_));
@@ -65,7 +65,7 @@ fn assert_gone(cluster: &mut Cluster, key: &str) {
     }
 }
 
-/// It drew its stamp when the disk answered, long after the delete.
+/// It drew its timestamp when the disk answered, long after the delete.
 #[test]
 fn a_put_that_waited_for_the_disk_does_not_undo_a_delete_of_its_repeat() {
     let mut cluster = Cluster::new(3);
@@ -95,7 +95,7 @@ fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
         let others = cluster.names.clone();
-        sign_unheard(&mut cluster, first, &others, order(&key, "order-1"));
+        stamp_unheard(&mut cluster, first, &others, order(&key, "order-1"));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         written(&mut cluster, second, delete(DEFAULT, &key, PutContext::Seen(answer)));
         cluster.mend();
@@ -104,13 +104,13 @@ fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
     }
 }
 
-/// The home that signed first does not know the name that the delete brings.
+/// The home that stamped first does not know the name that the delete brings.
 #[test]
-fn a_delete_at_the_home_that_signed_first_deletes_what_the_repeat_wrote() {
+fn a_delete_at_the_home_that_stamped_first_deletes_what_the_repeat_wrote() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
         let others = cluster.names.clone();
-        sign_unheard(&mut cluster, first, &others, order(&key, "order-1"));
+        stamp_unheard(&mut cluster, first, &others, order(&key, "order-1"));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         cluster.loses_comparisons = true;
         cluster.mend();
@@ -146,7 +146,7 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
         let others = cluster.names.clone();
-        sign_unheard(&mut cluster, first, &others, order(&key, "order-0"));
+        stamp_unheard(&mut cluster, first, &others, order(&key, "order-0"));
         let mut seen = written(&mut cluster, second, order(&key, "order-0"));
         for number in 1..=100 {
             let Command::Put(mut next) = order(&key, &format!("order-{number}")) else {
@@ -162,7 +162,7 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     }
 }
 
-/// The home that signed was heard by those who stand in for the others, and they hand over what they keep when all is over.
+/// The home that stamped was heard by those who stand in for the others, and they hand over what they keep when all is over.
 #[test]
 fn what_stand_ins_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);

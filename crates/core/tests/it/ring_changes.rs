@@ -118,7 +118,7 @@ fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
     assert_eq!(appended(Some(second)), 2);
     let name = cluster.name(REDIS, "k");
     let record = cluster.disks[&homes[2]].records[&name].as_lww().expect("a register");
-    assert_eq!(record.stamp.dot.actor.node, homes[2]);
+    assert_eq!(record.timestamp.dot.actor.node, homes[2]);
 }
 
 /// Those that were being written at that moment ended `unknown`. And one that was planned on the new ring failed as unreadable if an

@@ -1,4 +1,4 @@
-//! Puts that no home can sign: a node that stands in for one does.
+//! Puts that no home can stamp: a node that stands in for one does.
 
 use torc_core::available::hints::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
@@ -54,7 +54,7 @@ fn back_together(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_put_that_no_home_can_take_is_signed_by_a_stand_in_and_reaches_the_homes() {
+fn a_put_that_no_home_can_take_is_stamped_by_a_stand_in_and_reaches_the_homes() {
     let (mut cluster, homes, others) = without_homes(DEFAULT);
     let first = written(cluster.ask(others[1], put(DEFAULT, "k", "first", None, TWO)));
     assert_eq!((first.answered.answered, first.answered.sloppy), (2, true));
@@ -78,7 +78,7 @@ fn a_put_that_no_home_can_take_is_signed_by_a_stand_in_and_reaches_the_homes() {
 }
 
 #[test]
-fn a_put_that_a_stand_in_signed_replaces_what_its_client_had_seen_at_the_homes() {
+fn a_put_that_a_stand_in_stamped_replaces_what_its_client_had_seen_at_the_homes() {
     let mut cluster = Cluster::new(5);
     let (homes, others) = cluster.preference_list(DEFAULT, "k");
     let before = cluster.put(homes[0], DEFAULT, "k", "before", None);
@@ -89,7 +89,7 @@ fn a_put_that_a_stand_in_signed_replaces_what_its_client_had_seen_at_the_homes()
 }
 
 #[test]
-fn a_last_writer_is_the_last_whoever_signed() {
+fn a_last_writer_is_the_last_whoever_stamped() {
     let mut cluster = Cluster::new(5);
     let (homes, others) = cluster.preference_list(REDIS, "k");
     cluster.put(homes[0], REDIS, "k", "one", None);
@@ -141,7 +141,7 @@ fn a_request_that_one_stand_in_answered_is_answered_the_same_by_the_other_and_by
     assert_eq!(values(&cluster.get(homes[0], DEFAULT, "k")), ["v"]);
 }
 
-/// What was signed before is delivered and forgotten here; the actor goes on all the same, or every outage would leave an entry
+/// What was stamped before is delivered and forgotten here; the actor goes on all the same, or every outage would leave an entry
 /// in the context for good.
 #[test]
 fn a_stand_in_goes_on_with_its_actor_after_it_has_handed_over() {
@@ -243,7 +243,7 @@ fn hints_that_wait_for_other_homes_are_seldom_looked_at() {
 
 /// It was to compare copies that it does not have, and `dirty_ranges` never fell to 0.
 #[test]
-fn a_node_that_signed_for_others_knows_of_nothing_that_differs_once_they_are_back() {
+fn a_node_that_stamped_for_others_knows_of_nothing_that_differs_once_they_are_back() {
     let (mut cluster, _, others) = without_homes(DEFAULT);
     written(cluster.ask(others[0], put(DEFAULT, "k", "v", None, TWO)));
     back_together(&mut cluster);

@@ -110,11 +110,11 @@ fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<Stri
     let more = [
         ("kind", Value::from("lww")),
         ("context", json!({ "token": token })),
-        ("dot", names::dot(record.stamp.dot, nodes).into()),
-        ("clock", clock(record.stamp.hlc)),
-        ("written_at", dates::rfc3339(record.stamp.hlc.wall()).into()),
+        ("dot", names::dot(record.timestamp.dot, nodes).into()),
+        ("clock", clock(record.timestamp.hlc)),
+        ("written_at", dates::rfc3339(record.timestamp.hlc.wall()).into()),
         ("expires_at", moment(record.expires_at())),
-        ("expiry_clock", clock(record.expiry.stamp.hlc)),
+        ("expiry_clock", clock(record.expiry.timestamp.hlc)),
         ("cleared_at", clock(record.cleared_at)),
         ("requests", requests(&record.marks, nodes)),
     ];

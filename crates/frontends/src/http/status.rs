@@ -31,7 +31,7 @@ pub struct StatusView {
     pub queues: QueuesView,
     /// The store.
     pub store: StoreView,
-    /// Who signs this node's writes.
+    /// Who stamps this node's writes.
     pub actor: ActorView,
     /// The clock.
     pub clock: ClockView,
@@ -278,7 +278,7 @@ pub struct ActorView {
 pub struct ClockView {
     /// Milliseconds off the median of the nodes; positive is ahead.
     pub skew_ms: i64,
-    /// Within its bound: this node signs writes and lets keys expire.
+    /// Within its bound: this node stamps writes and lets keys expire.
     pub sound: bool,
 }
 

@@ -138,8 +138,8 @@ mod tests {
         assert!(line(late.clone(), Certainty::NotApplied).starts_with("NOREPLICAS "));
         assert!(line(late, Certainty::Unknown).starts_with("UNKNOWN "));
         assert_eq!(
-            line(Cause::Unavailable("no home can sign".into()), Certainty::NotApplied),
-            "NOREPLICAS no home can sign"
+            line(Cause::Unavailable("no home can stamp".into()), Certainty::NotApplied),
+            "NOREPLICAS no home can stamp"
         );
         assert!(line(Cause::WrongType, Certainty::NotApplied).starts_with("WRONGTYPE Operation"));
         assert!(line(Cause::DiskFull, Certainty::NotApplied).starts_with("DISKFULL "));

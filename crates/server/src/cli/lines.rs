@@ -137,7 +137,7 @@ pub struct Reader<R> {
     number: u64,
     /// The proof so far.
     pub verifier: Verifier,
-    /// The first sign that it is not whole, if a part is allowed.
+    /// The first stamp that it is not whole, if a part is allowed.
     pub gap: Option<String>,
 }
 

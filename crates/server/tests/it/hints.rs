@@ -108,7 +108,7 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
 }
 
 #[test]
-fn with_all_homes_dead_the_others_sign_and_hand_over() {
+fn with_all_homes_dead_the_others_stamp_and_hand_over() {
     let mut cluster = of_five();
     let (homes, others) = homes(&cluster);
     for &home in &homes {
@@ -131,7 +131,7 @@ fn with_all_homes_dead_the_others_sign_and_hand_over() {
         .expect(503);
     assert_eq!(strict.json()["outcome"], "not_applied");
 
-    // What is signed survives its keepers, too.
+    // What is stamped survives its keepers, too.
     for &node in &others {
         cluster[node].kill();
         cluster[node].start();

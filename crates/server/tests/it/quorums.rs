@@ -94,7 +94,7 @@ fn a_cut_off_node_answers_in_time_and_says_that_the_outcome_is_unknown() {
         answer.text()
     );
     let error = answer.json();
-    // This node is a home and has minted: nobody can promise that the write never appears.
+    // This node is a home and has stamped: nobody can promise that the write never appears.
     assert_eq!(error["outcome"], "unknown", "{error}");
     assert_eq!(
         (&error["needed"], &error["answered"]),

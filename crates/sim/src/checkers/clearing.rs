@@ -1,4 +1,4 @@
-//! A clear of the whole bucket hides what was acknowledged before it began, whatever clock that was signed by, and nothing
+//! A clear of the whole bucket hides what was acknowledged before it began, whatever clock that was stamped by, and nothing
 //! that begins after it was acknowledged, where the quorums of homes meet.
 
 use crate::checkers::Violation;

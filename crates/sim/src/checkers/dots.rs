@@ -1,4 +1,4 @@
-//! A dot names one write: it is never signed twice, whatever was lost or restored.
+//! A dot names one write: it is never stamped twice, whatever was lost or restored.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +28,8 @@ impl Dots {
                 }
                 Ok(())
             }
-            Record::Lww(record) if record.stamp.dot != NOBODY => {
-                self.check_one(&changed.key, record.stamp.dot, &record.payload)
+            Record::Lww(record) if record.timestamp.dot != NOBODY => {
+                self.check_one(&changed.key, record.timestamp.dot, &record.payload)
             }
             Record::Lww(_) => Ok(()),
         }

@@ -1,5 +1,5 @@
 //! An acknowledged write is there at the end, unless a put that may have been applied had seen it (siblings) or a
-//! greater stamp won (lww), its time has come, or every copy was destroyed.
+//! greater timestamp won (lww), its time has come, or every copy was destroyed.
 
 use crate::checkers::{Violation, clearing};
 use crate::history::shown::Shown;
@@ -47,7 +47,7 @@ fn check_register(history: &History, id: PutId, shown: &Shown, now_us: u64) -> R
         return Violation::new(
             "durability",
             format!(
-                "put {id} of {:?} has stamp {:?}, but {stands:?} stands",
+                "put {id} of {:?} has timestamp {:?}, but {stands:?} stands",
                 key.name,
                 put.clock()
             ),

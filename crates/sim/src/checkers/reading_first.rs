@@ -1,6 +1,6 @@
 //! A strict put that reads first (SET and DEL of Redis in a bucket with siblings) replaces every strict write that was
 //! acknowledged before it was sent, where its r and that write's w meet. That it replaces nothing that no read
-//! could have found when it was signed, `causality` judges: only what could be found it is taken to have seen.
+//! could have found when it was stamped, `causality` judges: only what could be found it is taken to have seen.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,18 +9,18 @@ use torc_core::model::causality::{Dot, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
-use crate::history::signatures::Signature;
+use crate::history::stamps::Stamp;
 use crate::history::{Fate, History, KeyId, PutId, answers_of, payload_of};
 use crate::world::World;
 
-/// Which versions have been signed so far.
+/// Which versions have been stamped so far.
 #[derive(Debug, Default)]
-pub struct Signatures {
+pub struct Stamps {
     known: BTreeSet<(KeyId, Dot)>,
 }
 
-impl Signatures {
-    /// Notes what a host asks its store for: a version that nobody has asked for before was signed there just now.
+impl Stamps {
+    /// Notes what a host asks its store for: a version that nobody has asked for before was stamped there just now.
     pub fn check(
         &mut self,
         history: &mut History,
@@ -40,16 +40,16 @@ impl Signatures {
                     history.name(id, *dot);
                     if history.puts[id].reads_first {
                         let since_us = history.puts[id].started_us;
-                        let signature = history.signature_of(key, record, since_us, world);
-                        check_signed(history, id, signature)?;
+                        let stamp = history.stamp_of(key, record, since_us, world);
+                        check_stamped(history, id, stamp)?;
                     }
                 }
                 Some(_) => {}
                 // Whose it is its answer will tell.
                 None => {
                     let since_us = history.first_unclaimed_us(key).unwrap_or(world.now_us);
-                    let signature = history.signature_of(key, record, since_us, world);
-                    history.unclaimed.insert((key, *dot), signature);
+                    let stamp = history.stamp_of(key, record, since_us, world);
+                    history.unclaimed.insert((key, *dot), stamp);
                 }
             }
         }
@@ -57,7 +57,7 @@ impl Signatures {
     }
 }
 
-/// Judges a put that was just acknowledged: if it is a delete, it is known now what it signed.
+/// Judges a put that was just acknowledged: if it is a delete, it is known now what it stamped.
 pub fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     if !put.is_delete {
@@ -65,17 +65,17 @@ pub fn check_answered(history: &mut History, id: PutId) -> Result<(), Violation>
     }
     let (key, reads_first) = (put.key, put.reads_first);
     for dot in put.dots.clone() {
-        if let Some(signature) = history.unclaimed.remove(&(key, dot))
+        if let Some(stamp) = history.unclaimed.remove(&(key, dot))
             && reads_first
         {
-            check_signed(history, id, signature)?;
+            check_stamped(history, id, stamp)?;
         }
     }
     Ok(())
 }
 
-fn check_signed(history: &mut History, id: PutId, signature: Signature) -> Result<(), Violation> {
-    history.found(id, &signature.found);
+fn check_stamped(history: &mut History, id: PutId, stamp: Stamp) -> Result<(), Violation> {
+    history.found(id, &stamp.found);
     let put = &history.puts[id];
     let key = &history.keys[put.key];
     let r = answers_of(key.bucket.r, key.n);
@@ -88,7 +88,7 @@ fn check_signed(history: &mut History, id: PutId, signature: Signature) -> Resul
             && !before.is_quorum_void
             && !history.was_pruned(other)
     };
-    let missed = signature.others.iter().find(|&&other| is_owed(other));
+    let missed = stamp.others.iter().find(|&&other| is_owed(other));
     match missed {
         Some(missed) if put.strict => Violation::new(
             "reading first",

@@ -31,7 +31,7 @@ pub fn check_removed(
         .current(host, &partitions.head(partitions.place_of(name)))
         .and_then(|head| head.as_lww())
         .map_or(Hlc::ZERO, |head| head.cleared_at);
-    let is_cleared = record.as_lww().is_some_and(|lww| lww.stamp.hlc <= cleared_at);
+    let is_cleared = record.as_lww().is_some_and(|lww| lww.timestamp.hlc <= cleared_at);
     if is_shown(record, world.now_us) && !is_cleared {
         return Violation::new(
             "reaping",
@@ -85,7 +85,7 @@ fn would_revive(old: &Record, forgotten: &Record) -> bool {
             is_replaced && matches!(version.payload, Payload::Value(_))
         }),
         (Record::Lww(old), Record::Lww(forgotten)) => {
-            old.stamp < forgotten.stamp && matches!(old.payload, Payload::Value(_))
+            old.timestamp < forgotten.timestamp && matches!(old.payload, Payload::Value(_))
         }
         (Record::Siblings(_), Record::Lww(_)) | (Record::Lww(_), Record::Siblings(_)) => false,
     }

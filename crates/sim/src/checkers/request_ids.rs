@@ -30,11 +30,11 @@ pub fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
     }
     Violation::new(
         "request ids",
-        format!("put {id} was sent once and signed as {:?}", put.dots),
+        format!("put {id} was sent once and stamped as {:?}", put.dots),
     )
 }
 
-/// Judges the answers of one request. A later one may name the put under more dots, if several homes had signed it.
+/// Judges the answers of one request. A later one may name the put under more dots, if several homes had stamped it.
 pub fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];

@@ -5,7 +5,7 @@ pub(crate) mod homes;
 pub mod keys;
 pub mod lookup;
 pub mod shown;
-pub mod signatures;
+pub mod stamps;
 
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use torc_core::base::id::ActorId;
 use torc_core::base::time::Hlc;
 use torc_core::cluster::ring::placement_hash;
 use torc_core::model::bucket::{Bucket, StorageClass};
-use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, Stamp};
+use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, Timestamp};
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 use torc_core::model::quorum::QuorumSize;
@@ -23,7 +23,7 @@ use torc_core::model::quorum::QuorumSize;
 use crate::history::keys::Key;
 use crate::history::lookup::Lookup;
 use crate::history::shown::put_of;
-use crate::history::signatures::Signature;
+use crate::history::stamps::Stamp;
 use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::{Loss, World};
@@ -31,9 +31,15 @@ use crate::world::{Loss, World};
 /// What orders lww writes: clock, then the actor's node, life and birth, then its counter.
 pub type Order = (u64, u32, u64, u64, u64);
 
-fn order_of(stamp: Stamp) -> Order {
-    let actor = stamp.dot.actor;
-    (stamp.hlc.0, actor.node.0, actor.life.0, actor.birth, stamp.dot.counter)
+fn order_of(timestamp: Timestamp) -> Order {
+    let actor = timestamp.dot.actor;
+    (
+        timestamp.hlc.0,
+        actor.node.0,
+        actor.life.0,
+        actor.birth,
+        timestamp.dot.counter,
+    )
 }
 
 /// Index of a put or delete.
@@ -65,7 +71,7 @@ pub struct PutStory {
     pub reads_first: bool,
     /// No record is left that has seen what it replaced.
     pub is_cover_void: bool,
-    /// It was signed under a name that nobody remembers any more: the record that did was destroyed. A repeat that was signed
+    /// It was stamped under a name that nobody remembers any more: the record that did was destroyed. A repeat that was stamped
     /// under another name can't be known to be the same write.
     pub has_lost_name: bool,
     /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
@@ -96,8 +102,8 @@ pub struct PutStory {
     pub answers: Vec<ClientContext>,
     /// Dots under which it was seen in a store, or which its answers name.
     pub dots: BTreeSet<Dot>,
-    /// Stamps under which its value was seen in a store (lww).
-    pub stamps: BTreeSet<Order>,
+    /// Timestamps under which its value was seen in a store (lww).
+    pub timestamps: BTreeSet<Order>,
     /// Every copy that was promised is gone by a fault that no store can survive.
     pub is_void: bool,
     /// It was dead, and a home has forgotten it for good.
@@ -134,7 +140,7 @@ impl PutStory {
             may_be_applied: false,
             answers: Vec::new(),
             dots: BTreeSet::new(),
-            stamps: BTreeSet::new(),
+            timestamps: BTreeSet::new(),
             is_void: false,
             is_reaped: false,
             is_quorum_void: false,
@@ -192,8 +198,8 @@ pub struct History {
     pub puts: Vec<PutStory>,
     /// All clears.
     pub flushes: Vec<Flush>,
-    /// Signatures of tombstones of which nobody knows yet whose they are.
-    pub unclaimed: BTreeMap<(KeyId, Dot), Signature>,
+    /// Stamps of tombstones of which nobody knows yet whose they are.
+    pub unclaimed: BTreeMap<(KeyId, Dot), Stamp>,
     by_name: BTreeMap<RecordKey, KeyId>,
 }
 
@@ -304,7 +310,7 @@ impl History {
                 if let Some(put) = payload_of(&record.payload)
                     && let Some(put) = self.puts.get_mut(put)
                 {
-                    put.stamps.insert(order_of(record.stamp));
+                    put.timestamps.insert(order_of(record.timestamp));
                 }
             }
         }
@@ -502,8 +508,8 @@ impl History {
             None => false,
             Some(Record::Siblings(record)) => put.dots.iter().any(|&dot| covers(&record.seen, dot)),
             Some(Record::Lww(record)) => put.clock().is_some_and(|clock| {
-                let answered = put.stamps.iter().rev().find(|stamp| stamp.0 == clock.0);
-                let stands = order_of(record.stamp);
+                let answered = put.timestamps.iter().rev().find(|timestamp| timestamp.0 == clock.0);
+                let stands = order_of(record.timestamp);
                 answered.map_or(stands.0 >= clock.0, |answered| stands >= *answered)
             }),
         }

@@ -216,7 +216,7 @@ impl Scenario {
         }
         let has_leavers = nodes > 1 && !faults.is_empty() && Chance::new(seed, LEAVERS_STREAM).percent(30);
         if has_leavers {
-            // What they are about: a home that signs and that nobody hears.
+            // What they are about: a home that stamps and that nobody hears.
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
         let mut contexts = Chance::new(seed, 11);
@@ -310,7 +310,7 @@ impl Scenario {
     }
 
     /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had said: a
-    /// clear must learn from the records themselves what was signed before.
+    /// clear must learn from the records themselves what was stamped before.
     fn forget_clocks(&mut self) {
         self.skew_ms_max = 8_000;
         self.faults = vec![

@@ -48,8 +48,8 @@ pub fn the_giver_is_wanted_back_at_once(seed: u64) {
     assert_eq!(set.get(GIVER, All, &[]), ["v"]);
 }
 
-/// The copy shows the first write that the taker has signed. The second one is still a hint when it signs the third.
-pub fn a_stand_in_that_has_signed_becomes_the_home(seed: u64) {
+/// The copy shows the first write that the taker has stamped. The second one is still a hint when it stamps the third.
+pub fn a_stand_in_that_has_stamped_becomes_the_home(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);
     set.is_strict = false;
     set.decide(goal(&[GIVER], &[TAKER]));

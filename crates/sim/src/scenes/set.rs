@@ -258,7 +258,7 @@ impl Set {
         })
     }
 
-    /// An import of a value that another cluster has signed.
+    /// An import of a value that another cluster has stamped.
     pub fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
         let mut other = Self::founded(0, 1, 1);
         other.put(0, value, w, &[]);

@@ -99,7 +99,7 @@ pub fn the_stand_in_is_slow(seed: u64) {
     assert!(set.world.hosts[stand_in].disk.hints() > 0);
 }
 
-/// All nodes sign at once, and each of them is full for a moment. Every write needs them all.
+/// All nodes stamp at once, and each of them is full for a moment. Every write needs them all.
 pub fn a_burst_meets_sound_disks(seed: u64) {
     let mut set = small_set(seed, 5, 5, Conflict::Lww);
     set.world.hosts[0].disk.mode = SyncMode::Slow(10_000);

@@ -72,8 +72,8 @@ pub struct Crowd {
     asks: Vec<Ask>,
     pending: BTreeMap<RequestId, usize>,
     look: Option<RequestId>,
-    /// Who has signed what was applied to the key since they asked.
-    signers: BTreeSet<ActorId>,
+    /// Who has stamped what was applied to the key since they asked.
+    stampers: BTreeSet<ActorId>,
     /// What the key held before.
     text: String,
     fields: BTreeSet<String>,
@@ -111,7 +111,7 @@ impl Crowd {
             asks: Vec::new(),
             pending: BTreeMap::new(),
             look: None,
-            signers: BTreeSet::new(),
+            stampers: BTreeSet::new(),
             text: String::new(),
             fields: BTreeSet::new(),
         }
@@ -159,7 +159,7 @@ impl Crowd {
             && changed.key.partition_key() == self.name().as_bytes()
             && let Some(record) = changed.after.as_lww()
         {
-            self.signers.insert(record.stamp.dot.actor);
+            self.stampers.insert(record.timestamp.dot.actor);
         }
     }
 
@@ -232,7 +232,7 @@ impl Crowd {
             false => Doing::Append,
         };
         let mut host = self.chance.index(world.hosts.len());
-        self.signers.clear();
+        self.stampers.clear();
         for _ in 0..self.chance.between(2, 8) {
             if world.scenario.is_about_the_ring() {
                 host = self.chance.index(world.hosts.len());
@@ -326,7 +326,7 @@ impl Crowd {
     fn judge(&mut self, view: &KeyView, world: &mut World) -> Result<(), Violation> {
         let asks = std::mem::take(&mut self.asks);
         let is_exact = asks.iter().all(|ask| ask.told != Some(Told::Unknown));
-        if self.signers.len() > 1 && !(is_exact && world.scenario.is_about_the_ring()) {
+        if self.stampers.len() > 1 && !(is_exact && world.scenario.is_about_the_ring()) {
             // At two homes they may not have seen one another's, which is what an available bucket is allowed. If the ring alone
             // has changed, only what nobody could tell may come at any time, and hide what was acknowledged.
             self.start_over(world);

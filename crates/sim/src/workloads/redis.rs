@@ -262,7 +262,7 @@ impl RedisClients {
                 }
             }
             Fate::NotApplied => {}
-            // It may hide, at any time from now on, whatever is signed by a slower clock.
+            // It may hide, at any time from now on, whatever is stamped by a slower clock.
             Fate::Unknown | Fate::Pending => self.is_exact = false,
         }
         let is_flushing = |client: &Client| client.busy.as_ref().is_some_and(|busy| busy.flush.is_some());

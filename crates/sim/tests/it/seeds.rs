@@ -9,7 +9,7 @@ fn is_clean(seed: u64) {
     assert_eq!(violation, None, "cargo xtask repro {seed}");
 }
 
-/// The network doubled a forwarded put, and its home signed it twice. Forwards are remembered now for as long as the
+/// The network doubled a forwarded put, and its home stamped it twice. Forwards are remembered now for as long as the
 /// session token that they carry is accepted.
 #[test]
 fn a_repeated_forward_is_run_once() {
@@ -34,15 +34,15 @@ fn a_new_directory_that_is_left_at_once_is_still_new() {
 /// A node was stopped in order, and the record of a memory bucket was gone with it. Its life went on; a client put with a
 /// context that had seen the first eleven dots of the record's actor, and the next put became the twelfth once more.
 #[test]
-fn a_life_that_signed_in_memory_ends_with_the_stop() {
+fn a_life_that_stamped_in_memory_ends_with_the_stop() {
     is_clean(102_536);
 }
 
-/// A node started with a clock 29 minutes slow and signed a put 345 ms later: clocks were compared half a second after a
-/// start. Then it was wiped, and the retry was signed by another home. The merge keeps one version of one request only if
+/// A node started with a clock 29 minutes slow and stamped a put 345 ms later: clocks were compared half a second after a
+/// start. Then it was wiped, and the retry was stamped by another home. The merge keeps one version of one request only if
 /// both marks lie within ten minutes of each other, so the put stood twice.
 #[test]
-fn a_node_that_starts_with_a_wrong_clock_signs_nothing_by_it() {
+fn a_node_that_starts_with_a_wrong_clock_stamps_nothing_by_it() {
     is_clean(72_760);
 }
 
@@ -241,10 +241,10 @@ fn a_head_that_comes_back_after_damage_undoes_no_clear() {
     is_clean(16_711);
 }
 
-/// A home's clock jumped back by 750 s while a put waited there for its lookup, and the home signed by that clock. Another home took the
-/// request's id for older than ten minutes, and signed a repeat anew: a deleted value came back.
+/// A home's clock jumped back by 750 s while a put waited there for its lookup, and the home stamped by that clock. Another home took the
+/// request's id for older than ten minutes, and stamped a repeat anew: a deleted value came back.
 #[test]
-fn a_clock_that_jumps_while_a_put_waits_signs_nothing() {
+fn a_clock_that_jumps_while_a_put_waits_stamps_nothing() {
     is_clean(13_090);
 }
 

@@ -106,7 +106,7 @@ fn a_table_without_its_end_is_damage() {
     }
 }
 
-/// A node that had forgotten a boot would sign again what it has signed.
+/// A node that had forgotten a boot would stamp again what it has stamped.
 #[test]
 fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
     let dir = Dir::new().open().stop().flush();

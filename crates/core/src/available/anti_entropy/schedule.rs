@@ -91,7 +91,7 @@ impl Entropy {
         }
     }
 
-    /// A partition of a bucket is known to differ from a peer's copy: it is compared before others. One that this node only signed
+    /// A partition of a bucket is known to differ from a peer's copy: it is compared before others. One that this node only stamped
     /// or keeps something for is compared by its homes.
     pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)

@@ -6,15 +6,15 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::base::time::Hlc;
-use crate::model::causality::{LwwRecord, Record, Stamp};
+use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::Gathered;
 
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Earlier {
-    /// The first and the last stamp that each attempt signed with. Nothing else is signed by this node meanwhile.
-    signed: Vec<(Stamp, Stamp)>,
+    /// The first and the last timestamp that each attempt stamped with. Nothing else is stamped by this node meanwhile.
+    stamped: Vec<(Timestamp, Timestamp)>,
     /// What the last attempt was computed on.
     found: Gathered,
     /// The records that the last attempt spread.
@@ -25,21 +25,21 @@ impl Earlier {
     /// An attempt of this node, which read and spread these, was outbid.
     pub fn add(
         &mut self,
-        signed: Option<(Stamp, Stamp)>,
+        stamped: Option<(Timestamp, Timestamp)>,
         read: &[(RecordKey, Arc<Record>)],
         spread: &[(RecordKey, Arc<Record>)],
     ) {
         let mut found = Gathered::default();
         read.iter().for_each(|(key, record)| found.absorb(key, record));
         self.found = self.taken_back(&found).into_owned();
-        self.signed.extend(signed);
+        self.stamped.extend(stamped);
         self.records = spread.to_vec();
     }
 
     /// What was gathered now, with what was there before wherever it shows what this update wrote.
     #[must_use]
     pub fn taken_back<'a>(&self, gathered: &'a Gathered) -> Cow<'a, Gathered> {
-        if self.signed.is_empty() {
+        if self.stamped.is_empty() {
             return Cow::Borrowed(gathered);
         }
         let mut before = gathered.clone();
@@ -53,8 +53,8 @@ impl Earlier {
     /// One record, likewise: register by register.
     fn before(&self, shown: &Arc<LwwRecord>, found: Option<&LwwRecord>) -> Arc<LwwRecord> {
         let owns = (
-            self.has_signed(shown.stamp),
-            self.has_signed(shown.expiry.stamp),
+            self.has_stamped(shown.timestamp),
+            self.has_stamped(shown.expiry.timestamp),
             self.has_cleared(shown.cleared_at),
         );
         if owns == (false, false, false) {
@@ -64,7 +64,7 @@ impl Earlier {
         let found = found.unwrap_or(&nothing);
         let mut before = LwwRecord::clone(shown);
         if owns.0 {
-            (before.stamp, before.payload) = (found.stamp, found.payload.clone());
+            (before.timestamp, before.payload) = (found.timestamp, found.payload.clone());
         }
         if owns.1 {
             before.expiry = found.expiry;
@@ -75,14 +75,14 @@ impl Earlier {
         Arc::new(before)
     }
 
-    /// By the counter: above a clock that is far ahead a node may sign two records with one reading.
-    fn has_signed(&self, stamp: Stamp) -> bool {
-        let is_between = |(first, last): &(Stamp, Stamp)| (first.dot..=last.dot).contains(&stamp.dot);
-        self.signed.iter().any(is_between)
+    /// By the counter: above a clock that is far ahead a node may stamp two records with one reading.
+    fn has_stamped(&self, timestamp: Timestamp) -> bool {
+        let is_between = |(first, last): &(Timestamp, Timestamp)| (first.dot..=last.dot).contains(&timestamp.dot);
+        self.stamped.iter().any(is_between)
     }
 
     fn has_cleared(&self, at: Hlc) -> bool {
-        let is_between = |(first, last): &(Stamp, Stamp)| (first.hlc..=last.hlc).contains(&at);
-        self.signed.iter().any(is_between)
+        let is_between = |(first, last): &(Timestamp, Timestamp)| (first.hlc..=last.hlc).contains(&at);
+        self.stamped.iter().any(is_between)
     }
 }

@@ -1,6 +1,6 @@
 //! A command that a home runs for this node. It is tried at another home only if the first surely did not run it, or if
-//! its client request id lets the next home ask whether it did. A put that no home can sign is signed by a node that stands
-//! in for one. Whoever signs counts local quorums in this node's data centre. The client's connection and deadline stay here.
+//! its client request id lets the next home ask whether it did. A put that no home can stamp is stamped by a node that stands
+//! in for one. Whoever stamps counts local quorums in this node's data centre. The client's connection and deadline stay here.
 //! ```text
 //! homes that are up ──none would──▶ this node, a slow home ──it is none──▶ stand-ins ──none would──▶ refused
 //! ```
@@ -12,11 +12,11 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::available::coordinator::other_ring::{OtherRing, never_comes};
-use crate::available::coordinator::put::{self, may_be_signed_by_stand_in};
+use crate::available::coordinator::put::{self, may_be_stamped_by_stand_in};
 use crate::available::coordinator::repeat::is_idempotent;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
-use crate::available::eligibility::{can_sign_promptly, can_stand_in, drawback_of, is_merely_slow};
+use crate::available::eligibility::{can_stamp_promptly, can_stand_in, drawback_of, is_merely_slow};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
@@ -35,7 +35,7 @@ pub struct Forwarding {
     meta: Meta,
     command: Command,
     candidates: VecDeque<NodeId>,
-    /// Who may sign it when no home would, best first; this node may be one of them.
+    /// Who may stamp it when no home would, best first; this node may be one of them.
     stand_ins: VecDeque<NodeId>,
     asks_stand_in: bool,
     /// For whom it waits; `None` before it was sent to anybody.
@@ -69,7 +69,7 @@ impl Forwarding {
         let candidates = candidates.into_iter().map(|home| home.node).collect();
         let plan = plan_of(&command, site).ok();
         let stand_ins = match &plan {
-            Some(plan) if may_be_signed_by_stand_in(&command) => site.stand_ins(&plan.key),
+            Some(plan) if may_be_stamped_by_stand_in(&command) => site.stand_ins(&plan.key),
             Some(_) | None => SmallVec::new(),
         };
         let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.homes.epoch);
@@ -78,10 +78,10 @@ impl Forwarding {
         let refusal = if site.health.room != DiskRoom::Enough {
             Refusal::DiskFull
         } else {
-            Refusal::CannotMint
+            Refusal::CannotStamp
         };
         let is_home = homes.iter().any(|home| home.node == site.id);
-        let own_refusal = (is_home && !can_sign_promptly(&command, site)).then_some(refusal);
+        let own_refusal = (is_home && !can_stamp_promptly(&command, site)).then_some(refusal);
         let may_run_here = is_home && is_merely_slow(&command, site);
         let mut op = Self {
             meta,
@@ -271,8 +271,8 @@ impl Forwarding {
             Cause::DiskFull
         } else if self.refusals.contains(&Refusal::Busy) {
             Cause::Busy { retry_after_ms: 100 }
-        } else if self.refusals.contains(&Refusal::CannotMint) {
-            Cause::Unavailable("no home of the key can sign writes now: see /v1/status of each".into())
+        } else if self.refusals.contains(&Refusal::CannotStamp) {
+            Cause::Unavailable("no home of the key can stamp writes now: see /v1/status of each".into())
         } else {
             Cause::NotEnoughReplicas {
                 needed: self.needed,

@@ -63,9 +63,9 @@ pub fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answered: Ans
             found.context = Some(ClientContext::Clock(record.highest().max(cleared_at)));
             match shown(record, cleared_at, wall) {
                 Shown::Value(value) => found.siblings.push(Sibling {
-                    dot: record.stamp.dot,
+                    dot: record.timestamp.dot,
                     value: value.clone(),
-                    written_at: record.stamp.hlc,
+                    written_at: record.timestamp.hlc,
                     expires_at: record.expires_at(),
                 }),
                 Shown::HashHead => found.is_hash = true,

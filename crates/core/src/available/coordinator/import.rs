@@ -1,12 +1,12 @@
 //! A whole record from elsewhere, merged at w homes: its dots, context and expiry stay as they are, and importing it again
-//! changes nothing. Only what was deleted or cleared since is signed anew, in last-writer-wins buckets: a backup brings back
+//! changes nothing. Only what was deleted or cleared since is stamped anew, in last-writer-wins buckets: a backup brings back
 //! what it holds. What it says is a client's claim: no clock in it may be ahead, and beside what is there already it may not
 //! make more of a key than a put could.
 
 use std::sync::Arc;
 
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
-use crate::available::coordinator::spread::{Signer, Spread, SpreadState};
+use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::base::limits::{
@@ -105,7 +105,7 @@ impl Importing {
             RoundState::Failed(cause) => return self.finish(Outcome::Failed(Failure::refused(cause)), site),
             RoundState::Ready => round.merged(),
         };
-        // The clock decides what has expired, and may have to sign.
+        // The clock decides what has expired, and may have to stamp.
         if !site.is_clock_sound() {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return self.finish(Outcome::Failed(Failure::refused(Cause::Unavailable(text.into()))), site);
@@ -124,7 +124,7 @@ impl Importing {
             let cleared_at = merged.cleared_at(&self.plan.key);
             let held = held.and_then(|held| held.as_lww());
             if let Some(floor) = deleted_at(brought, held, head, cleared_at, site.now.wall) {
-                self.record = Arc::new(Record::Lww(signed_anew(brought, floor, site)));
+                self.record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
             }
         }
         let spread = spread(self.meta, &self.plan, self.size, &self.record, site);
@@ -186,14 +186,14 @@ fn deleted_at(
 }
 
 /// The same value with the same expiry, written now.
-fn signed_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
-    let stamp = site.minter.mint_stamp(&mut site.clock, site.now.wall, floor);
+fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
+    let timestamp = site.stamper.next_timestamp(&mut site.clock, site.now.wall, floor);
     let at = brought.expires_at();
     LwwRecord {
-        stamp,
+        timestamp,
         payload: brought.payload.clone(),
         cleared_at: brought.cleared_at,
-        expiry: Expiry { stamp, at },
+        expiry: Expiry { timestamp, at },
         marks: RequestMarks::new(),
     }
 }
@@ -202,8 +202,8 @@ fn signed_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
 fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
     let space = Space::of_write(record.is_tombstone());
     let records = vec![(plan.key.clone(), Arc::clone(record))];
-    let signer = Signer::Home { strict: true };
-    let mut spread = Spread::start(meta, ATTEMPT, &plan.homes, size, signer, space, records, site);
+    let stamped_by = StampedBy::Home { strict: true };
+    let mut spread = Spread::start(meta, ATTEMPT, &plan.homes, size, stamped_by, space, records, site);
     // A home that holds something newer keeps it: that is what a merge is.
     spread.yield_to_winner();
     spread.ask_own(site);
@@ -243,14 +243,14 @@ fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
 fn latest(record: &Record) -> Wall {
     let marks = record.marks();
     let replaced = marks.replaced().iter().map(ReplacedRequest::at);
-    let signed = marks.as_slice().iter();
+    let stamped = marks.as_slice().iter();
     match record {
         // A repeat is answered with the order of its mark.
-        Record::Lww(record) => signed
+        Record::Lww(record) => stamped
             .map(|mark| mark.order.wall())
             .chain(replaced)
             .fold(record.highest().wall(), Wall::max),
-        Record::Siblings(_) => signed.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
+        Record::Siblings(_) => stamped.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
     }
 }
 
@@ -260,7 +260,7 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
         Err(Failure::refused(Cause::BadRequest(text)))
     };
-    // Each sibling may have been signed at two homes.
+    // Each sibling may have been stamped at two homes.
     let (most, marks) = (
         REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
         merged.marks().as_slice().len(),
@@ -277,7 +277,7 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
-    // More than a put may: homes that signed at the same time have added theirs up, and the backup must still come back.
+    // More than a put may: homes that stamped at the same time have added theirs up, and the backup must still come back.
     let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));

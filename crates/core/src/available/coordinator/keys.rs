@@ -42,7 +42,7 @@ const NO_CURSOR: &str = "the cursor is not one that a page of this bucket gave; 
 pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> bool {
     let under_head = head.is_none_or(|head| {
         let is_string = matches!(head.payload, Payload::Value(_)) && head.is_visible(wall, cleared_at);
-        field.stamp.hlc > head.cleared_at && !head.is_expired(wall) && !is_string
+        field.timestamp.hlc > head.cleared_at && !head.is_expired(wall) && !is_string
     });
     under_head && field.is_visible(wall, cleared_at)
 }

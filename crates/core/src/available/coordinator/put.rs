@@ -1,8 +1,8 @@
-//! A put or delete at a home of its key (or a node that stands in for one): sign the new version here, send the whole record
+//! A put or delete at a home of its key (or a node that stands in for one): stamp the new version here, send the whole record
 //! to the other homes while the local commit syncs, answer when w homes hold it durably.
 //!
 //! ```text
-//! (reads first: request ids, Redis SET on siblings) ─▶ signing ─▶ spreading ─w durable─▶ answered
+//! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
 //!                                                        ▲  outbid (lww) │
 //!                                                        └───────────────┘
 //! ```
@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::repeat::body_hash;
-use crate::available::coordinator::spread::{Signer, Spread, SpreadState};
+use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;
 use crate::base::id::NodeId;
-use crate::base::limits::REMINTS_MAX;
+use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::placement_hash;
@@ -30,11 +30,11 @@ use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
-use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
-/// Why a write fails that has waited in vain for room to be signed. The disk needs more than a moment then.
+/// Why a write fails that has waited in vain for room to be stamped. The disk needs more than a moment then.
 pub const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
 
 /// A put in flight.
@@ -44,36 +44,36 @@ pub struct Putting {
     plan: CheckedTarget,
     need: Need,
     command: command::Put,
-    /// This node is no home of the key: it signs in the place of this one.
+    /// This node is no home of the key: it stamps in the place of this one.
     stands_in_for: Option<NodeId>,
     body: u64,
     expires_at: Option<Wall>,
     base: Option<Arc<Record>>,
     floor: Hlc,
-    /// Counts what was signed: 1, and one more each time it was outbid.
+    /// Counts what was stamped: 1, and one more each time it was outbid.
     attempt: u16,
-    signed: Signed,
+    stamped: Stamped,
     stage: Stage,
 }
 
 #[derive(Debug)]
 enum Stage {
     Reading(Box<ReadRound>),
-    Signing,
+    Stamping,
     /// For the ring: this node has heard of a change and does not act on it yet.
     Waiting,
     Spreading(Spread),
 }
 
 impl Putting {
-    /// Checks, then reads first if the put needs it, else signs.
+    /// Checks, then reads first if the put needs it, else stamps.
     pub fn start(meta: Meta, command: command::Put, place: RunsAt, site: &mut Site) -> Option<Self> {
         match Self::prepare(meta, command, place, site) {
             Ok(mut put) => {
                 let progress = if put.reads_first() {
                     put.read(site)
                 } else {
-                    put.sign(site)
+                    put.stamp(site)
                 };
                 (progress == Progress::Continue).then_some(put)
             }
@@ -88,9 +88,9 @@ impl Putting {
                 let state = round.on(event, site);
                 self.on_read(state, site)
             }
-            (Stage::Signing, Event::Changed(changes)) => self.on_signed(changes, site),
-            (Stage::Signing | Stage::Waiting, Event::Deadline) => {
-                // The local replica may still sign it.
+            (Stage::Stamping, Event::Changed(changes)) => self.on_stamped(changes, site),
+            (Stage::Stamping | Stage::Waiting, Event::Deadline) => {
+                // The local replica may still stamp it.
                 let cause = Cause::Deadline {
                     needed: self.need.count(),
                     answered: 0,
@@ -104,21 +104,21 @@ impl Putting {
                     site,
                 )
             }
-            (Stage::Signing, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
+            (Stage::Stamping, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
                 self.refused_locally(&result, site)
             }
-            (Stage::Signing, Event::Refused(from, attempt, Refusal::WrongEpoch))
+            (Stage::Stamping, Event::Refused(from, attempt, Refusal::WrongEpoch))
                 if from == site.id && attempt == self.attempt =>
             {
                 self.plan_anew(site)
             }
-            (Stage::Signing, Event::Refused(from, attempt, Refusal::Busy))
+            (Stage::Stamping, Event::Refused(from, attempt, Refusal::Busy))
                 if from == site.id && attempt == self.attempt =>
             {
                 self.fail(DISK_IS_BEHIND, site)
             }
             (Stage::Waiting, Event::Look) => self.plan_anew(site),
-            (Stage::Signing | Stage::Waiting, _) => Progress::Continue,
+            (Stage::Stamping | Stage::Waiting, _) => Progress::Continue,
             (Stage::Spreading(spread), event) => {
                 let state = spread.on(event, site);
                 self.on_spread(state, site)
@@ -135,7 +135,7 @@ impl Putting {
             RunsAt::StandIn => home_to_stand_in_for(&plan.homes, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
-        // Fixed here and in what another home is handed: what is signed there ends at the same moment, and a repeat of a
+        // Fixed here and in what another home is handed: what is stamped there ends at the same moment, and a repeat of a
         // request id is told by what was asked for.
         let expires_at = match &mut command.action {
             PutAction::Value(_, ttl) => {
@@ -149,8 +149,8 @@ impl Putting {
             PutContext::Seen(ClientContext::Dots(_)) | PutContext::Blind | PutContext::ReadFirst => Hlc::ZERO,
         };
         let body = body_hash(&command);
-        let stage = Stage::Signing;
-        let (base, attempt, signed) = (None, 0, Signed::Nothing);
+        let stage = Stage::Stamping;
+        let (base, attempt, stamped) = (None, 0, Stamped::Nothing);
         Ok(Self {
             meta,
             plan,
@@ -162,7 +162,7 @@ impl Putting {
             base,
             floor,
             attempt,
-            signed,
+            stamped,
             stage,
         })
     }
@@ -217,14 +217,14 @@ impl Putting {
         self.on_read(state, site)
     }
 
-    /// The ring has changed before anything was signed.
+    /// The ring has changed before anything was stamped.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
         if self.attempt == 1 {
             let command = Command::Put(self.command.clone());
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
             return Progress::Done;
         }
-        // What was signed before, and outbid, is this node's to bring to its end.
+        // What was stamped before, and outbid, is this node's to bring to its end.
         if site.places.is_changing() {
             self.stage = Stage::Waiting;
             return Progress::Continue;
@@ -236,7 +236,7 @@ impl Putting {
         if self.reads_first() {
             self.read(site)
         } else {
-            self.sign(site)
+            self.stamp(site)
         }
     }
 
@@ -253,13 +253,13 @@ impl Putting {
                 let merged = round.merged();
                 self.base = merged.record(&self.plan.key).cloned();
                 self.floor = self.floor.max(merged.cleared_at(&self.plan.key)).max(merged.highest);
-                self.sign(site)
+                self.stamp(site)
             }
         }
     }
 
-    fn sign(&mut self, site: &mut Site) -> Progress {
-        self.stage = Stage::Signing;
+    fn stamp(&mut self, site: &mut Site) -> Progress {
+        self.stage = Stage::Stamping;
         self.attempt += 1;
         // The clock may have jumped since the put began.
         if !site.is_clock_sound() {
@@ -274,7 +274,7 @@ impl Putting {
             (_, Conflict::Lww) => PutKind::Lww {
                 floor: self.floor,
                 is_head: self.command.target.sort.is_empty(),
-                looked_up: (self.command.request.is_some()).then(|| site.clock.mint(site.now.wall, self.floor)),
+                looked_up: (self.command.request.is_some()).then(|| site.clock.stamp(site.now.wall, self.floor)),
             },
             (_, Conflict::Siblings) => PutKind::Siblings {
                 context: match &self.command.context {
@@ -285,7 +285,7 @@ impl Putting {
             },
         };
         let request = self.command.request.clone().map(|id| (id, self.body));
-        let put = PutToSign {
+        let put = PutToStamp {
             base: self.base.clone(),
             payload,
             expires_at: self.expires_at,
@@ -299,7 +299,7 @@ impl Putting {
             epoch: self.plan.homes.epoch,
         };
         match self.stands_in_for {
-            Some(home) => site.ask_signature_for(home, attempt, key, Box::new(put)),
+            Some(home) => site.ask_stamp_for(home, attempt, key, Box::new(put)),
             None => site.ask_change(
                 attempt,
                 vec![(key, Change::Put(Box::new(put)))],
@@ -310,21 +310,21 @@ impl Putting {
         Progress::Continue
     }
 
-    fn on_signed(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
+    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
         let Some((key, changed)) = changes.into_iter().next() else {
             return Progress::Continue;
         };
-        let (record, signed) = match changed {
-            Changed::New { record, signed } => (record, signed),
+        let (record, stamped) = match changed {
+            Changed::New { record, stamped } => (record, stamped),
             Changed::Unchanged {
                 record: Some(record),
-                signed,
-            } => (record, signed),
+                stamped,
+            } => (record, stamped),
             Changed::Unchanged { record: None, .. } | Changed::Removed => {
                 return self.refused_locally(&WriteResult::Failed, site);
             }
             Changed::Refused(failure) => return self.fail(failure.cause, site),
-            Changed::Passed(_) if self.attempt > REMINTS_MAX => {
+            Changed::Passed(_) if self.attempt > RESTAMPS_MAX => {
                 return self.fail(Cause::Busy { retry_after_ms: 100 }, site);
             }
             Changed::Passed(highest) => {
@@ -333,7 +333,7 @@ impl Putting {
             }
             Changed::NotHere => return self.hand_over(site),
         };
-        self.signed = signed;
+        self.stamped = stamped;
         let record = self.as_sent(record);
         let spread = Spread::start(
             self.meta,
@@ -341,8 +341,8 @@ impl Putting {
             &self.plan.homes,
             self.plan.write_size(&self.command.options),
             match self.stands_in_for {
-                Some(home) => Signer::StandIn(home),
-                None => Signer::Home {
+                Some(home) => StampedBy::StandIn(home),
+                None => StampedBy::Home {
                     strict: self.command.options.strict,
                 },
             },
@@ -369,17 +369,17 @@ impl Putting {
                 };
                 self.finish(Outcome::Written(written), site)
             }
-            SpreadState::Outbid(stamp) if self.attempt <= REMINTS_MAX && self.command.request.is_none() => {
-                self.floor = self.floor.max(stamp.hlc);
-                site.stats.remints += 1;
-                self.sign(site)
+            SpreadState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX && self.command.request.is_none() => {
+                self.floor = self.floor.max(timestamp.hlc);
+                site.stats.restamps += 1;
+                self.stamp(site)
             }
             // Others write faster than this put can pass them: it is one of several concurrent writes, and it lost.
             SpreadState::Outbid(_) => {
                 let state = spread.yield_to_winner();
                 self.on_spread(state, site)
             }
-            SpreadState::Outdated if self.attempt <= REMINTS_MAX && self.stands_in_for.is_none() => {
+            SpreadState::Outdated if self.attempt <= RESTAMPS_MAX && self.stands_in_for.is_none() => {
                 self.spread_again(site)
             }
             SpreadState::Outdated => {
@@ -406,16 +406,16 @@ impl Putting {
 
     /// What the client has seen plus its own dot, and nothing of what it has not: its next put would replace that unread.
     fn context(&self) -> ClientContext {
-        match (&self.signed, self.plan.bucket.conflict) {
-            (Signed::Nothing, Conflict::Siblings) => ClientContext::Dots(crate::model::causality::Context::new()),
-            (signed, _) => signed.client_context(),
+        match (&self.stamped, self.plan.bucket.conflict) {
+            (Stamped::Nothing, Conflict::Siblings) => ClientContext::Dots(crate::model::causality::Context::new()),
+            (stamped, _) => stamped.client_context(),
         }
     }
 
     /// The whole record; the mutant sends the new version alone.
     fn as_sent(&self, record: Arc<Record>) -> Arc<Record> {
         if active(Mutant::OnlyNewVersionSent)
-            && let (Record::Siblings(whole), Signed::Dot(dot, _)) = (&*record, &self.signed)
+            && let (Record::Siblings(whole), Stamped::Dot(dot, _)) = (&*record, &self.stamped)
         {
             let mut alone = whole.clone();
             alone.siblings.retain(|sibling| sibling.0 == *dot);
@@ -424,17 +424,17 @@ impl Putting {
         record
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was signed here.
+    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
         if is_first && hand_over(self.meta.origin, command, self.meta.deadline, site) {
             return Progress::Done;
         }
-        self.fail(cannot_sign(site), site)
+        self.fail(cannot_stamp(site), site)
     }
 
-    /// The local store refused: nothing was signed.
+    /// The local store refused: nothing was stamped.
     fn refused_locally(&mut self, result: &WriteResult, site: &mut Site) -> Progress {
         match result {
             WriteResult::Done { .. } => Progress::Continue,
@@ -444,7 +444,7 @@ impl Putting {
     }
 
     fn fail(&mut self, cause: Cause, site: &mut Site) -> Progress {
-        // What was signed before it was outbid is on its way.
+        // What was stamped before it was outbid is on its way.
         let certainty = if self.attempt > 1 {
             Certainty::Unknown
         } else {
@@ -459,7 +459,7 @@ impl Putting {
     }
 }
 
-/// The home in whose place a stand-in signs: the first that is away, of this node's data centre if one is.
+/// The home in whose place a stand-in stamps: the first that is away, of this node's data centre if one is.
 fn home_to_stand_in_for(homes: &[Home], site: &Site) -> Option<NodeId> {
     let own = site.places.own_dc();
     let mut away = homes.iter().filter(|home| !site.is_reachable(home.node));
@@ -467,10 +467,10 @@ fn home_to_stand_in_for(homes: &[Home], site: &Site) -> Option<NodeId> {
     near.or_else(|| away.next()).or(homes.first()).map(|home| home.node)
 }
 
-/// True if a node that stands in for a home may sign the command. A read-modify-write needs the homes that it reads, and
+/// True if a node that stands in for a home may stamp the command. A read-modify-write needs the homes that it reads, and
 /// `strict` counts homes alone.
 #[must_use]
-pub fn may_be_signed_by_stand_in(command: &Command) -> bool {
+pub fn may_be_stamped_by_stand_in(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
 }
 
@@ -535,13 +535,13 @@ pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
     }
 }
 
-/// What was signed may stand somewhere, and was not brought to its end when the ring changed.
+/// What was stamped may stand somewhere, and was not brought to its end when the ring changed.
 pub fn ring_changed() -> Cause {
     Cause::Unavailable("the key's homes have changed while the write was under way".into())
 }
 
-/// Why a write that has begun can't be signed here, if no other home can take it over.
-pub fn cannot_sign(site: &Site) -> Cause {
+/// Why a write that has begun can't be stamped here, if no other home can take it over.
+pub fn cannot_stamp(site: &Site) -> Cause {
     let why = if site.is_clock_sound() {
         "this node's copy of the record can't be read"
     } else {

@@ -1,4 +1,4 @@
-//! A put of a last-writer-wins record whose one home is this node, once it is signed: it waits for the commit and for
+//! A put of a last-writer-wins record whose one home is this node, once it is stamped: it waits for the commit and for
 //! nobody else. It answers what [`super::put`] answers to the same.
 
 use crate::available::coordinator::Progress;
@@ -10,7 +10,7 @@ use crate::model::command::{self, PutAction, PutContext};
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::protocol::message::WriteResult;
 use crate::site::Site;
-use crate::site::change::{PutKind, PutToSign};
+use crate::site::change::{PutKind, PutToStamp};
 use crate::site::event::Event;
 use crate::site::local::Origin;
 
@@ -26,8 +26,8 @@ pub const ALONE: Answered = Answered {
 pub struct PutAlone {
     /// Who waits.
     pub origin: Origin,
-    /// What was signed.
-    pub signed: Hlc,
+    /// What was stamped.
+    pub stamped: Hlc,
 }
 
 impl PutAlone {
@@ -40,7 +40,7 @@ impl PutAlone {
         };
         let outcome = match event {
             Event::Wrote(_, _, WriteResult::Done { .. }) => Outcome::Written(Written {
-                context: ClientContext::Clock(self.signed),
+                context: ClientContext::Clock(self.stamped),
                 answered: ALONE,
             }),
             Event::Wrote(_, _, WriteResult::DiskFull) => unknown(Cause::DiskFull),
@@ -61,9 +61,9 @@ impl PutAlone {
     }
 }
 
-/// What such a put signs; `None` if it must look elsewhere first, or is at fault.
+/// What such a put stamps; `None` if it must look elsewhere first, or is at fault.
 #[must_use]
-pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToSign> {
+pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToStamp> {
     let floor = match &command.context {
         PutContext::Blind => Hlc::ZERO,
         PutContext::Seen(ClientContext::Clock(hlc)) => *hlc,
@@ -78,7 +78,7 @@ pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<Put
         PutAction::ClearPartition => return None,
     };
     let is_plain = bucket.conflict == Conflict::Lww && command.request.is_none() && check(command, bucket).is_ok();
-    is_plain.then(|| PutToSign {
+    is_plain.then(|| PutToStamp {
         base: None,
         payload,
         expires_at,

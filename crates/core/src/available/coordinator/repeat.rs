@@ -54,5 +54,5 @@ pub fn body_hash(command: &Put) -> u64 {
 /// True if a retry of this put at another home can be told from a second put.
 #[must_use]
 pub fn is_idempotent(request: Option<&ClientRequestId>) -> bool {
-    request.is_some() || active(Mutant::ForwardMintedTwice)
+    request.is_some() || active(Mutant::ForwardStampedTwice)
 }

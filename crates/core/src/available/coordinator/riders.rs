@@ -165,7 +165,7 @@ impl Riders {
         }
     }
 
-    /// Nothing was done for any, for this node can't sign: each looks for another home.
+    /// Nothing was done for any, for this node can't stamp: each looks for another home.
     pub fn set_down(&mut self, site: &mut Site) {
         for rider in std::mem::take(&mut self.aboard) {
             site.notify(rider.waiting.op, Event::Carried(None));

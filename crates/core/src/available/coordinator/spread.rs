@@ -11,7 +11,7 @@ use crate::available::coordinator::busy_homes::BusyHomes;
 use crate::available::coordinator::other_ring::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
-use crate::model::causality::{Record, Stamp};
+use crate::model::causality::{Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure};
 use crate::model::quorum::{Home, Homes, QuorumSize, Tally, Verdict, take_stand_ins};
@@ -23,9 +23,9 @@ use crate::site::event::Event;
 /// How often one home may say that our session token is too old.
 const SESSION_RETRIES_MAX: u8 = 3;
 
-/// Who signed the records, and who else may count for them.
+/// Who stamped the records, and who else may count for them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Signer {
+pub enum StampedBy {
     /// A home.
     Home {
         /// Homes alone count.
@@ -42,9 +42,9 @@ pub enum SpreadState {
     Pending,
     /// w homes hold it.
     Reached,
-    /// A home holds a greater stamp, and whoever signed that may not have known of this write: mint above it, or a write that was
+    /// A home holds a greater timestamp, and whoever stamped that may not have known of this write: stamp above it, or a write that was
     /// acknowledged before this one began would stand.
-    Outbid(Stamp),
+    Outbid(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
     /// It can't be reached; some home may hold it.
@@ -58,7 +58,7 @@ pub struct Spread {
     attempt: Attempt,
     size: QuorumSize,
     space: Space,
-    signer: Signer,
+    stamped_by: StampedBy,
     records: Vec<(RecordKey, Arc<Record>)>,
     tally: Tally,
     retries: SmallVec<[(NodeId, u8); 3]>,
@@ -66,9 +66,9 @@ pub struct Spread {
     stand_ins: SmallVec<[Home; 3]>,
     /// Who keeps the records, and for which home.
     hired: SmallVec<[(NodeId, NodeId); 2]>,
-    /// Who has taken the records as the greatest: what these nodes sign from then on has seen them.
+    /// Who has taken the records as the greatest: what these nodes stamp from then on has seen them.
     takers: SmallVec<[NodeId; 3]>,
-    outbid: Option<Stamp>,
+    outbid: Option<Timestamp>,
     yields: bool,
     full: u8,
     other_ring: OtherRing,
@@ -89,7 +89,7 @@ impl Spread {
         attempt: u16,
         homes: &Homes,
         size: QuorumSize,
-        signer: Signer,
+        stamped_by: StampedBy,
         space: Space,
         records: Vec<(RecordKey, Arc<Record>)>,
         site: &mut Site,
@@ -107,12 +107,12 @@ impl Spread {
             }
         }
         let mut stand_ins = match records.first() {
-            Some((key, _)) if signer != (Signer::Home { strict: true }) => site.stand_ins(key),
+            Some((key, _)) if stamped_by != (StampedBy::Home { strict: true }) => site.stand_ins(key),
             Some(_) | None => SmallVec::new(),
         };
         let mut tally = Tally::of_write(homes, size, site.places.own_dc());
         let mut hired = SmallVec::new();
-        if let Signer::StandIn(home) = signer {
+        if let StampedBy::StandIn(home) = stamped_by {
             let own = stand_ins.iter().position(|stand_in| stand_in.node == site.id);
             if let Some(own) = own.map(|own| stand_ins.remove(own)) {
                 let dc = site.places.dc_of(home);
@@ -124,7 +124,7 @@ impl Spread {
                 tally.fail(home);
             }
         }
-        // It signed as a home, and may have become a stand-in since.
+        // It stamped as a home, and may have become a stand-in since.
         stand_ins.retain(|stand_in| stand_in.node != site.id);
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
@@ -134,7 +134,7 @@ impl Spread {
             attempt,
             size,
             space,
-            signer,
+            stamped_by,
             records,
             tally,
             retries: SmallVec::new(),
@@ -196,7 +196,7 @@ impl Spread {
             attempt,
             &homes,
             self.size,
-            self.signer,
+            self.stamped_by,
             self.space,
             self.records.clone(),
             site,
@@ -221,7 +221,7 @@ impl Spread {
         place.is_some_and(|place| site.places.epoch_at(place) != self.attempt.epoch)
     }
 
-    /// Lets the greater stamp stand: a home that holds it is waited for and counts like any other, for it holds something
+    /// Lets the greater timestamp stand: a home that holds it is waited for and counts like any other, for it holds something
     /// that has replaced what was sent.
     pub fn yield_to_winner(&mut self) -> SpreadState {
         self.yields = true;
@@ -231,10 +231,10 @@ impl Spread {
     /// Where the spread stands.
     #[must_use]
     pub fn state(&self) -> SpreadState {
-        if let Some(stamp) = self.outbid
+        if let Some(timestamp) = self.outbid
             && !self.yields
         {
-            return SpreadState::Outbid(stamp);
+            return SpreadState::Outbid(timestamp);
         }
         if active(Mutant::QuorumOfOne) && self.tally.answered() > 0 {
             return SpreadState::Reached;
@@ -324,10 +324,12 @@ impl Spread {
                 self.takers.push(from);
                 self.tally.count(from);
             }
-            WriteResult::Done { winner: Some(stamp) } => {
-                // One that had seen this write has replaced it: to sign again would undo that.
-                let had_seen = self.takers.contains(&stamp.dot.actor.node);
-                self.outbid = self.outbid.max(Some(*stamp).filter(|_| !had_seen));
+            WriteResult::Done {
+                winner: Some(timestamp),
+            } => {
+                // One that had seen this write has replaced it: to stamp again would undo that.
+                let had_seen = self.takers.contains(&timestamp.dot.actor.node);
+                self.outbid = self.outbid.max(Some(*timestamp).filter(|_| !had_seen));
                 self.tally.count(from);
             }
             WriteResult::DiskFull => {

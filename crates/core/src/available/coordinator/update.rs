@@ -9,22 +9,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::earlier::Earlier;
-use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_sign, ring_changed};
+use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
 use crate::available::coordinator::riders::{RiderFate, Riders};
-use crate::available::coordinator::spread::{Signer, Spread, SpreadState};
+use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::coordinator::{Meta, Progress};
 use crate::available::eligibility::hand_over;
-use crate::base::limits::REMINTS_MAX;
+use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::cluster;
-use crate::model::causality::{LwwRecord, Record, Stamp};
+use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::command::{Command, UpdateKey};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{self, Chain, MintStamp, Want};
+use crate::model::keyspace::{self, Chain, NextTimestamp, Want};
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::model::quorum::{Need, QuorumSize, Tally};
 use crate::model::storage::Space;
@@ -47,8 +47,8 @@ pub struct Updating {
     share: RiderFate,
     riders: Riders,
     earlier: Earlier,
-    /// The first and the last stamp that the attempt at hand has signed with.
-    signed: Option<(Stamp, Stamp)>,
+    /// The first and the last timestamp that the attempt at hand has stamped with.
+    stamped: Option<(Timestamp, Timestamp)>,
     floor: Hlc,
     attempt: u16,
     gathered: Option<Box<Gathering>>,
@@ -114,7 +114,7 @@ impl Updating {
                 let state = gathering.on(event, &self.want, site);
                 self.on_read(state, site)
             }
-            (Stage::Committing, Event::Changed(changes)) => self.on_signed(changes, site),
+            (Stage::Committing, Event::Changed(changes)) => self.on_stamped(changes, site),
             (Stage::Committing, Event::Wrote(from, attempt, result)) if from == site.id && attempt == self.attempt => {
                 match result {
                     WriteResult::Done { .. } => Progress::Continue,
@@ -163,7 +163,7 @@ impl Updating {
             share: RiderFate::default(),
             riders: Riders::default(),
             earlier: Earlier::default(),
-            signed: None,
+            stamped: None,
             floor: Hlc::ZERO,
             attempt: 0,
             gathered: None,
@@ -185,7 +185,7 @@ impl Updating {
         if hand_over(self.meta.origin, command, self.meta.deadline, site) {
             return Progress::Done;
         }
-        self.fail(cannot_sign(site), Certainty::NotApplied, site)
+        self.fail(cannot_stamp(site), Certainty::NotApplied, site)
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
@@ -291,10 +291,10 @@ impl Updating {
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
             gathering.gathered = before;
         }
-        let mut stamps = Stamps {
+        let mut timestamps = Timestamps {
             site,
             floor,
-            signed: None,
+            stamped: None,
         };
         let mut chain = Chain {
             head: &self.plan.key,
@@ -303,12 +303,12 @@ impl Updating {
             value_bytes_max: self.plan.bucket.value_bytes_max,
             writes: BTreeMap::new(),
         };
-        self.share.reply = chain.apply(&self.command.update, riders.is_empty(), &mut stamps);
+        self.share.reply = chain.apply(&self.command.update, riders.is_empty(), &mut timestamps);
         for rider in riders {
-            rider.share.reply = chain.apply(rider.update(), false, &mut stamps);
+            rider.share.reply = chain.apply(rider.update(), false, &mut timestamps);
         }
         let writes = chain.writes;
-        self.signed = stamps.signed;
+        self.stamped = timestamps.stamped;
         standing.retain(|(key, _)| !writes.contains_key(key.sort_key()));
         if writes.is_empty() && standing.is_empty() {
             gathering.repair(site);
@@ -344,7 +344,7 @@ impl Updating {
         Progress::Continue
     }
 
-    fn on_signed(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
+    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> Progress {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::with_capacity(changes.len());
         for (key, changed) in changes {
             match changed {
@@ -365,7 +365,7 @@ impl Updating {
             self.attempt,
             &self.plan.homes,
             self.plan.write_size(&self.command.options),
-            Signer::Home {
+            StampedBy::Home {
                 strict: self.command.options.strict,
             },
             Space::of_write(self.command.update.frees_space()),
@@ -377,7 +377,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was signed here.
+    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.riders.are_tried() {
@@ -391,7 +391,7 @@ impl Updating {
                 return self.read(site);
             }
         }
-        self.fail(cannot_sign(site), Certainty::NotApplied, site)
+        self.fail(cannot_stamp(site), Certainty::NotApplied, site)
     }
 
     fn on_spread(&mut self, state: SpreadState, site: &mut Site) -> Progress {
@@ -403,11 +403,11 @@ impl Updating {
             SpreadState::Pending => Progress::Continue,
             SpreadState::Reached => self.answer(answered, site),
             // A write that the quorum read did not see stands above ours: compute anew on top of it.
-            SpreadState::Outbid(stamp) if self.attempt <= REMINTS_MAX => {
-                self.floor = self.floor.max(stamp.hlc);
-                site.stats.remints += 1;
+            SpreadState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
+                self.floor = self.floor.max(timestamp.hlc);
+                site.stats.restamps += 1;
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
-                self.earlier.add(self.signed, read, spread.records());
+                self.earlier.add(self.stamped, read, spread.records());
                 self.share.try_again();
                 self.riders.try_again();
                 self.read(site)
@@ -425,7 +425,7 @@ impl Updating {
     /// True if the first home is the same since this was planned: then no other node has run an update of the key because of the ring.
     fn may_go_on(&self, site: &Site) -> bool {
         let part = site.places.part(site.places.place_of(&self.plan.key));
-        self.attempt <= REMINTS_MAX && part.is_some_and(|part| part.first_since <= self.plan.homes.epoch.0)
+        self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.homes.epoch.0)
     }
 
     fn spread_again(&mut self, site: &mut Site) -> Progress {
@@ -462,22 +462,22 @@ impl Updating {
     }
 }
 
-struct Stamps<'a> {
+struct Timestamps<'a> {
     site: &'a mut Site,
     floor: Hlc,
     /// The first and the last.
-    signed: Option<(Stamp, Stamp)>,
+    stamped: Option<(Timestamp, Timestamp)>,
 }
 
-impl MintStamp for Stamps<'_> {
-    fn mint(&mut self) -> Stamp {
-        let stamp = self
+impl NextTimestamp for Timestamps<'_> {
+    fn stamp(&mut self) -> Timestamp {
+        let timestamp = self
             .site
-            .minter
-            .mint_stamp(&mut self.site.clock, self.site.now.wall, self.floor);
-        self.floor = stamp.hlc;
-        self.signed.get_or_insert((stamp, stamp)).1 = stamp;
-        stamp
+            .stamper
+            .next_timestamp(&mut self.site.clock, self.site.now.wall, self.floor);
+        self.floor = timestamp.hlc;
+        self.stamped.get_or_insert((timestamp, timestamp)).1 = timestamp;
+        timestamp
     }
 }
 

@@ -9,7 +9,7 @@
 
 mod delivery;
 mod places;
-mod sign;
+mod stamp;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::base::limits::{HINT_AGE_MS_MAX, HINTS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{Time, Wall};
-use crate::model::causality::{Dot, Record, Stamp};
+use crate::model::causality::{Dot, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{HintMemory, Meta, StoreOp};
 use crate::protocol::message::{Message, Refusal, WriteRecords, WriteReply, WriteResult};
@@ -94,8 +94,8 @@ struct Keeping {
     attempt: u16,
     home: NodeId,
     records: Vec<(RecordKey, Arc<Record>)>,
-    /// The greatest stamp that is kept above one that was sent.
-    winner: Option<Stamp>,
+    /// The greatest timestamp that is kept above one that was sent.
+    winner: Option<Timestamp>,
     /// Counts the records until the store answers.
     _charge: Charge,
 }
@@ -130,8 +130,8 @@ pub struct HintsFor {
 #[derive(Debug)]
 pub struct Hints {
     kept: BTreeMap<NodeId, BTreeMap<RecordKey, Hint>>,
-    /// The last dot that this node signed as a stand-in, by key; at most [`sign::SIGNED_MAX`].
-    signed: BTreeMap<RecordKey, Dot>,
+    /// The last dot that this node stamped as a stand-in, by key; at most [`stamp::STAMPED_MAX`].
+    stamped: BTreeMap<RecordKey, Dot>,
     bytes: usize,
     delivered: u64,
     /// Puts on their way to the store, and by the last of each who waits.
@@ -168,7 +168,7 @@ impl Hints {
     pub fn new(stored: Vec<HintMemory>, seed: u64, started: Time) -> Self {
         let mut hints = Self {
             kept: BTreeMap::new(),
-            signed: BTreeMap::new(),
+            stamped: BTreeMap::new(),
             bytes: 0,
             delivered: 0,
             keeping: BTreeMap::new(),
@@ -301,14 +301,14 @@ impl Hints {
         }
         let mut charge = site.backlog.charge(Account::Merged, JOB_BYTES);
         let mut last = None;
-        let mut winner: Option<Stamp> = None;
+        let mut winner: Option<Timestamp> = None;
         let mut kept = Vec::with_capacity(records.len());
         for (key, record) in records {
-            let sent = record.as_lww().map(|lww| lww.stamp);
+            let sent = record.as_lww().map(|lww| lww.timestamp);
             let Some((record, since)) = self.merge(home, &key, &record, site) else {
                 continue;
             };
-            if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.stamp))
+            if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.timestamp))
                 && stands > sent
             {
                 winner = winner.max(Some(stands));

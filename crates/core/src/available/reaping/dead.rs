@@ -37,16 +37,16 @@ pub fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>, clear
 mod tests {
     use super::*;
     use crate::base::id::{ActorId, BucketId, Life, NodeId};
-    use crate::model::causality::{Dot, Expiry, Stamp, Value};
+    use crate::model::causality::{Dot, Expiry, Timestamp, Value};
     use crate::model::key::FIELD_PREFIX;
 
-    fn stamp(hlc: u64) -> Stamp {
+    fn timestamp(hlc: u64) -> Timestamp {
         let actor = ActorId {
             node: NodeId(1),
             life: Life(1),
             birth: 0,
         };
-        Stamp {
+        Timestamp {
             hlc: Hlc(hlc),
             dot: Dot { actor, counter: 1 },
         }
@@ -58,7 +58,7 @@ mod tests {
 
     fn value(hlc: u64) -> LwwRecord {
         LwwRecord {
-            stamp: stamp(hlc),
+            timestamp: timestamp(hlc),
             payload: Payload::Value(Value::plain("v".into())),
             ..LwwRecord::default()
         }
@@ -66,7 +66,7 @@ mod tests {
 
     fn deleted(hlc: u64) -> LwwRecord {
         LwwRecord {
-            stamp: stamp(hlc),
+            timestamp: timestamp(hlc),
             cleared_at: Hlc(hlc),
             ..LwwRecord::default()
         }
@@ -96,12 +96,12 @@ mod tests {
     #[test]
     fn fields_of_an_expired_hash_are_dead_once_no_persist_can_come() {
         let mut head = LwwRecord {
-            stamp: stamp(5),
+            timestamp: timestamp(5),
             payload: Payload::HashHead,
             ..LwwRecord::default()
         };
         head.expiry = Expiry {
-            stamp: stamp(6),
+            timestamp: timestamp(6),
             at: Some(Wall(1_000)),
         };
         let field = key(&[FIELD_PREFIX, b'f']);

@@ -163,7 +163,7 @@ impl HomeSide {
         }
         if let Some((asker, op)) = self.clearing.remove(&token) {
             let is_clear = reply == StoreReply::Done;
-            let life = site.minter.settled_life();
+            let life = site.stamper.settled_life();
             return Ok(Some((asker, ReapTalk::Clear { op, is_clear, life })));
         }
         if let Some(check) = self.saving.remove(&token) {
@@ -251,7 +251,7 @@ impl HomeSide {
     ) -> Option<ReapTalk> {
         let own = site.generation(place.0, place.1);
         if own.pinned >= generation && !self.unsaved.contains_key(&place) {
-            let life = site.minter.settled_life();
+            let life = site.stamper.settled_life();
             return Some(ReapTalk::Clear {
                 op,
                 is_clear: true,
@@ -315,7 +315,7 @@ pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapT
         differing: Vec::new(),
         unable: true,
         generation: site.generation(partition, bucket).pinned,
-        life: site.minter.settled_life(),
+        life: site.stamper.settled_life(),
     }
 }
 
@@ -325,7 +325,7 @@ fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapT
         differing: check.differing.iter().copied().collect(),
         unable,
         generation,
-        life: site.minter.settled_life(),
+        life: site.stamper.settled_life(),
     }
 }
 

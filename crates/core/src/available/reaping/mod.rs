@@ -190,7 +190,7 @@ impl Reaping {
     pub fn on_tick(&mut self, site: &mut Site) {
         self.home.on_tick(site.now.time);
         self.lead.on_tick(site);
-        if site.minter.is_worn() {
+        if site.stamper.is_worn() {
             site.new_life("too many records of the life before were reaped to tell them apart");
         }
     }
@@ -267,7 +267,7 @@ impl Reaping {
                 let answer = if is_clear {
                     self.home.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
-                    let life = site.minter.settled_life();
+                    let life = site.stamper.settled_life();
                     Some(ReapTalk::Clear { op, is_clear, life })
                 };
                 if let Some(answer) = answer {

@@ -1,5 +1,5 @@
 //! What a replica does with a write while too much waits for its disk. What it is to merge it refuses: the sender asks again if it
-//! needs this home, and anti-entropy brings the rest. What it is to sign waits in order, because no other node has that yet.
+//! needs this home, and anti-entropy brings the rest. What it is to stamp waits in order, because no other node has that yet.
 
 use crate::available::eligibility::is_fast_enough;
 use crate::available::replica::held::JobId;
@@ -14,7 +14,7 @@ use crate::site::backlog::Account;
 /// Writes that wait are looked at in steps of so many microseconds: each look goes through all of them.
 const SLOT_US: u64 = 16_000;
 
-/// How long a write may wait to be signed.
+/// How long a write may wait to be stamped.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Patience {
     since: Time,
@@ -35,7 +35,7 @@ impl Purpose {
     /// Where its commits are charged.
     pub(super) fn account(self) -> Account {
         match self {
-            Self::Sign => Account::Signed,
+            Self::Stamp => Account::Stamped,
             Self::Merge | Self::Repair => Account::Merged,
             Self::Rebuild | Self::Reap => Account::Copied,
         }
@@ -53,9 +53,9 @@ impl Replica {
     pub(super) fn may_commit(&self, id: JobId, purpose: Purpose, site: &Site) -> bool {
         let has_room = !site.backlog.is_full(purpose.account());
         match purpose {
-            Purpose::Sign => {
-                let is_next = self.unsigned.first_key_value().is_none_or(|(first, _)| id < *first);
-                is_next && (has_room || active(Mutant::SignsUnbounded))
+            Purpose::Stamp => {
+                let is_next = self.unstamped.first_key_value().is_none_or(|(first, _)| id < *first);
+                is_next && (has_room || active(Mutant::StampsUnbounded))
             }
             Purpose::Merge | Purpose::Repair => has_room || active(Mutant::MergesUnbounded),
             // Whoever asks for these waits for the ones before.
@@ -65,10 +65,10 @@ impl Replica {
 
     /// A write finds no room. It holds no record, and nothing of it was done.
     pub(super) fn push_back(&mut self, id: JobId, job: WriteJob, site: &mut Site) {
-        if job.purpose == Purpose::Sign {
+        if job.purpose == Purpose::Stamp {
             let until = job.patience.until;
-            self.unsigned_due = Some(self.unsigned_due.map_or(until, |due| due.min(until)));
-            self.unsigned.insert(id, job);
+            self.unstamped_due = Some(self.unstamped_due.map_or(until, |due| due.min(until)));
+            self.unstamped.insert(id, job);
             return;
         }
         site.stats.merges_refused += 1;
@@ -77,12 +77,12 @@ impl Replica {
         }
     }
 
-    /// Begins writes that wait to be signed, while there is room.
-    pub fn sign_waiting(&mut self, site: &mut Site) {
-        while let Some((&id, _)) = self.unsigned.first_key_value()
-            && !site.backlog.is_full(Account::Signed)
+    /// Begins writes that wait to be stamped, while there is room.
+    pub fn stamp_waiting(&mut self, site: &mut Site) {
+        while let Some((&id, _)) = self.unstamped.first_key_value()
+            && !site.backlog.is_full(Account::Stamped)
             && !site.backlog.is_full(Account::Loading)
-            && let Some(job) = self.unsigned.remove(&id)
+            && let Some(job) = self.unstamped.remove(&id)
         {
             self.begin(id, job, site);
         }
@@ -91,7 +91,7 @@ impl Replica {
     /// When one of them may have waited too long.
     #[must_use]
     pub fn due(&self) -> Time {
-        self.unsigned_due.unwrap_or(Time::NEVER)
+        self.unstamped_due.unwrap_or(Time::NEVER)
     }
 
     /// Refuses those that have.
@@ -100,22 +100,22 @@ impl Replica {
         if now < self.due() {
             return;
         }
-        let late = self.unsigned.extract_if(.., |_, job| job.patience.until <= now);
+        let late = self.unstamped.extract_if(.., |_, job| job.patience.until <= now);
         for asker in late.filter_map(|(_, job)| job.asker) {
             site.stats.busy += 1;
             asker.refuse_as(Refusal::Busy, site);
         }
-        self.unsigned_due = self.unsigned.values().map(|job| job.patience.until).min();
+        self.unstamped_due = self.unstamped.values().map(|job| job.patience.until).min();
     }
 
-    /// Has those planned anew that a faster home can sign. What was signed here before has to end here.
+    /// Has those planned anew that a faster home can stamp. What was stamped here before has to end here.
     pub fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
             let homes = job.changes.first().map(|(key, _)| site.places.homes_of(key));
             job.asker.is_some_and(|asker| asker.attempt == 1)
                 && homes.is_some_and(|homes| !is_fast_enough(&homes, site))
         };
-        let handed = self.unsigned.extract_if(.., |_, job| is_better_elsewhere(job));
+        let handed = self.unstamped.extract_if(.., |_, job| is_better_elsewhere(job));
         let askers: Vec<_> = handed.filter_map(|(_, job)| job.asker).collect();
         askers.into_iter().for_each(|asker| asker.refuse(site));
     }
@@ -123,7 +123,7 @@ impl Replica {
     /// How long the first of them has waited, in milliseconds.
     #[must_use]
     pub fn longest_wait_ms(&self, now: Time) -> u64 {
-        let first = self.unsigned.first_key_value();
+        let first = self.unstamped.first_key_value();
         first.map_or(0, |(_, job)| job.patience.since.ms_until(now))
     }
 }

@@ -1,4 +1,4 @@
-//! What clears whole partitions (FLUSHDB), and what a clear must be signed above. A clear hides every record of
+//! What clears whole partitions (FLUSHDB), and what a clear must be stamped above. A clear hides every record of
 //! its partition up to its clock, so it has to be above all that was acknowledged before, on whatever clock. The first
 //! clear since the boot therefore reads the partition once; from then on every write is noted.
 //!
@@ -270,7 +270,7 @@ impl Replica {
     }
 }
 
-/// A put is signed above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
+/// A put is stamped above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
 /// it: an older one would take the place of the note on the disk, and the other homes would never learn of the clear.
 pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change

@@ -1,4 +1,4 @@
-//! A node's replica of the partitions it is home to: reads answer durable state, writes merge, mints sign new versions.
+//! A node's replica of the partitions it is home to: reads answer durable state, writes merge, stamps stamp new versions.
 
 mod asker;
 mod backpressure;

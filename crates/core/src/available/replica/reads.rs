@@ -297,7 +297,7 @@ impl Replica {
         }
         let Asker { node, op, attempt, .. } = job.asker;
         if job.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
-            return job.asker.refuse_as(Refusal::CannotMint, site);
+            return job.asker.refuse_as(Refusal::CannotStamp, site);
         }
         job.answer.records.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         let answer = job.answer.within(job.limit);

@@ -14,7 +14,7 @@ use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
     Purpose, WriteJob, answer_write, holds_up_move, is_cleared_out, is_in_time, is_stray, may_have_held_dots,
-    sent_stamp,
+    sent_timestamp,
 };
 use crate::base::id::{OpId, Place, Token};
 use crate::base::map::{FastMap, tighten};
@@ -22,7 +22,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::cluster::ring::Partitions;
 use crate::model::bucket::{Durability, StorageClass};
-use crate::model::causality::{Record, Stamp};
+use crate::model::causality::{Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
 use crate::protocol::message::{Attempt, WriteResult};
@@ -47,7 +47,7 @@ pub(super) enum Awaited {
 #[derive(Debug)]
 pub(super) enum Committer {
     Job(JobId),
-    /// A put of one record, signed when it came: its operation is answered, and the record no longer held.
+    /// A put of one record, stamped when it came: its operation is answered, and the record no longer held.
     Put(OpId, RecordKey),
 }
 
@@ -70,10 +70,10 @@ pub struct Replica {
     pub(super) unanswered: BTreeSet<CommitId>,
     /// Jobs that wait for a commit to become durable.
     pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
-    /// Writes that wait for room to be signed, in the order in which they came.
-    pub(super) unsigned: BTreeMap<JobId, WriteJob>,
+    /// Writes that wait for room to be stamped, in the order in which they came.
+    pub(super) unstamped: BTreeMap<JobId, WriteJob>,
     /// None of them has waited too long before this.
-    pub(super) unsigned_due: Option<Time>,
+    pub(super) unstamped_due: Option<Time>,
     /// What clears each partition of each `lww` bucket.
     pub(super) cleared: Cleared,
     /// Pages of rebuilds that are not durable yet.
@@ -117,7 +117,7 @@ impl Replica {
         self.held.find(key).is_some()
     }
 
-    /// Makes changes for a local operation: tells it what was signed as soon as that is known, and again when durable.
+    /// Makes changes for a local operation: tells it what was stamped as soon as that is known, and again when durable.
     pub fn change(
         &mut self,
         attempt: Attempt,
@@ -127,7 +127,7 @@ impl Replica {
         site: &mut Site,
     ) {
         let asker = Asker::new(site.id, attempt);
-        let mut job = WriteJob::new(Some(asker), Purpose::Sign, changes, space);
+        let mut job = WriteJob::new(Some(asker), Purpose::Stamp, changes, space);
         job.patience = Patience::of(site.now.time, deadline);
         let id = self.new_job_id();
         self.begin(id, job, site);
@@ -161,14 +161,14 @@ impl Replica {
             }
             Awaited::Survey(place) => self.on_survey_page(place, reply, site),
         }
-        self.sign_waiting(site);
+        self.stamp_waiting(site);
         None
     }
 
     /// Jobs and held records: zero on an idle node.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unsigned.len()
+        self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unstamped.len()
     }
 
     /// See [`tighten`].
@@ -304,14 +304,14 @@ impl Replica {
         let mut deltas: SmallVec<[Delta; 1]> = SmallVec::new();
         let mut durability = Durability::Buffered;
         let mut wait_for = 0;
-        let mut results = Vec::with_capacity(if job.purpose == Purpose::Sign {
+        let mut results = Vec::with_capacity(if job.purpose == Purpose::Stamp {
             job.changes.len()
         } else {
             0
         });
         let mut lost_dots = false;
-        if job.purpose == Purpose::Sign && !self.can_sign(&job.changes, site) {
-            self.refuse_to_sign(job, site);
+        if job.purpose == Purpose::Stamp && !self.can_stamp(&job.changes, site) {
+            self.refuse_to_stamp(job, site);
             return;
         }
         for (key, change) in std::mem::take(&mut job.changes) {
@@ -323,7 +323,7 @@ impl Replica {
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
-                Current::Damaged if job.purpose == Purpose::Sign || holds_up_move(job.purpose, &key, site) => {
+                Current::Damaged if job.purpose == Purpose::Stamp || holds_up_move(job.purpose, &key, site) => {
                     site.note_only_copy_replaced(&key);
                     None
                 }
@@ -336,7 +336,7 @@ impl Replica {
                 }
             };
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
-            let sent = sent_stamp(&change);
+            let sent = sent_timestamp(&change);
             let change = above_clear(&key, change, self.cleared.at(&key));
             let changed = if is_leftover {
                 site.damage.on_mended(&key, Mended::Readable, site.now.time);
@@ -347,7 +347,7 @@ impl Replica {
             match &changed {
                 Changed::New { record, .. } => {
                     self.cleared.note_record(&key, record);
-                    site.stats.mended_records += u64::from(is_damaged && job.purpose != Purpose::Sign);
+                    site.stats.mended_records += u64::from(is_damaged && job.purpose != Purpose::Stamp);
                     let old = (!is_damaged).then_some(current.as_deref());
                     deltas.extend(site.trees.delta(&key, old, Some(record)));
                     held.current = Current::Known(Some(Arc::clone(record)));
@@ -390,7 +390,7 @@ impl Replica {
                     let old = current.as_deref();
                     deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
                     if let Some(old) = old {
-                        site.minter.note_reaped(old);
+                        site.stamper.note_reaped(old);
                     }
                     site.stats.reaped_records += 1;
                     if key.is_partition_head() {
@@ -407,16 +407,16 @@ impl Replica {
                 }
                 Changed::Refused(_) | Changed::Passed(_) | Changed::NotHere => job.result = WriteResult::Failed,
             }
-            if job.purpose == Purpose::Sign {
+            if job.purpose == Purpose::Stamp {
                 results.push((key, changed));
             }
         }
         if lost_dots {
-            // What the others hold of it may lack a dot of this life that nobody else ever got: none is minted again.
+            // What the others hold of it may lack a dot of this life that nobody else ever got: none is stamped again.
             site.new_life("a damaged record was replaced");
         }
         let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));
-        if job.purpose == Purpose::Sign
+        if job.purpose == Purpose::Stamp
             && let Some(asker) = job.asker
         {
             site.notify(asker.op, Event::Changed(results));
@@ -479,21 +479,21 @@ impl Replica {
         site.stats.commits += 1;
     }
 
-    fn note_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Stamp>, record: &Arc<Record>) {
+    fn note_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Timestamp>, record: &Arc<Record>) {
         let Some(lww) = record.as_lww() else { return };
         if key.is_partition_head() {
             self.cleared.note_head(key, lww.cleared_at, self.last_commit + 1);
             return;
         }
         let Some(sent) = sent else { return };
-        if lww.stamp > sent {
-            job.winner = job.winner.max(Some(lww.stamp));
+        if lww.timestamp > sent {
+            job.winner = job.winner.max(Some(lww.timestamp));
         }
         // What cleared the partition hides what was sent, although it may have been acknowledged before this began.
         let cleared_at = self.cleared.at(key);
-        if sent.hlc <= cleared_at && sent != Stamp::ZERO {
-            let dot = Stamp::ZERO.dot;
-            job.winner = job.winner.max(Some(Stamp { hlc: cleared_at, dot }));
+        if sent.hlc <= cleared_at && sent != Timestamp::ZERO {
+            let dot = Timestamp::ZERO.dot;
+            job.winner = job.winner.max(Some(Timestamp { hlc: cleared_at, dot }));
         }
     }
 
@@ -544,7 +544,7 @@ impl Replica {
         {
             self.end_merge(key, site);
         }
-        // A refused signature was already told, with its reason.
+        // A refused stamp was already told, with its reason.
         if !refused {
             answer_write(job.asker, job.result, site);
         }

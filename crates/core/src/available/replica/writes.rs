@@ -14,22 +14,22 @@ use crate::available::replica::service::{Committer, Replica};
 use crate::base::id::{CommitId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::{Lives, Record, Stamp};
+use crate::model::causality::{Lives, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
 use crate::site::Site;
 use crate::site::backlog::Charge;
-use crate::site::change::{Change, Changed, PutKind, PutToSign, Signed};
+use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::life::Lineage;
 
 /// What a write is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
-    /// A local operation signs: it is told what was signed before that is durable, so that it can send the record to the
+    /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to the
     /// other homes in parallel.
-    Sign,
+    Stamp,
     /// Another replica's record, for an operation that counts it.
     Merge,
     /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other homes.
@@ -53,13 +53,13 @@ pub struct WriteJob {
     pub held: SmallVec<[RecordKey; 1]>,
     /// Records still being loaded.
     pub loading: u32,
-    /// The greatest stamp that stands above what was sent.
-    pub winner: Option<Stamp>,
+    /// The greatest timestamp that stands above what was sent.
+    pub winner: Option<Timestamp>,
     /// What to answer once everything is durable.
     pub result: WriteResult,
     /// What it asks of a full disk.
     pub space: Space,
-    /// How long it may wait to be signed.
+    /// How long it may wait to be stamped.
     pub patience: Patience,
     /// What it holds while it has no commit of its own.
     pub charge: Option<Charge>,
@@ -161,18 +161,18 @@ impl Replica {
         self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
     }
 
-    /// Signs a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
+    /// Stamps a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
     /// record is loaded. `Event::Wrote` comes when it is durable, with attempt 1. `None`: nothing was done.
-    pub fn sign_at_hand(
+    pub fn stamp_at_hand(
         &mut self,
         op: OpId,
         key: &RecordKey,
-        mut put: PutToSign,
+        mut put: PutToStamp,
         bucket: &Bucket,
         site: &mut Site,
         storage: &mut dyn AtHand,
-    ) -> Option<Stamp> {
-        if !self.may_commit(JobId::MAX, Purpose::Sign, site) {
+    ) -> Option<Timestamp> {
+        if !self.may_commit(JobId::MAX, Purpose::Stamp, site) {
             return None;
         }
         let current = match self.held.find(key).map(|held| &held.current) {
@@ -189,10 +189,10 @@ impl Replica {
         }
         let Changed::New {
             record,
-            signed: Signed::Stamp(stamp),
-        } = apply::signed(key, put, current.as_ref(), Lineage::Record, site)
+            stamped: Stamped::Timestamp(timestamp),
+        } = apply::stamped(key, put, current.as_ref(), Lineage::Record, site)
         else {
-            unreachable!("a put without a request id is new, and a register's signature is a stamp")
+            unreachable!("a put without a request id is new, and a register's stamp is a timestamp")
         };
         self.cleared.note_record(key, &record);
         // Other partitions of the bucket may have a second home already.
@@ -206,12 +206,12 @@ impl Replica {
             class: bucket.storage,
         };
         let committer = Committer::Put(op, key.clone());
-        self.ask_commit(committer, Purpose::Sign, vec![write], bucket.durability, site);
-        Some(stamp)
+        self.ask_commit(committer, Purpose::Stamp, vec![write], bucket.durability, site);
+        Some(timestamp)
     }
 
-    /// An operation's changes are signed whole or not at all. The clock may have jumped while their records were loaded.
-    pub(super) fn can_sign(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
+    /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were loaded.
+    pub(super) fn can_stamp(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
         site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
     }
 
@@ -224,7 +224,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn refuse_to_sign(&mut self, mut job: WriteJob, site: &mut Site) {
+    pub(super) fn refuse_to_stamp(&mut self, mut job: WriteJob, site: &mut Site) {
         let changes = std::mem::take(&mut job.changes);
         if let Some(asker) = job.asker {
             let refused = changes.into_iter().map(|(key, _)| (key, Changed::NotHere));
@@ -256,18 +256,20 @@ pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], 
     !clearing.is_empty() && purpose != Purpose::Reap && changes.first().is_some_and(is_there)
 }
 
-/// True if this life may have signed a dot for the record.
+/// True if this life may have stamped a dot for the record.
 pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
     let bucket = site.catalog.bucket(key.bucket());
-    site.minter.has_signed_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
+    site.stamper.has_stamped_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)
 }
 
-/// The stamp of the value that a change brings.
-pub(super) fn sent_stamp(change: &Change) -> Option<Stamp> {
+/// The timestamp of the value that a change brings.
+pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
     match change {
-        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.stamp),
+        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.timestamp),
         // An expiry alone has no value that could lose.
-        Change::Registers(registers) => Some(registers.registers.stamp).filter(|stamp| *stamp != Stamp::ZERO),
+        Change::Registers(registers) => {
+            Some(registers.registers.timestamp).filter(|timestamp| *timestamp != Timestamp::ZERO)
+        }
         Change::Put(_) | Change::Reap(_) | Change::Fold(..) => None,
     }
 }

@@ -247,7 +247,7 @@ impl Exchange for Draft {
     }
 }
 
-/// Who comes first: the first home of a partition coordinates and mints for it, so that role is shared out too.
+/// Who comes first: the first home of a partition coordinates and stamps for it, so that role is shared out too.
 struct Primaries<'a> {
     homes: &'a mut [Vec<u16>],
     loads: Vec<u32>,

@@ -11,7 +11,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::causality::marks::ReplacedRequest;
 use crate::model::causality::{
     ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord,
-    Stamp, Value, Version,
+    Timestamp, Value, Version,
 };
 use crate::model::key::RecordKey;
 
@@ -116,24 +116,24 @@ pub(crate) fn record_key() -> impl Strategy<Value = RecordKey> {
 }
 
 /// What orders last-writer-wins writes.
-pub(crate) fn stamp() -> impl Strategy<Value = Stamp> {
+pub(crate) fn timestamp() -> impl Strategy<Value = Timestamp> {
     prop_oneof![
-        Just(Stamp::ZERO),
-        (hlc(), dot()).prop_map(|(hlc, dot)| Stamp { hlc, dot })
+        Just(Timestamp::ZERO),
+        (hlc(), dot()).prop_map(|(hlc, dot)| Timestamp { hlc, dot })
     ]
 }
 
 /// Any last-writer-wins record.
 pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
-    let expiry = (self::stamp(), expiry_moment(), any::<bool>());
-    (stamp(), payload(), hlc(), expiry, marks(3)).prop_map(|(stamp, payload, cleared_at, expiry, marks)| {
+    let expiry = (self::timestamp(), expiry_moment(), any::<bool>());
+    (timestamp(), payload(), hlc(), expiry, marks(3)).prop_map(|(timestamp, payload, cleared_at, expiry, marks)| {
         let (own, at, is_same) = expiry;
         let expiry = Expiry {
-            stamp: if is_same { stamp } else { own },
+            timestamp: if is_same { timestamp } else { own },
             at,
         };
         LwwRecord {
-            stamp,
+            timestamp,
             payload,
             cleared_at,
             expiry,

@@ -1,4 +1,4 @@
-//! What keeps contexts short. Folding takes out the entries of actors that will never sign again, once it is
+//! What keeps contexts short. Folding takes out the entries of actors that will never stamp again, once it is
 //! proven that nothing older is left anywhere. Pruning is the last resort, of client puts alone: it drops the entries that
 //! have not grown for longest, and what they had replaced may come back. Folding needs every home, so only pruning bounds a
 //! context while one is away. Neither touches an actor with a live sibling.
@@ -85,7 +85,7 @@ impl SiblingsRecord {
         dropped
     }
 
-    /// Actors in the context that signed none of the siblings.
+    /// Actors in the context that stamped none of the siblings.
     #[must_use]
     pub fn idle_actors(&self) -> Vec<ActorId> {
         let is_live = |actor: &ActorId| self.siblings.iter().any(|sibling| sibling.0.actor == *actor);

@@ -1,5 +1,5 @@
 //! A record of a `conflict = "lww"` bucket: three registers, each merged by its own clock, and no
-//! vector. The value is always whole; of concurrent writes the greatest stamp stays.
+//! vector. The value is always whole; of concurrent writes the greatest timestamp stays.
 
 use crate::base::id::{ActorId, Life, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -8,14 +8,14 @@ use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks};
 
 /// What orders writes: (hybrid logical clock, actor, counter).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Stamp {
+pub struct Timestamp {
     /// Decides first.
     pub hlc: Hlc,
     /// The tie-break.
     pub dot: Dot,
 }
 
-impl Stamp {
+impl Timestamp {
     /// Before every write: the value register of a record that holds only an expiry.
     pub const ZERO: Self = Self {
         hlc: Hlc::ZERO,
@@ -30,12 +30,12 @@ impl Stamp {
     };
 }
 
-/// The expiry register: counts only if its stamp is at or above the value's. A clock alone would not do: of two writes
+/// The expiry register: counts only if its timestamp is at or above the value's. A clock alone would not do: of two writes
 /// in one millisecond at two nodes, the time to live of one would count for the value of the other.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Expiry {
     /// When and by which write it was set.
-    pub stamp: Stamp,
+    pub timestamp: Timestamp,
     /// When the key expires; `None` for a PERSIST.
     pub at: Option<Wall>,
 }
@@ -43,7 +43,7 @@ pub struct Expiry {
 impl Default for Expiry {
     fn default() -> Self {
         Self {
-            stamp: Stamp::ZERO,
+            timestamp: Timestamp::ZERO,
             at: None,
         }
     }
@@ -53,7 +53,7 @@ impl Default for Expiry {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LwwRecord {
     /// Orders `payload`.
-    pub stamp: Stamp,
+    pub timestamp: Timestamp,
     /// Value, tombstone or hash head.
     pub payload: Payload,
     /// Fields of the key with a clock at or below this are gone. On a partition head: all records of the partition.
@@ -67,7 +67,7 @@ pub struct LwwRecord {
 impl Default for LwwRecord {
     fn default() -> Self {
         Self {
-            stamp: Stamp::ZERO,
+            timestamp: Timestamp::ZERO,
             payload: Payload::Tombstone,
             cleared_at: Hlc::ZERO,
             expiry: Expiry::default(),
@@ -77,12 +77,12 @@ impl Default for LwwRecord {
 }
 
 impl LwwRecord {
-    /// Merges register by register; nothing but clocks decides (the payload itself only where stamps are equal, which no
+    /// Merges register by register; nothing but clocks decides (the payload itself only where timestamps are equal, which no
     /// two writes are).
     pub fn merge(&mut self, other: &Self) {
-        let is_tie = active(Mutant::TieBreakDiffers) && other.stamp.hlc == self.stamp.hlc;
-        if (other.stamp, &other.payload) > (self.stamp, &self.payload) && !is_tie {
-            self.stamp = other.stamp;
+        let is_tie = active(Mutant::TieBreakDiffers) && other.timestamp.hlc == self.timestamp.hlc;
+        if (other.timestamp, &other.payload) > (self.timestamp, &self.payload) && !is_tie {
+            self.timestamp = other.timestamp;
             self.payload = other.payload.clone();
         }
         self.cleared_at = self.cleared_at.max(other.cleared_at);
@@ -94,13 +94,13 @@ impl LwwRecord {
     /// The highest clock in the record: what a token carries and the next write must exceed.
     #[must_use]
     pub fn highest(&self) -> Hlc {
-        self.stamp.hlc.max(self.cleared_at).max(self.expiry.stamp.hlc)
+        self.timestamp.hlc.max(self.cleared_at).max(self.expiry.timestamp.hlc)
     }
 
     /// When the record expires, if its expiry register counts.
     #[must_use]
     pub fn expires_at(&self) -> Option<Wall> {
-        if self.expiry.stamp >= self.stamp {
+        if self.expiry.timestamp >= self.timestamp {
             self.expiry.at
         } else {
             None
@@ -116,16 +116,18 @@ impl LwwRecord {
     /// True if there is something to show, given that everything up to `cleared_at` of the whole partition is gone.
     #[must_use]
     pub fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
-        !matches!(self.payload, Payload::Tombstone) && self.stamp.hlc > partition_cleared_at && !self.is_expired(wall)
+        !matches!(self.payload, Payload::Tombstone)
+            && self.timestamp.hlc > partition_cleared_at
+            && !self.is_expired(wall)
     }
 
     /// Brings clocks that no sound node reads back to where writes can follow. Forged contexts had led nodes there: nothing could
-    /// be written above such a record, nor below such a clear. Request ids that were signed there are forgotten.
+    /// be written above such a record, nor below such a clear. Request ids that were stamped there are forgotten.
     #[must_use]
     pub fn healed(mut self) -> Self {
-        self.stamp.hlc = self.stamp.hlc.possible();
+        self.timestamp.hlc = self.timestamp.hlc.possible();
         self.cleared_at = self.cleared_at.possible();
-        self.expiry.stamp.hlc = self.expiry.stamp.hlc.possible();
+        self.expiry.timestamp.hlc = self.expiry.timestamp.hlc.possible();
         self.marks = self.marks.healed();
         self
     }
@@ -148,8 +150,8 @@ mod tests {
     use crate::base::id::ClientRequestId;
     use crate::model::causality::Value;
 
-    fn stamp(node: u32) -> Stamp {
-        Stamp {
+    fn timestamp(node: u32) -> Timestamp {
+        Timestamp {
             hlc: Hlc(7),
             dot: Dot {
                 actor: ActorId {
@@ -166,15 +168,18 @@ mod tests {
     fn a_record_at_the_end_of_time_can_be_written_again() {
         let end = Hlc(u64::MAX);
         let mut poisoned = LwwRecord {
-            stamp: Stamp { hlc: end, ..stamp(1) },
+            timestamp: Timestamp {
+                hlc: end,
+                ..timestamp(1)
+            },
             cleared_at: end,
             ..LwwRecord::default()
         };
-        poisoned.expiry.stamp.hlc = end;
+        poisoned.expiry.timestamp.hlc = end;
         let healed = poisoned.healed();
         assert!(healed.highest().next() < Hlc::IMPOSSIBLE);
         assert_eq!(
-            (healed.cleared_at, healed.expiry.stamp.hlc),
+            (healed.cleared_at, healed.expiry.timestamp.hlc),
             (healed.highest(), healed.highest())
         );
         assert_eq!(healed.clone().healed(), healed);
@@ -185,15 +190,15 @@ mod tests {
     #[test]
     fn a_time_to_live_counts_for_the_value_it_came_with() {
         let lasting = LwwRecord {
-            stamp: stamp(2),
+            timestamp: timestamp(2),
             payload: Payload::Value(Value::plain("lasting".into())),
             ..LwwRecord::default()
         };
         let mut record = LwwRecord {
-            stamp: stamp(1),
+            timestamp: timestamp(1),
             payload: Payload::Value(Value::plain("passing".into())),
             expiry: Expiry {
-                stamp: stamp(1),
+                timestamp: timestamp(1),
                 at: Some(Wall(9)),
             },
             ..LwwRecord::default()
@@ -207,17 +212,17 @@ mod tests {
     /// What `docs/causality.md` says of retries here. The register can't give way to what it has replaced, which it no longer
     /// holds: which record had met which first would decide.
     #[test]
-    fn a_request_signed_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {
+    fn a_request_stamped_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {
         let write = |ms: u64, node: u32, payload: Payload| {
-            let mut stamp = stamp(node);
-            stamp.hlc = Hlc::at(Wall(ms));
+            let mut timestamp = timestamp(node);
+            timestamp.hlc = Hlc::at(Wall(ms));
             let mut record = LwwRecord {
-                stamp,
+                timestamp,
                 payload,
                 ..LwwRecord::default()
             };
             let request = (ClientRequestId::parse("pay-42").expect("legal"), 7);
-            record.mark(RequestMark::new(stamp.hlc, Wall(ms), request, stamp.dot));
+            record.mark(RequestMark::new(timestamp.hlc, Wall(ms), request, timestamp.dot));
             record
         };
         let value = Payload::Value(Value::plain("once".into()));
@@ -225,9 +230,9 @@ mod tests {
         for (deleted_ms, stands) in [(8_999, value.clone()), (9_001, Payload::Tombstone)] {
             let mut record = write(1_000, 2, value.clone());
             record.merge(&LwwRecord {
-                stamp: Stamp {
+                timestamp: Timestamp {
                     hlc: Hlc::at(Wall(deleted_ms)),
-                    ..stamp(2)
+                    ..timestamp(2)
                 },
                 ..LwwRecord::default()
             });

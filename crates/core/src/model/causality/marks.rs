@@ -14,9 +14,9 @@ use crate::model::causality::Dot;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestMark {
     /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so that marks
-    /// sort by it. In an lww record the clock of the write's stamp, which answers a repeat.
+    /// sort by it. In an lww record the clock of the write's timestamp, which answers a repeat.
     pub order: Hlc,
-    /// By how much `order` was ahead of the clock of the home that signed, in milliseconds.
+    /// By how much `order` was ahead of the clock of the home that stamped, in milliseconds.
     pub ahead_ms: u64,
     /// What the client called it.
     pub id: ClientRequestId,
@@ -39,10 +39,10 @@ impl RequestMark {
         }
     }
 
-    /// When it was signed, by the clock of the home that did.
+    /// When it was stamped, by the clock of the home that did.
     #[must_use]
     pub fn at(&self) -> Wall {
-        signed_at(self.order, self.ahead_ms)
+        stamped_at(self.order, self.ahead_ms)
     }
 }
 
@@ -58,17 +58,17 @@ pub struct ReplacedRequest {
 }
 
 impl ReplacedRequest {
-    /// When it was signed, by the clock of the home that did.
+    /// When it was stamped, by the clock of the home that did.
     #[must_use]
     pub fn at(&self) -> Wall {
-        signed_at(self.order, self.ahead_ms)
+        stamped_at(self.order, self.ahead_ms)
     }
 }
 
 /// What a record knows of a request that comes now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Earlier<'a> {
-    /// It was answered; of several signings this is the last.
+    /// It was answered; of several stampings this is the last.
     Answered(&'a RequestMark),
     /// It was answered, and what it wrote was replaced long ago.
     Replaced,
@@ -79,10 +79,10 @@ pub enum Earlier<'a> {
 /// A few dots.
 pub type Dots = SmallVec<[Dot; 2]>;
 
-/// What one request made, wherever it was signed.
+/// What one request made, wherever it was stamped.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Signings {
-    /// The names of the write: one for each home that signed it.
+pub struct Stampings {
+    /// The names of the write: one for each home that stamped it.
     pub dots: Dots,
     /// Something replaced it long ago.
     pub is_replaced: bool,
@@ -138,7 +138,7 @@ impl RequestMarks {
         marks + size_of_val(self.replaced())
     }
 
-    /// What is known of a request if it was signed in the last ten minutes.
+    /// What is known of a request if it was stamped in the last ten minutes.
     #[must_use]
     pub fn find(&self, id: &ClientRequestId, body: u64, wall: Wall) -> Option<Earlier<'_>> {
         let of_id = || {
@@ -163,31 +163,31 @@ impl RequestMarks {
         marked || self.replaced().iter().any(|old| counts(old.at(), wall))
     }
 
-    /// All signings of the request that was signed as `dot`; of a write without a request that one alone.
+    /// All stampings of the request that was stamped as `dot`; of a write without a request that one alone.
     #[must_use]
-    pub fn signings_of(&self, dot: Dot) -> Signings {
+    pub fn stampings_of(&self, dot: Dot) -> Stampings {
         let Some(own) = self.as_slice().iter().find(|mark| mark.dot == dot) else {
-            return Signings {
+            return Stampings {
                 dots: smallvec![dot],
                 is_replaced: false,
             };
         };
         let hash = request_hash(&own.id, own.body);
         let marks = self.as_slice().iter();
-        let signed = marks.filter(|mark| mark.id == own.id && mark.body == own.body);
+        let stamped = marks.filter(|mark| mark.id == own.id && mark.body == own.body);
         let replaced = self.replaced().iter().filter(|old| old.hash == hash);
-        let mut uses: SmallVec<[(Wall, Option<Dot>); 4]> = signed
+        let mut uses: SmallVec<[(Wall, Option<Dot>); 4]> = stamped
             .map(|mark| (mark.at(), Some(mark.dot)))
             .chain(replaced.map(|old| (old.at(), None)))
             .collect();
         uses.sort_unstable();
         // Ten minutes after its last use an id may name another request, even one that asks for the same.
         let mut requests = uses.chunk_by(|one, next| counts(one.0, next.0));
-        let is_own = |request: &&[(Wall, Option<Dot>)]| request.iter().any(|signed| signed.1 == Some(dot));
+        let is_own = |request: &&[(Wall, Option<Dot>)]| request.iter().any(|stamped| stamped.1 == Some(dot));
         let request = requests.find(is_own).unwrap_or_default();
-        Signings {
-            dots: request.iter().filter_map(|signed| signed.1).collect(),
-            is_replaced: request.iter().any(|signed| signed.1.is_none()),
+        Stampings {
+            dots: request.iter().filter_map(|stamped| stamped.1).collect(),
+            is_replaced: request.iter().any(|stamped| stamped.1.is_none()),
         }
     }
 
@@ -262,11 +262,11 @@ impl RequestMarks {
     }
 }
 
-fn signed_at(order: Hlc, ahead_ms: u64) -> Wall {
+fn stamped_at(order: Hlc, ahead_ms: u64) -> Wall {
     Wall(order.wall().0.saturating_sub(ahead_ms))
 }
 
-/// True if a request that was signed at `at` may be repeated at `later`.
+/// True if a request that was stamped at `at` may be repeated at `later`.
 fn counts(at: Wall, later: Wall) -> bool {
     at.0.saturating_add(REQUEST_MARK_AGE_MS_MAX) >= later.0
 }

@@ -20,7 +20,7 @@ pub use bounds::{ContextLimits, Lives};
 pub use context::Context;
 pub use dot::Dot;
 pub use growth::Growth;
-pub use lww::{Expiry, LwwRecord, Stamp};
+pub use lww::{Expiry, LwwRecord, Timestamp};
 pub use marks::{Earlier, RequestMark, RequestMarks};
 pub use record::Record;
 pub use siblings::{SiblingsRecord, Version};

@@ -13,7 +13,7 @@ use crate::model::causality::{Context, Dot, Growth, Payload, RequestMark, Reques
 pub struct Version {
     /// Value or tombstone.
     pub payload: Payload,
-    /// When it was minted; shown as `written_at`, decides nothing.
+    /// When it was stamped; shown as `written_at`, decides nothing.
     pub written_at: Hlc,
     /// When it becomes a tombstone; fixed once by the node that received the put.
     pub expires_at: Option<Wall>,
@@ -27,7 +27,7 @@ impl Version {
     }
 }
 
-/// `seen` covers the dot of every sibling and of everything they replaced. A request that homes signed without hearing of
+/// `seen` covers the dot of every sibling and of everything they replaced. A request that homes stamped without hearing of
 /// one another is one write under several dots: whatever replaces it under one replaces it under all.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SiblingsRecord {
@@ -65,7 +65,7 @@ impl SiblingsRecord {
     }
 
     fn is_replaced(&self, dot: Dot, context: &Context) -> bool {
-        let names = self.marks.signings_of(dot).dots;
+        let names = self.marks.stampings_of(dot).dots;
         names.iter().any(|name| context.covers(*name))
     }
 
@@ -93,7 +93,7 @@ impl SiblingsRecord {
         };
         let held: Dots = self.siblings.iter().map(|sibling| sibling.0).collect();
         let stays = |dot: Dot| {
-            let write = self.marks.signings_of(dot);
+            let write = self.marks.stampings_of(dot);
             if active(Mutant::ReplacedUnderOneName) {
                 return !is_gone(&dot);
             }
@@ -139,7 +139,7 @@ impl SiblingsRecord {
     fn names(&self) -> Dots {
         let siblings = self.siblings.iter();
         let mut names: Dots = siblings
-            .flat_map(|sibling| self.marks.signings_of(sibling.0).dots)
+            .flat_map(|sibling| self.marks.stampings_of(sibling.0).dots)
             .collect();
         names.sort_unstable();
         names
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn one_request_minted_at_two_homes_is_one_version_with_the_smallest_dot() {
+    fn one_request_stamped_at_two_homes_is_one_version_with_the_smallest_dot() {
         let (mut at_x, mut at_y) = (SiblingsRecord::default(), SiblingsRecord::default());
         at_x.put(&Context::new(), dot(SX, 1), version("once"));
         at_x.mark(mark(1_000, "pay-42", 7, dot(SX, 1)));
@@ -347,7 +347,7 @@ mod tests {
         record.mark(RequestMark::new(order, wall, (id, 7), dot));
     }
 
-    /// Its order of replaced requests was that of the clocks that signed them.
+    /// Its order of replaced requests was that of the clocks that stamped them.
     #[test]
     fn a_slow_clocks_request_is_not_forgotten_before_its_turn() {
         let mut record = SiblingsRecord::default();

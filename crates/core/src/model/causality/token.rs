@@ -65,7 +65,7 @@ impl From<Malformed> for TokenError {
     }
 }
 
-/// True if [`decode`] takes the token of this context, also after a few more actors have signed. No put and no import lets the
+/// True if [`decode`] takes the token of this context, also after a few more actors have stamped. No put and no import lets the
 /// context of a record grow beyond that.
 #[must_use]
 pub fn fits(context: &Context) -> bool {

@@ -22,7 +22,7 @@ impl Value {
     }
 }
 
-/// What a version says about its key. The order serves only to make merging equal stamps deterministic.
+/// What a version says about its key. The order serves only to make merging equal timestamps deterministic.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Payload {
     /// Deleted.

@@ -8,7 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{Applied, Gathered, MintStamp, Update, UpdateReply, Want, apply, want_of};
+use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
 
 /// True if two updates may share a read: the same kind, which asks for the same part of the key. Then a second look
@@ -47,8 +47,13 @@ impl Chain<'_> {
     ///
     /// # Errors
     /// As [`apply`]; nothing of it is written.
-    pub fn apply(&mut self, update: &Update, is_last: bool, stamps: &mut dyn MintStamp) -> Result<UpdateReply, Cause> {
-        let applied = apply(update, self.gathered, self.wall, self.value_bytes_max, stamps)?;
+    pub fn apply(
+        &mut self,
+        update: &Update,
+        is_last: bool,
+        timestamps: &mut dyn NextTimestamp,
+    ) -> Result<UpdateReply, Cause> {
+        let applied = apply(update, self.gathered, self.wall, self.value_bytes_max, timestamps)?;
         let Applied { writes, reply } = applied;
         for (sort, registers) in writes {
             if !is_last && !active(Mutant::RiderSeesOld) {

@@ -92,14 +92,15 @@ impl Gathered {
             [FIELD_PREFIX, name @ ..] => self.fields.get(name),
             _ => None,
         };
-        let same = |found: &LwwRecord, wrote: &LwwRecord| found.stamp == wrote.stamp && found.expiry == wrote.expiry;
+        let same =
+            |found: &LwwRecord, wrote: &LwwRecord| found.timestamp == wrote.timestamp && found.expiry == wrote.expiry;
         record
             .as_lww()
             .zip(found)
             .is_some_and(|(wrote, found)| same(found, wrote))
     }
 
-    /// The highest clock in what was gathered: what an update's stamps must exceed.
+    /// The highest clock in what was gathered: what an update's timestamps must exceed.
     #[must_use]
     pub fn highest(&self) -> Hlc {
         let records = self.head.iter().chain(self.fields.values());

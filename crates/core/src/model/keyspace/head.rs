@@ -48,11 +48,11 @@ impl Head {
             };
         };
         // An expiry that was set before the partition was cleared went with the key.
-        let expires_at = record.expires_at().filter(|_| record.expiry.stamp.hlc > cleared);
+        let expires_at = record.expires_at().filter(|_| record.expiry.timestamp.hlc > cleared);
         let kind = match &record.payload {
             _ if expires_at.is_some_and(|at| at <= wall) => Kind::Expired,
-            Payload::Value(value) if record.stamp.hlc > cleared => Kind::String(value.data.clone()),
-            Payload::HashHead if record.stamp.hlc > cleared => Kind::HashHead,
+            Payload::Value(value) if record.timestamp.hlc > cleared => Kind::String(value.data.clone()),
+            Payload::HashHead if record.timestamp.hlc > cleared => Kind::HashHead,
             Payload::Value(_) | Payload::HashHead | Payload::Tombstone => Kind::NoHead,
         };
         Self {

@@ -21,7 +21,7 @@ mod tests;
 
 pub use chain::{Chain, add_want, may_share};
 pub use gathered::{Gathered, decides, look_again, records_wanted, want_of};
-pub use update::{Applied, MintStamp, apply, head_write};
+pub use update::{Applied, NextTimestamp, apply, head_write};
 pub use view::view;
 
 /// The type of a Redis key.

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::Wall;
-use crate::model::causality::{Expiry, LwwRecord, Payload, Stamp, Value};
+use crate::model::causality::{Expiry, LwwRecord, Payload, Timestamp, Value};
 use crate::model::keyspace::gathered::field_sort_key;
 use crate::model::keyspace::head::{Head, Kind};
 use crate::model::keyspace::{ExpireIf, ExpiryChange, Gathered, Update, UpdateReply};
@@ -23,30 +23,33 @@ pub struct Applied {
     pub reply: UpdateReply,
 }
 
-/// Mints stamps for an update: each call gives one above everything in the key and everything minted before.
-pub trait MintStamp {
-    /// The next stamp.
-    fn mint(&mut self) -> Stamp;
+/// Stamps timestamps for an update: each call gives one above everything in the key and everything stamped before.
+pub trait NextTimestamp {
+    /// The next timestamp.
+    fn stamp(&mut self) -> Timestamp;
 }
 
 /// The registers of a head that replaces everything under its key: SET (a value) and DEL (a tombstone).
 #[must_use]
-pub fn head_write(stamp: Stamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
+pub fn head_write(timestamp: Timestamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
     LwwRecord {
         payload,
-        cleared_at: stamp.hlc,
-        ..hash_head(stamp, expires_at)
+        cleared_at: timestamp.hlc,
+        ..hash_head(timestamp, expires_at)
     }
 }
 
-/// The registers of a hash's head. An older expiry ends with the new stamp.
-fn hash_head(stamp: Stamp, expires_at: Option<Wall>) -> LwwRecord {
+/// The registers of a hash's head. An older expiry ends with the new timestamp.
+fn hash_head(timestamp: Timestamp, expires_at: Option<Wall>) -> LwwRecord {
     let expiry = match expires_at {
-        Some(at) => Expiry { stamp, at: Some(at) },
+        Some(at) => Expiry {
+            timestamp,
+            at: Some(at),
+        },
         None => Expiry::default(),
     };
     LwwRecord {
-        stamp,
+        timestamp,
         payload: Payload::HashHead,
         expiry,
         ..LwwRecord::default()
@@ -62,7 +65,7 @@ pub fn apply(
     gathered: &Gathered,
     wall: Wall,
     value_bytes_max: u32,
-    stamps: &mut dyn MintStamp,
+    timestamps: &mut dyn NextTimestamp,
 ) -> Result<Applied, Cause> {
     let head = Head::of(gathered, wall);
     let exists = matches!(head.kind, Kind::String(_)) || head.any_field(gathered);
@@ -72,7 +75,7 @@ pub fn apply(
         exists,
         wall,
         value_bytes_max,
-        stamps,
+        timestamps,
         writes: Vec::new(),
     };
     let reply = match update {
@@ -116,7 +119,7 @@ struct Key<'a> {
     exists: bool,
     wall: Wall,
     value_bytes_max: u32,
-    stamps: &'a mut dyn MintStamp,
+    timestamps: &'a mut dyn NextTimestamp,
     writes: Vec<(Bytes, LwwRecord)>,
 }
 
@@ -149,19 +152,19 @@ impl Key<'_> {
     }
 
     fn write_string(&mut self, data: Bytes, expires_at: Option<Wall>) {
-        let stamp = self.stamps.mint();
-        self.write_head(head_write(stamp, Payload::Value(Value::plain(data)), expires_at));
+        let timestamp = self.timestamps.stamp();
+        self.write_head(head_write(timestamp, Payload::Value(Value::plain(data)), expires_at));
     }
 
     fn delete(&mut self) {
-        let stamp = self.stamps.mint();
-        self.write_head(head_write(stamp, Payload::Tombstone, None));
+        let timestamp = self.timestamps.stamp();
+        self.write_head(head_write(timestamp, Payload::Tombstone, None));
     }
 
     /// Sets the expiry register alone, so that a concurrent write of the value keeps its own.
     fn write_expiry(&mut self, at: Option<Wall>) {
         let expiry = Expiry {
-            stamp: self.stamps.mint(),
+            timestamp: self.timestamps.stamp(),
             at,
         };
         self.write_head(LwwRecord {
@@ -175,8 +178,8 @@ impl Key<'_> {
             self.delete();
         } else if self.head.kind == Kind::NoHead {
             // Fields that outlived their head: the expiry needs a head that it belongs to.
-            let stamp = self.stamps.mint();
-            self.write_head(hash_head(stamp, Some(at)));
+            let timestamp = self.timestamps.stamp();
+            self.write_head(hash_head(timestamp, Some(at)));
         } else {
             self.write_expiry(Some(at));
         }
@@ -274,11 +277,11 @@ impl Key<'_> {
 
     fn write_field(&mut self, field: &Bytes, payload: Payload) {
         let sort_key = field_sort_key(field).expect("field names were checked");
-        let stamp = self.stamps.mint();
+        let timestamp = self.timestamps.stamp();
         self.writes.push((
             sort_key,
             LwwRecord {
-                stamp,
+                timestamp,
                 payload,
                 ..LwwRecord::default()
             },
@@ -299,16 +302,16 @@ impl Key<'_> {
             Kind::String(_) => return Err(Cause::WrongType),
             Kind::HashHead if !self.is_surely_gone() => {}
             Kind::HashHead | Kind::NoHead => {
-                let stamp = self.stamps.mint();
-                self.write_head(hash_head(stamp, None));
+                let timestamp = self.timestamps.stamp();
+                self.write_head(hash_head(timestamp, None));
             }
             Kind::Expired => {
-                // The new stamp ends the expiry that hides the old fields: they must go by clock. The fields' own stamps
-                // are minted after this one.
-                let stamp = self.stamps.mint();
+                // The new timestamp ends the expiry that hides the old fields: they must go by clock. The fields' own timestamps
+                // are stamped after this one.
+                let timestamp = self.timestamps.stamp();
                 self.write_head(LwwRecord {
-                    cleared_at: stamp.hlc,
-                    ..hash_head(stamp, None)
+                    cleared_at: timestamp.hlc,
+                    ..hash_head(timestamp, None)
                 });
             }
         }

@@ -7,7 +7,7 @@ use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
-use crate::model::causality::{Dot, Stamp};
+use crate::model::causality::{Dot, Timestamp};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::message::{
@@ -276,7 +276,7 @@ fn unpack_read_reply(reply: v1::ReadReply) -> Result<ReadReply, WireError> {
 
 fn pack_write_reply(reply: &WriteReply) -> v1::WriteReply {
     let (result_code, winner) = match &reply.result {
-        WriteResult::Done { winner } => (WRITE_DONE, winner.map(pack_stamp)),
+        WriteResult::Done { winner } => (WRITE_DONE, winner.map(pack_timestamp)),
         WriteResult::DiskFull => (WRITE_DISK_FULL, None),
         WriteResult::Failed => (WRITE_FAILED, None),
     };
@@ -291,7 +291,7 @@ fn pack_write_reply(reply: &WriteReply) -> v1::WriteReply {
 fn unpack_write_reply(reply: v1::WriteReply) -> Result<WriteReply, WireError> {
     let result = match reply.result_code {
         WRITE_DONE => WriteResult::Done {
-            winner: reply.winner.map(unpack_stamp),
+            winner: reply.winner.map(unpack_timestamp),
         },
         WRITE_DISK_FULL => WriteResult::DiskFull,
         WRITE_FAILED => WriteResult::Failed,
@@ -304,28 +304,28 @@ fn unpack_write_reply(reply: v1::WriteReply) -> Result<WriteReply, WireError> {
     })
 }
 
-fn pack_stamp(stamp: Stamp) -> v1::Stamp {
-    let actor = stamp.dot.actor;
-    v1::Stamp {
-        hlc: stamp.hlc.0,
+fn pack_timestamp(timestamp: Timestamp) -> v1::Timestamp {
+    let actor = timestamp.dot.actor;
+    v1::Timestamp {
+        hlc: timestamp.hlc.0,
         node: actor.node.0,
         life: actor.life.0,
         birth: actor.birth,
-        counter: stamp.dot.counter,
+        counter: timestamp.dot.counter,
     }
 }
 
-fn unpack_stamp(stamp: v1::Stamp) -> Stamp {
+fn unpack_timestamp(timestamp: v1::Timestamp) -> Timestamp {
     let actor = ActorId {
-        node: NodeId(stamp.node),
-        life: Life(stamp.life),
-        birth: stamp.birth,
+        node: NodeId(timestamp.node),
+        life: Life(timestamp.life),
+        birth: timestamp.birth,
     };
-    Stamp {
-        hlc: Hlc(stamp.hlc).possible(),
+    Timestamp {
+        hlc: Hlc(timestamp.hlc).possible(),
         dot: Dot {
             actor,
-            counter: stamp.counter,
+            counter: timestamp.counter,
         },
     }
 }
@@ -336,7 +336,7 @@ fn pack_refusal(reason: Refusal) -> u32 {
         Refusal::NotHome => 2,
         Refusal::Busy => 3,
         Refusal::StaleSession => 4,
-        Refusal::CannotMint => 5,
+        Refusal::CannotStamp => 5,
         Refusal::DiskFull => 6,
         Refusal::Stranger => 7,
     }
@@ -348,7 +348,7 @@ fn unpack_refusal(code: u32) -> Option<Refusal> {
         2 => Refusal::NotHome,
         3 => Refusal::Busy,
         4 => Refusal::StaleSession,
-        5 => Refusal::CannotMint,
+        5 => Refusal::CannotStamp,
         6 => Refusal::DiskFull,
         7 => Refusal::Stranger,
         _ => return None,

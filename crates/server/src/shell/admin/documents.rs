@@ -333,7 +333,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
         warnings.push(format!("{lacking}: {still_passes}"));
     }
     if health.slow {
-        warnings.push("syncs are slow: other homes sign this node's writes while they can".into());
+        warnings.push("syncs are slow: other homes stamp this node's writes while they can".into());
     }
     if engine.node().admission().waiting > 0 {
         warnings.push("clients wait for their turn, and those that wait too long are turned away: see queues".into());
@@ -342,7 +342,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
         if circuit.says_slow {
             let peer = name(&shell.common.ring(), peer);
             warnings.push(format!(
-                "node '{peer}' says that its syncs are slow: reads and signing avoid it"
+                "node '{peer}' says that its syncs are slow: reads and stamping avoid it"
             ));
         } else if circuit.is_open {
             warnings.push(format!(

@@ -28,7 +28,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             peer = name(ring, *node),
             "the peer belongs to another cluster: its messages are refused"
         ),
-        Notice::NewLife { reason } => tracing::info!(reason, "this node signs under a new actor"),
+        Notice::NewLife { reason } => tracing::info!(reason, "this node stamps under a new actor"),
         Notice::Regressed => {
             tracing::warn!("a peer remembers more of this node than its disk does: it rebuilds from the other nodes");
         }
@@ -174,7 +174,7 @@ pub fn store_health(before: StoreHealth, after: StoreHealth) {
         }
     }
     match (before.slow, after.slow) {
-        (false, true) => tracing::warn!("syncs take long: writes are signed by other homes while they can"),
+        (false, true) => tracing::warn!("syncs take long: writes are stamped by other homes while they can"),
         (true, false) => tracing::info!("syncs are fast again"),
         (true, true) | (false, false) => {}
     }

@@ -26,8 +26,8 @@ fn hints(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_hints_signed",
-            "Puts signed here in the place of a home, since no home could",
-            stats.hints_signed,
+            "Puts stamped here in the place of a home, since no home could",
+            stats.hints_stamped,
         ),
         (
             "torc_hints_refused",

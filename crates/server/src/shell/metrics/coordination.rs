@@ -32,8 +32,8 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_remints",
-            "Writes signed anew above a stamp that they had not seen",
-            stats.remints,
+            "Writes stamped anew above a timestamp that they had not seen",
+            stats.restamps,
         ),
         (
             "torc_updates_carried",

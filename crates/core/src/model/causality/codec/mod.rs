@@ -157,7 +157,7 @@ mod tests {
     use crate::model::causality::arbitrary::{record, record_key};
     use crate::model::causality::marks::ReplacedRequest;
     use crate::model::causality::{
-        Context, Dot, Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Stamp, Value, Version,
+        Context, Dot, Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Timestamp, Value, Version,
     };
 
     fn actor(node: u32) -> ActorId {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     fn lww(data: &'static [u8]) -> LwwRecord {
-        let stamp = Stamp {
+        let timestamp = Timestamp {
             hlc: Hlc(0x0102_0304_0506_0708),
             dot: Dot {
                 actor: actor(1),
@@ -191,7 +191,7 @@ mod tests {
             },
         };
         LwwRecord {
-            stamp,
+            timestamp,
             payload: Payload::Value(Value::plain(Bytes::from_static(data))),
             ..LwwRecord::default()
         }
@@ -205,7 +205,7 @@ mod tests {
         });
         record.cleared_at = Hlc(3);
         record.expiry = Expiry {
-            stamp: Stamp {
+            timestamp: Timestamp {
                 hlc: Hlc(4),
                 dot: Dot {
                     actor: actor(2),
@@ -351,7 +351,7 @@ mod tests {
         let mut record = lww(data);
         assert!(encode(&Record::Lww(record.clone())).len() - data.len() < 40);
         record.expiry = Expiry {
-            stamp: record.stamp,
+            timestamp: record.timestamp,
             at: Some(Wall(1_800_000_000_000)),
         };
         assert!(encode(&Record::Lww(record)).len() - data.len() < 40);

@@ -9,14 +9,14 @@ use crate::base::limits::REQUEST_MARKS_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::codec::marks::{self, Form};
 use crate::model::causality::{
-    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, Stamp, Value, Version,
+    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, Timestamp, Value, Version,
 };
 
 // form:   bit 0: 0 siblings, 1 last-writer-wins. The other bits of a siblings record are 0; of an lww record:
 //         bits 1-2 payload (0 tombstone, 1 hash head, 2 value), bit 3 a content type follows, bit 4 cleared_at
-//         follows, bits 5-6 expiry (0 never set, 1 with its own stamp, 2 with the value's), bit 7 a moment follows
-// stamp:  | hlc u64 | actor | counter v |
-// lww:    | stamp | [cleared_at u64] | [stamp of the expiry] | [expires at v] | marks
+//         follows, bits 5-6 expiry (0 never set, 1 with its own timestamp, 2 with the value's), bit 7 a moment follows
+// timestamp:  | hlc u64 | actor | counter v |
+// lww:    | timestamp | [cleared_at u64] | [timestamp of the expiry] | [expires at v] | marks
 //         | [length v, content type] | value, up to the checksum
 // siblings: | actors: count v, (actor, vector counter v)* | single dots: count v, (actor index v, counter v)*
 //         | siblings: count v, (actor index v, counter v, flags u8, written_at u64, [expires at v],
@@ -35,8 +35,8 @@ const LWW_EXPIRY_SHIFT: u8 = 5;
 const LWW_EXPIRES: u8 = 1 << 7;
 
 const EXPIRY_NEVER_SET: u8 = 0;
-const EXPIRY_OWN_STAMP: u8 = 1;
-const EXPIRY_SAME_STAMP: u8 = 2;
+const EXPIRY_OWN_TIMESTAMP: u8 = 1;
+const EXPIRY_SAME_TIMESTAMP: u8 = 2;
 
 const TOMBSTONE: u8 = 0;
 const HASH_HEAD: u8 = 1;
@@ -97,8 +97,8 @@ pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<Record, Malf
 pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) {
     let expiry = match record.expiry {
         expiry if expiry == Expiry::default() => EXPIRY_NEVER_SET,
-        expiry if expiry.stamp == record.stamp => EXPIRY_SAME_STAMP,
-        _ => EXPIRY_OWN_STAMP,
+        expiry if expiry.timestamp == record.timestamp => EXPIRY_SAME_TIMESTAMP,
+        _ => EXPIRY_OWN_TIMESTAMP,
     };
     let mut form = LWW | payload_tag(&record.payload) << LWW_PAYLOAD_SHIFT | expiry << LWW_EXPIRY_SHIFT;
     if has_content_type(&record.payload) {
@@ -111,12 +111,12 @@ pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) 
         form |= LWW_EXPIRES;
     }
     out.push(form);
-    push_stamp(record.stamp, out);
+    push_timestamp(record.timestamp, out);
     if record.cleared_at != Hlc::ZERO {
         out.extend_from_slice(&record.cleared_at.0.to_le_bytes());
     }
-    if expiry == EXPIRY_OWN_STAMP {
-        push_stamp(record.expiry.stamp, out);
+    if expiry == EXPIRY_OWN_TIMESTAMP {
+        push_timestamp(record.expiry.timestamp, out);
     }
     if let Some(at) = record.expiry.at {
         push_varint(out, at.0);
@@ -130,17 +130,17 @@ pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) 
     }
 }
 
-fn push_stamp(stamp: Stamp, out: &mut Vec<u8>) {
-    out.extend_from_slice(&stamp.hlc.0.to_le_bytes());
-    push_actor(stamp.dot.actor, out);
-    push_varint(out, stamp.dot.counter);
+fn push_timestamp(timestamp: Timestamp, out: &mut Vec<u8>) {
+    out.extend_from_slice(&timestamp.hlc.0.to_le_bytes());
+    push_actor(timestamp.dot.actor, out);
+    push_varint(out, timestamp.dot.counter);
 }
 
-fn read_stamp(cursor: &mut Cursor<'_>) -> Result<Stamp, Malformed> {
+fn read_timestamp(cursor: &mut Cursor<'_>) -> Result<Timestamp, Malformed> {
     let hlc = Hlc(cursor.u64()?);
     let actor = read_actor(cursor)?;
     let counter = cursor.varint()?;
-    Ok(Stamp {
+    Ok(Timestamp {
         hlc,
         dot: Dot { actor, counter },
     })
@@ -152,17 +152,17 @@ pub(super) fn read_lww(
     form: u8,
     marks_form: Form,
 ) -> Result<LwwRecord, Malformed> {
-    let stamp = read_stamp(&mut cursor)?;
+    let timestamp = read_timestamp(&mut cursor)?;
     let cleared_at = if form & LWW_CLEARED != 0 {
         Hlc(cursor.u64()?)
     } else {
         Hlc::ZERO
     };
-    let own_stamp = (form >> LWW_EXPIRY_SHIFT) & 3;
-    let expiry_stamp = match own_stamp {
-        EXPIRY_NEVER_SET => Stamp::ZERO,
-        EXPIRY_OWN_STAMP => read_stamp(&mut cursor)?,
-        EXPIRY_SAME_STAMP => stamp,
+    let own_timestamp = (form >> LWW_EXPIRY_SHIFT) & 3;
+    let expiry_timestamp = match own_timestamp {
+        EXPIRY_NEVER_SET => Timestamp::ZERO,
+        EXPIRY_OWN_TIMESTAMP => read_timestamp(&mut cursor)?,
+        EXPIRY_SAME_TIMESTAMP => timestamp,
         _ => return Err(Malformed),
     };
     let expires_at = if form & LWW_EXPIRES != 0 {
@@ -171,12 +171,12 @@ pub(super) fn read_lww(
         None
     };
     let expiry = Expiry {
-        stamp: expiry_stamp,
+        timestamp: expiry_timestamp,
         at: expires_at,
     };
-    let is_one_form = match own_stamp {
+    let is_one_form = match own_timestamp {
         EXPIRY_NEVER_SET => expiry == Expiry::default(),
-        EXPIRY_OWN_STAMP => expiry_stamp != stamp && expiry != Expiry::default(),
+        EXPIRY_OWN_TIMESTAMP => expiry_timestamp != timestamp && expiry != Expiry::default(),
         _ => expiry != Expiry::default(),
     };
     if !is_one_form || (form & LWW_CLEARED != 0 && cleared_at == Hlc::ZERO) {
@@ -205,7 +205,7 @@ pub(super) fn read_lww(
         return Err(Malformed);
     }
     Ok(LwwRecord {
-        stamp,
+        timestamp,
         payload,
         cleared_at,
         expiry,

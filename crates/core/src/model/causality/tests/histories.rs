@@ -35,7 +35,7 @@ enum Step {
 struct Asked {
     context: Context,
     is_delete: bool,
-    /// Where it was signed.
+    /// Where it was stamped.
     names: Vec<Dot>,
     is_replaced: bool,
 }
@@ -100,7 +100,7 @@ impl History {
                     is_delete,
                 } => {
                     let asked = history.ask(*saw, *request, *is_delete);
-                    history.sign(*at, asked, *request, time as u64);
+                    history.stamp(*at, asked, *request, time as u64);
                     *at
                 }
             };
@@ -131,7 +131,7 @@ impl History {
     }
 
     /// Unless the replica knows that the request was answered.
-    fn sign(&mut self, at: usize, asked: usize, request: Option<u8>, time: u64) {
+    fn stamp(&mut self, at: usize, asked: usize, request: Option<u8>, time: u64) {
         let wall = Wall(time + SKEW_MS * at as u64);
         let replica = &mut self.replicas[at];
         let request = request.map(|id| ClientRequestId::parse(&format!("request-{id}")).expect("legal"));

@@ -8,11 +8,11 @@ use proptest::prelude::*;
 
 use crate::base::id::{ActorId, BucketId, Life, NodeId};
 use crate::base::time::{Hlc, HlcClock, Wall};
-use crate::model::causality::{Dot, LwwRecord, Record, Stamp};
+use crate::model::causality::{Dot, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::redis_key::RedisKey;
 use crate::model::keyspace::{
-    Chain, ExpireIf, ExpiryChange, Gathered, KeyView, MintStamp, Position, Update, UpdateReply, Want, add_want,
+    Chain, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, add_want,
     decides, look_again, may_share, records_wanted, view, want_of,
 };
 use crate::model::outcome::Cause;
@@ -33,21 +33,21 @@ struct Replica {
     wall: Wall,
 }
 
-struct Minter<'a> {
+struct Stamper<'a> {
     replica: &'a mut Replica,
     floor: Hlc,
 }
 
-impl MintStamp for Minter<'_> {
-    fn mint(&mut self) -> Stamp {
-        let hlc = self.replica.clock.mint(self.replica.wall, self.floor);
+impl NextTimestamp for Stamper<'_> {
+    fn stamp(&mut self) -> Timestamp {
+        let hlc = self.replica.clock.stamp(self.replica.wall, self.floor);
         self.replica.counter += 1;
         let actor = ActorId {
             node: NodeId(self.replica.node),
             life: Life(1),
             birth: 1,
         };
-        Stamp {
+        Timestamp {
             hlc,
             dot: Dot {
                 actor,
@@ -154,10 +154,10 @@ impl Replica {
             value_bytes_max: VALUE_BYTES_MAX,
             writes: BTreeMap::new(),
         };
-        let mut minter = Minter { replica: self, floor };
+        let mut stamper = Stamper { replica: self, floor };
         let last = updates.len() - 1;
         let updates = updates.iter().enumerate();
-        let replies = updates.map(|(at, update)| chain.apply(update, at == last, &mut minter));
+        let replies = updates.map(|(at, update)| chain.apply(update, at == last, &mut stamper));
         let replies = replies.collect();
         let writes: Vec<_> = chain
             .writes
@@ -176,7 +176,7 @@ impl Replica {
     }
 
     fn flush(&mut self) {
-        self.partition_cleared_at = self.clock.mint(self.wall, Hlc::ZERO);
+        self.partition_cleared_at = self.clock.stamp(self.wall, Hlc::ZERO);
     }
 }
 

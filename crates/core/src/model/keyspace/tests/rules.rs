@@ -7,19 +7,19 @@ use bytes::Bytes;
 use crate::base::id::{ActorId, BucketId, Life, NodeId};
 use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Stamp, Value};
+use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Timestamp, Value};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{
-    Applied, ExpireIf, ExpiryChange, Gathered, KeyView, MintStamp, Position, Update, UpdateReply, Want, apply, decides,
-    head_write, look_again, records_wanted, view, want_of,
+    Applied, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, apply,
+    decides, head_write, look_again, records_wanted, view, want_of,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
 
 const NOW: Wall = Wall(1_000);
 
-fn stamp(hlc: u64) -> Stamp {
-    Stamp {
+fn timestamp(hlc: u64) -> Timestamp {
+    Timestamp {
         hlc: Hlc(hlc),
         dot: Dot {
             actor: ActorId {
@@ -41,16 +41,16 @@ fn value(text: &'static str) -> Payload {
 }
 
 fn string(hlc: u64, text: &'static str) -> LwwRecord {
-    head_write(stamp(hlc), value(text), None)
+    head_write(timestamp(hlc), value(text), None)
 }
 
 fn deleted(hlc: u64) -> LwwRecord {
-    head_write(stamp(hlc), Payload::Tombstone, None)
+    head_write(timestamp(hlc), Payload::Tombstone, None)
 }
 
 fn hash_head(hlc: u64) -> LwwRecord {
     LwwRecord {
-        stamp: stamp(hlc),
+        timestamp: timestamp(hlc),
         payload: Payload::HashHead,
         ..LwwRecord::default()
     }
@@ -59,7 +59,7 @@ fn hash_head(hlc: u64) -> LwwRecord {
 fn expiry(hlc: u64, at: u64) -> LwwRecord {
     LwwRecord {
         expiry: Expiry {
-            stamp: stamp(hlc),
+            timestamp: timestamp(hlc),
             at: Some(Wall(at)),
         },
         ..LwwRecord::default()
@@ -68,7 +68,7 @@ fn expiry(hlc: u64, at: u64) -> LwwRecord {
 
 fn field(hlc: u64, text: &'static str) -> LwwRecord {
     LwwRecord {
-        stamp: stamp(hlc),
+        timestamp: timestamp(hlc),
         payload: value(text),
         ..LwwRecord::default()
     }
@@ -91,14 +91,14 @@ fn head_key() -> RecordKey {
 
 struct Counting(u64);
 
-impl MintStamp for Counting {
-    fn mint(&mut self) -> Stamp {
+impl NextTimestamp for Counting {
+    fn stamp(&mut self) -> Timestamp {
         self.0 += 1;
-        stamp(self.0)
+        timestamp(self.0)
     }
 }
 
-/// Applies with stamps 101, 102, …
+/// Applies with timestamps 101, 102, …
 fn run(update: &Update, gathered: &Gathered) -> Result<Applied, Cause> {
     apply(update, gathered, NOW, 8, &mut Counting(100))
 }
@@ -162,7 +162,7 @@ fn a_live_string_hides_fields_whatever_their_clock() {
 fn fields_hidden_by_a_string_do_not_reappear_when_it_expires() {
     let expiring = LwwRecord {
         expiry: Expiry {
-            stamp: stamp(10),
+            timestamp: timestamp(10),
             at: Some(Wall(999)),
         },
         ..string(10, "s")
@@ -254,7 +254,7 @@ fn set_and_del_write_the_head_alone_and_clear_the_fields() {
     let applied = run(&set, &gathered).expect("applies");
     assert_eq!(
         applied.writes,
-        vec![(Bytes::new(), head_write(stamp(101), value("s"), Some(Wall(2_000))))]
+        vec![(Bytes::new(), head_write(timestamp(101), value("s"), Some(Wall(2_000))))]
     );
     let applied = run(&Update::Del, &gathered).expect("applies");
     assert_eq!(applied.writes, vec![(Bytes::new(), deleted(101))]);
@@ -302,7 +302,7 @@ fn expire_and_persist_write_the_expiry_register_alone() {
     );
     let none = LwwRecord {
         expiry: Expiry {
-            stamp: stamp(101),
+            timestamp: timestamp(101),
             at: None,
         },
         ..LwwRecord::default()
@@ -382,7 +382,7 @@ fn hset_on_an_expired_hash_clears_the_old_fields_below_its_own() {
 #[test]
 fn a_hash_whose_last_field_is_gone_does_not_lend_its_expiry_to_the_next_one() {
     let gone = LwwRecord {
-        stamp: stamp(8),
+        timestamp: timestamp(8),
         ..LwwRecord::default()
     };
     let hset = Update::HashSet(vec![(bytes("g"), bytes("1"))]);
@@ -506,7 +506,7 @@ fn a_read_goes_on_until_the_key_is_decided() {
         ..key(head, f)
     };
     let gone = LwwRecord {
-        stamp: stamp(8),
+        timestamp: timestamp(8),
         ..LwwRecord::default()
     };
     let head = |gathered: &Gathered| decides(gathered, &Want::Head, NOW);

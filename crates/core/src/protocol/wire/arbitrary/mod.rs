@@ -15,7 +15,7 @@ use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Wi
 use crate::gossip::talk::Talk;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::arbitrary::{
-    bytes, client_context, expiry_moment, hlc, record, record_key, request_id, stamp, value,
+    bytes, client_context, expiry_moment, hlc, record, record_key, request_id, timestamp, value,
 };
 use crate::model::causality::{Record, codec};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
@@ -310,7 +310,7 @@ fn message() -> impl Strategy<Value = Message> {
     ];
     let sessions = prop::collection::vec((any::<u32>().prop_map(NodeId), any::<u64>()), 0..5);
     let result = prop_oneof![
-        prop::option::of(stamp()).prop_map(|winner| WriteResult::Done { winner }),
+        prop::option::of(timestamp()).prop_map(|winner| WriteResult::Done { winner }),
         Just(WriteResult::DiskFull),
         Just(WriteResult::Failed)
     ];
@@ -319,7 +319,7 @@ fn message() -> impl Strategy<Value = Message> {
         Refusal::NotHome,
         Refusal::Busy,
         Refusal::StaleSession,
-        Refusal::CannotMint,
+        Refusal::CannotStamp,
         Refusal::DiskFull,
         Refusal::Stranger,
     ]);

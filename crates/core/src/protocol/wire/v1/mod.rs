@@ -156,11 +156,11 @@ pub(super) struct WriteReply {
     #[prost(uint32, tag = "3")]
     pub(super) result_code: u32,
     #[prost(message, optional, tag = "4")]
-    pub(super) winner: Option<Stamp>,
+    pub(super) winner: Option<Timestamp>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Stamp {
+pub(super) struct Timestamp {
     #[prost(fixed64, tag = "1")]
     pub(super) hlc: u64,
     #[prost(fixed32, tag = "2")]

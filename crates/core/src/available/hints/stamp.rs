@@ -1,4 +1,4 @@
-//! A put that no home can sign is signed on what this node keeps of its key for one of them. Then it is a hint
+//! A put that no home can stamp is stamped on what this node keeps of its key for one of them. Then it is a hint
 //! like any other: durable before it counts, read like one, handed over to the home through merge.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::backlog::{Account, JOB_BYTES};
-use crate::site::change::{Changed, PutToSign, Signed};
+use crate::site::change::{Changed, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::life::Lineage;
 
@@ -22,11 +22,11 @@ use crate::site::life::Lineage;
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Keys whose last dot is remembered, so that the next put of one goes on from it. With more, all are forgotten, and the next
 /// puts draw new births: an entry more in their contexts each.
-pub(super) const SIGNED_MAX: usize = 16_384;
+pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {
-    /// Signs for `home`. What was signed comes as `Event::Changed`, and `Event::Wrote` when it is durable here.
-    pub fn sign(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: PutToSign, site: &mut Site) {
+    /// Stamps for `home`. What was stamped comes as `Event::Changed`, and `Event::Wrote` when it is durable here.
+    pub fn stamp(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: PutToStamp, site: &mut Site) {
         let Attempt {
             op,
             number: attempt,
@@ -35,18 +35,18 @@ impl Hints {
         if !site.places.is_in_time(epoch, site.places.place_of(&key)) {
             return site.notify(op, Event::Refused(site.id, attempt, Refusal::WrongEpoch));
         }
-        if let Some(result) = reason_not_to_sign(&put, site) {
+        if let Some(result) = reason_not_to_stamp(&put, site) {
             answer(site.id, Some(op), attempt, result, site);
             return;
         }
         let before = merged(self.kept_of(&key).map(|hint| &hint.record));
-        let lineage = Lineage::Kept(self.signed.get(&key).copied());
-        let changed = match apply::signed(&key, put, before.as_ref(), lineage, site) {
+        let lineage = Lineage::Kept(self.stamped.get(&key).copied());
+        let changed = match apply::stamped(&key, put, before.as_ref(), lineage, site) {
             Changed::New { ref record, .. }
             | Changed::Unchanged {
                 record: Some(ref record),
                 ..
-            } if !self.has_room_for(home, &key, record) || site.backlog.is_full(Account::Signed) => {
+            } if !self.has_room_for(home, &key, record) || site.backlog.is_full(Account::Stamped) => {
                 site.stats.hints_refused += 1;
                 let retry_after_ms = RETRY_AFTER_MS;
                 Changed::Refused(Failure::refused(Cause::Busy { retry_after_ms }))
@@ -54,7 +54,7 @@ impl Hints {
             changed => changed,
         };
         if let Changed::New {
-            signed: Signed::Dot(dot, _),
+            stamped: Stamped::Dot(dot, _),
             ..
         } = &changed
         {
@@ -67,18 +67,18 @@ impl Hints {
         };
         site.notify(op, Event::Changed(vec![(key.clone(), changed)]));
         if let Some(record) = record {
-            self.keep_signed(home, (op, attempt), &key, &record, site);
+            self.keep_stamped(home, (op, attempt), &key, &record, site);
         }
     }
 
     fn remember(&mut self, key: &RecordKey, dot: Dot) {
-        if self.signed.len() >= SIGNED_MAX && !self.signed.contains_key(key) {
-            self.signed.clear();
+        if self.stamped.len() >= STAMPED_MAX && !self.stamped.contains_key(key) {
+            self.stamped.clear();
         }
-        self.signed.insert(key.clone(), dot);
+        self.stamped.insert(key.clone(), dot);
     }
 
-    fn keep_signed(
+    fn keep_stamped(
         &mut self,
         home: NodeId,
         (op, attempt): (OpId, u16),
@@ -91,10 +91,10 @@ impl Hints {
             answer(site.id, Some(op), attempt, WriteResult::Failed, site);
             return;
         };
-        site.stats.hints_signed += 1;
+        site.stats.hints_stamped += 1;
         let token = store(home, key.clone(), Arc::clone(&record), since, site);
         let keeping = Keeping {
-            _charge: site.backlog.charge(Account::Signed, JOB_BYTES + weight(key, &record)),
+            _charge: site.backlog.charge(Account::Stamped, JOB_BYTES + weight(key, &record)),
             asker: site.id,
             op: Some(op).filter(|_| !active(Mutant::StandInCountsUndurable)),
             attempt,
@@ -115,7 +115,7 @@ impl Hints {
     }
 }
 
-fn reason_not_to_sign(put: &PutToSign, site: &Site) -> Option<WriteResult> {
+fn reason_not_to_stamp(put: &PutToStamp, site: &Site) -> Option<WriteResult> {
     if site.out_of_service || site.is_unsettled {
         Some(WriteResult::Failed)
     } else if !site

@@ -1,4 +1,4 @@
-//! What a put that reads first has seen: its client does not know. What its new version replaced shows when it is signed, and
+//! What a put that reads first has seen: its client does not know. What its new version replaced shows when it is stamped, and
 //! of that it is taken to have seen what a read of some home could find at that moment.
 
 use std::collections::BTreeSet;
@@ -8,9 +8,9 @@ use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 use crate::history::{Fate, History, KeyId, PutId, PutStory, covers};
 use crate::world::World;
 
-/// What a new version replaced when it was signed.
+/// What a new version replaced when it was stamped.
 #[derive(Clone, Debug, Default)]
-pub struct Signature {
+pub struct Stamp {
     /// The puts so far that it did not replace: its record shows them, or has not seen them.
     pub others: Vec<PutId>,
     /// Those that it replaced, and that a read could find at that moment.
@@ -18,29 +18,29 @@ pub struct Signature {
 }
 
 impl History {
-    /// Somebody has signed this record, for a put that was sent at `since_us`: what its newest version replaced.
+    /// Somebody has stamped this record, for a put that was sent at `since_us`: what its newest version replaced.
     #[must_use]
-    pub fn signature_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Signature {
-        // What was found may have been lost before the put was signed.
+    pub fn stamp_of(&self, key: KeyId, record: &SiblingsRecord, since_us: u64, world: &World) -> Stamp {
+        // What was found may have been lost before the put was stamped.
         let was_lost = self.keys[key].lost_at_us.is_some_and(|at| at >= since_us);
         let is_shown = |dot: &Dot| record.siblings.iter().any(|shown| shown.0 == *dot);
         let is_marked = |dot: &Dot| record.marks.as_slice().iter().any(|mark| mark.dot == *dot);
         let findable = self.findable(key, world);
-        let mut signature = Signature::default();
+        let mut stamp = Stamp::default();
         for &id in &self.keys[key].puts {
             let dots = &self.puts[id].dots;
-            // Of a put that several homes have signed one version is shown, if the record knows that they are one.
+            // Of a put that several homes have stamped one version is shown, if the record knows that they are one.
             let is_shown_marked = dots.iter().any(|dot| is_shown(dot) && is_marked(dot));
             let is_replaced =
                 |dot: &&Dot| covers(&record.seen, **dot) && !is_shown(dot) && !(is_shown_marked && is_marked(dot));
             let mut dots = dots.iter().filter(is_replaced).peekable();
             if dots.peek().is_none() {
-                signature.others.push(id);
+                stamp.others.push(id);
             } else if was_lost || dots.any(|dot| findable.contains(dot)) {
-                signature.found.push(id);
+                stamp.found.push(id);
             }
         }
-        signature
+        stamp
     }
 
     /// The versions that a read of some home, or of who stands in for one, can find: it answers what is durable.
@@ -103,7 +103,7 @@ impl History {
         self.file(id);
     }
 
-    /// When the first of the deletes was sent that read first and of which nobody knows what they have signed.
+    /// When the first of the deletes was sent that read first and of which nobody knows what they have stamped.
     #[must_use]
     pub fn first_unclaimed_us(&self, key: KeyId) -> Option<u64> {
         let mut puts = self.keys[key].puts.iter().map(|&put| &self.puts[put]);
@@ -115,11 +115,11 @@ impl History {
     pub fn may_be_found(&self, id: PutId) -> bool {
         let key = self.puts[id].key;
         let mut tombstones = self.unclaimed.iter().filter(|((of, _), _)| *of == key);
-        tombstones.any(|(_, signature)| signature.found.contains(&id)) && self.first_unclaimed_us(key).is_some()
+        tombstones.any(|(_, stamp)| stamp.found.contains(&id)) && self.first_unclaimed_us(key).is_some()
     }
 }
 
-/// True for a delete that read first and may have signed a tombstone that nobody knows to be its own.
+/// True for a delete that read first and may have stamped a tombstone that nobody knows to be its own.
 fn is_unclaimed(put: &PutStory) -> bool {
     let is_known = put.fate == Fate::Acknowledged && put.attempts == 1;
     put.reads_first && put.is_delete && put.may_exist() && !is_known
