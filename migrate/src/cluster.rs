@@ -1,10 +1,10 @@
-//! The first page of the cluster group's log, derived from the old configuration. Every node comes to the same one without
+//! The first snapshot of the cluster group's log, derived from the old configuration. Every node comes to the same one without
 //! asking another, and it says that each partition is where the old release has put it: so nothing has to move.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_core::cluster::{Cluster, Copies, Member, Page};
+use torc_core::cluster::{Cluster, Copies, Member, Snapshot};
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::raft::{Position, Seat, Start};
 use torc_core::cluster::ring::Wanted;
@@ -13,7 +13,7 @@ use twox_hash::XxHash3_64;
 
 use crate::old::{self, Identity, Layout};
 
-/// The first voters must know one another's seats without having met. [`Page::log_of`] makes this number of this seed.
+/// The first voters must know one another's seats without having met. [`Snapshot::log_of`] makes this number of this seed.
 const VOTER_SEED: u64 = 1;
 const VOTER_SEAT: u64 = 2;
 /// A cluster counts its buckets' ids up from the highest, so a bucket with an id from here on gets a lower one.
@@ -22,7 +22,7 @@ const BUCKET_ID_LIMIT: u32 = 1 << 30;
 /// The cluster of the old release, as the new one knows it.
 #[derive(Debug)]
 pub struct Derived {
-    pub page: Page,
+    pub snapshot: Snapshot,
     /// The node that is converted.
     pub own: NodeId,
     /// The ids of members by their old ones. Dots keep the old ones, since clients hold contexts that name them.
@@ -65,7 +65,7 @@ impl Derived {
         let cluster = Cluster::found_placed(id, layout.partitions, members, settings, place);
         Self {
             own: cluster.named(&identity.node).expect("a layout lists its own node"),
-            page: first_page(cluster),
+            snapshot: first_snapshot(cluster),
             nodes,
             buckets,
         }
@@ -73,25 +73,25 @@ impl Derived {
 
     /// What this node's disk is to hold of the cluster group's log. `chance` is drawn at random.
     pub fn log(&self, chance: u64) -> LogChange {
-        let votes = self.page.start.voters.iter().any(|seat| seat.node == self.own);
-        self.page.log_of(self.own, if votes { VOTER_SEED } else { chance })
+        let votes = self.snapshot.start.voters.iter().any(|seat| seat.node == self.own);
+        self.snapshot.log_of(self.own, if votes { VOTER_SEED } else { chance })
     }
 
-    /// The same on all nodes that have come to the same page.
+    /// The same on all nodes that have come to the same snapshot.
     pub fn digest(&self) -> u64 {
-        XxHash3_64::oneshot(&self.page.to_bytes())
+        XxHash3_64::oneshot(&self.snapshot.to_bytes())
     }
 }
 
 /// All voters have their seats from the start, so the group needs no particular node: a majority is enough.
-fn first_page(cluster: Cluster) -> Page {
+fn first_snapshot(cluster: Cluster) -> Snapshot {
     let (term, index, number) = (1, cluster.epoch(), VOTER_SEAT);
     let voters = cluster.voters(&[], |_| false, |_| false);
     let mut voters: Vec<Seat> = voters.into_iter().map(|node| Seat { node, number }).collect();
     voters.sort_by_key(|seat| seat.node);
     let at = Position { term, index };
     let start = Start { at, voters };
-    Page { start, cluster }
+    Snapshot { start, cluster }
 }
 
 fn member(old: &old::Member) -> Member {

@@ -42,7 +42,7 @@ pub fn run(old: &Path, work: &Path, new: &Path, identity: &Identity, layout: &La
     let derived = Derived::new(layout, identity, getrandom::u64()?);
     let engine = Engine::open(old, &work.join("engine"))?;
     let mut conversion = Conversion {
-        ring: Ring::of(Arc::new(derived.page.cluster.clone())),
+        ring: Ring::of(Arc::new(derived.snapshot.cluster.clone())),
         derived,
         store: NewStore::open(new, identity)?.0,
         records: Vec::new(),
@@ -168,7 +168,7 @@ impl Conversion {
         for &bucket in self.derived.buckets.values() {
             read_back(&mut store, bucket, &mut found, &mut self.told_at)?;
         }
-        let cluster = (self.derived.own, self.derived.page.cluster.clone());
+        let cluster = (self.derived.own, self.derived.snapshot.cluster.clone());
         ensure!(
             found == self.written && boot.hints.len() == self.hints && cluster::known(&boot) == Some(cluster),
             "the new store does not give back what was written to it: see to the disk, and run this again"

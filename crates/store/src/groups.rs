@@ -24,11 +24,11 @@ use crate::unflushed::Found;
 /// name:   | ff ff ff ff | 'l' | group u64 BE | kind u8 | entry's number u64 BE, else 0 |
 /// stored: | what the core keeps there | CRC32C u32 LE of all before |
 ///
-/// kind 0  the head: start u64 LE and what the core says     kind 1  the page     kind 2  an entry
+/// kind 0  the head: start u64 LE and what the core says     kind 1  the snapshot     kind 2  an entry
 /// ```
 const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffl";
 const HEAD: u8 = 0;
-const PAGE: u8 = 1;
+const SNAPSHOT: u8 = 1;
 const ENTRY: u8 = 2;
 /// So much is written again at a time, or one thing that is longer: it is read on the node's thread. Clients may write fifty times as
 /// much meanwhile.
@@ -108,8 +108,8 @@ impl Groups {
             let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
             let head = name_of(group, HEAD, 0);
             written.push(store(batch, head, &[&start.to_le_bytes(), &change.head]));
-            if let Some(page) = &change.page {
-                written.push(store(batch, name_of(group, PAGE, 0), &[page]));
+            if let Some(snapshot) = &change.snapshot {
+                written.push(store(batch, name_of(group, SNAPSHOT, 0), &[snapshot]));
             }
             for (number, entry) in (change.after + 1..).zip(&change.entries) {
                 written.push(store(batch, name_of(group, ENTRY, number), &[entry]));
@@ -219,7 +219,7 @@ impl Groups {
             let log = log.ok_or(StoreError::Damaged)?;
             let next = log.start + log.entries.len() as u64 + 1;
             match kind {
-                PAGE => log.page = body,
+                SNAPSHOT => log.snapshot = body,
                 ENTRY if number == next && number <= applied => log.entries.push(Entry::without_data(&body)),
                 ENTRY if number == next => log.entries.push(body),
                 _ => return Err(StoreError::Damaged),

@@ -1,4 +1,4 @@
-//! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its page.
+//! Commands and the whole state as bytes: what entries of the cluster group's log hold, and its snapshot.
 
 use std::sync::Arc;
 

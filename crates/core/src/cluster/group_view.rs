@@ -16,7 +16,7 @@ pub struct GroupView {
     /// The nodes that vote. One that has lost its disk may be named twice.
     pub voters: Vec<NodeId>,
     /// What this node holds.
-    pub copy: Option<CopyView>,
+    pub copy: Option<MemberView>,
     /// Calls of this node's clients that have no answer yet.
     pub calls: usize,
     /// At the leader: jobs that wait for an element.
@@ -45,7 +45,7 @@ impl GroupView {
 
 /// A member's log and records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct CopyView {
+pub struct MemberView {
     /// The entry of the cluster group that founded the group last.
     pub era: u64,
     /// The highest term that it knows.

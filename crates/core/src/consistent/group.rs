@@ -372,9 +372,9 @@ impl BucketGroup {
                 self.on_status(from, status, site)
             }
             (Word::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
-            (Word::Pull(pull), Some(member)) => member.copies.on_pull(from, pull, &member.journal, site),
+            (Word::Pull(pull), Some(member)) => member.transfer.on_pull(from, pull, &member.journal, site),
             (Word::Pulled(nonce, page), Some(member)) => {
-                member.copies.on_pulled(nonce, page, &mut member.journal, site)
+                member.transfer.on_pulled(nonce, page, &mut member.journal, site)
             }
             (Word::Cancel(_) | Word::Here(_) | Word::Raft(..) | Word::Pull(_) | Word::Pulled(..), _) => {}
         }

@@ -12,10 +12,10 @@ use crate::base::time::Time;
 use crate::cluster::role::{Role, role_of};
 use crate::consistent::budget::Held;
 use crate::consistent::calls::SILENT_MS;
-use crate::consistent::copies::Copies;
 use crate::consistent::journal::Journal;
 use crate::consistent::loader::Loader;
 use crate::consistent::service::Service;
+use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::consistent::succession::Succession;
 use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
@@ -33,7 +33,7 @@ const TRIAL_MS: u64 = 400;
 #[derive(Debug)]
 pub struct GroupMember {
     pub journal: Journal,
-    pub copies: Copies,
+    pub transfer: SnapshotTransfer,
     pub service: Option<Service>,
     pub succession: Succession,
     loader: Loader,
@@ -48,7 +48,7 @@ pub struct GroupMember {
 impl GroupMember {
     pub fn new(mut journal: Journal) -> Self {
         Self {
-            copies: Copies::new(&mut journal),
+            transfer: SnapshotTransfer::new(&mut journal),
             election: (journal.raft.term(), Time(0)),
             journal,
             service: None,
@@ -69,7 +69,7 @@ impl GroupMember {
         self.journal.keep_to_share(site);
         self.loader.go_on(&self.journal, site);
         if !settings.is_discarding {
-            self.copies.go_on(&mut self.journal, site);
+            self.transfer.go_on(&mut self.journal, site);
         }
         self.follow_reign(settings, site);
         while let Some(news) = self.journal.news.pop() {
@@ -83,7 +83,7 @@ impl GroupMember {
 
     /// What it holds in memory.
     pub fn held(&self) -> Held {
-        let pages = self.copies.bytes();
+        let pages = self.transfer.bytes();
         let service = self.service.as_ref().map(Service::held).unwrap_or_default();
         Held { pages, ..service }.plus(self.journal.held())
     }
@@ -248,13 +248,13 @@ impl GroupMember {
             && std::mem::take(&mut self.is_behind)
         {
             self.journal.restart_at(start, status.time_ms, site);
-            self.copies = Copies::new(&mut self.journal);
+            self.transfer = SnapshotTransfer::new(&mut self.journal);
         }
     }
 
     /// The records between two names of the store are damaged. The token names the write that notes it.
     pub fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
-        (self.copies, self.service) = (Copies::new(&mut self.journal), None);
+        (self.transfer, self.service) = (SnapshotTransfer::new(&mut self.journal), None);
         self.journal.begin_lack(range, site)
     }
 
@@ -269,7 +269,7 @@ impl GroupMember {
         } else if self.journal.on_stored(token, reply == StoreReply::Done, site) {
             None
         } else {
-            self.copies.on_stored(token, reply, &mut self.journal, site)
+            self.transfer.on_stored(token, reply, &mut self.journal, site)
         }
     }
 
@@ -295,7 +295,7 @@ impl GroupMember {
         if settings.is_discarding || !self.journal.is_seated() {
             due
         } else {
-            due.min(self.copies.due(&self.journal))
+            due.min(self.transfer.due(&self.journal))
         }
     }
 }

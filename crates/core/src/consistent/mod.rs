@@ -11,7 +11,6 @@ mod budget;
 mod calls;
 mod census;
 mod clearing;
-mod copies;
 mod group;
 mod journal;
 mod latest;
@@ -20,6 +19,7 @@ mod member;
 mod queue;
 pub mod records;
 mod service;
+mod snapshot_transfer;
 mod succession;
 mod view;
 

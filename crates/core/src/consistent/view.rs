@@ -1,7 +1,7 @@
 //! What a node shows of its consistent buckets.
 
 use crate::base::id::{BucketId, NodeId};
-use crate::cluster::group_view::{CopyView, GroupView};
+use crate::cluster::group_view::{GroupView, MemberView};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
 use crate::consistent::{Groups, part_of};
@@ -49,8 +49,8 @@ fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
     (!lacks).then_some(leader)
 }
 
-fn copy_of(GroupMember { journal, .. }: &GroupMember) -> CopyView {
-    CopyView {
+fn copy_of(GroupMember { journal, .. }: &GroupMember) -> MemberView {
+    MemberView {
         era: journal.era,
         term: journal.raft.term(),
         last: journal.raft.last().index,

@@ -10,7 +10,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::cluster::rescue::era_of;
-use crate::cluster::{Cluster, Command, NoRescue, Page};
+use crate::cluster::{Cluster, Command, NoRescue, Snapshot};
 use crate::gossip::liveness::Liveness;
 use crate::metadata::gathering::Gathering;
 use crate::metadata::ledger::Ledger;
@@ -105,8 +105,8 @@ impl Group {
 
     /// The same for a node that is to begin its log with it.
     #[must_use]
-    pub fn page(&self) -> Page {
-        self.ledger.page()
+    pub fn snapshot(&self) -> Snapshot {
+        self.ledger.snapshot()
     }
 
     /// True if this node leads the group.
@@ -240,9 +240,9 @@ impl Group {
                 self.led_at = site.now.time;
                 self.act(site, |raft, _, out| raft.learn(after, entries, out));
             }
-            ClusterTalk::Page(bytes) => {
-                if let Some(page) = Page::from_bytes(&bytes) {
-                    self.on_page(page, site);
+            ClusterTalk::Snapshot(bytes) => {
+                if let Some(snapshot) = Snapshot::from_bytes(&bytes) {
+                    self.on_snapshot(snapshot, site);
                 }
             }
             // A disk that has not been recognised may be an old one, and hold less than its node believes.
@@ -265,19 +265,19 @@ impl Group {
         }
     }
 
-    /// Takes the page of another node, if it is a newer one of this cluster.
-    pub fn on_page(&mut self, page: Page, site: &mut Site) {
-        let (ours, theirs) = (self.cluster(), &page.cluster);
+    /// Takes the snapshot of another node, if it is a newer one of this cluster.
+    pub fn on_snapshot(&mut self, snapshot: Snapshot, site: &mut Site) {
+        let (ours, theirs) = (self.cluster(), &snapshot.cluster);
         let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
-        if !is_ours || page.start.at.index <= self.ledger.applied() || self.next.is_some() {
+        if !is_ours || snapshot.start.at.index <= self.ledger.applied() || self.next.is_some() {
             return;
         }
-        if self.is_of_this_era(page.start.at.index) {
-            self.ledger.take(page, site);
+        if self.is_of_this_era(snapshot.start.at.index) {
+            self.ledger.take(snapshot, site);
         } else {
             // The rescuer leads. A second rescue would undo what it decides.
             self.led_at = site.now.time;
-            let log = page.log_of(site.id, self.random.next_u64());
+            let log = snapshot.log_of(site.id, self.random.next_u64());
             self.replace(log, site);
         }
     }
@@ -328,7 +328,7 @@ impl Group {
     /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new seat.
     pub fn forget(&mut self, site: &mut Site) {
         if self.next.is_none() {
-            let log = self.page().log_of(site.id, self.random.next_u64());
+            let log = self.snapshot().log_of(site.id, self.random.next_u64());
             self.replace(log, site);
         }
     }
@@ -356,8 +356,8 @@ impl Group {
     pub fn rescue(&mut self, lost: &[NodeId], site: &mut Site) {
         if self.rescue_plan(site).is_ok_and(|plan| plan == lost) {
             let cluster = self.cluster().rescued(site.id, lost);
-            let page = Page::founding(cluster, site.id, self.random.next_u64());
-            self.replace(page.log_of_founder(), site);
+            let snapshot = Snapshot::founding(cluster, site.id, self.random.next_u64());
+            self.replace(snapshot.log_of_founder(), site);
         }
     }
 

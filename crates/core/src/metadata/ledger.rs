@@ -7,8 +7,8 @@ use crate::base::id::{CLUSTER_GROUP, NodeId, Token};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::cluster::page::stored;
-use crate::cluster::{Cluster, Command, Page};
+use crate::cluster::snapshot::stored;
+use crate::cluster::{Cluster, Command, Snapshot};
 use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::Message;
@@ -16,7 +16,7 @@ use crate::protocol::metadata::ClusterTalk;
 use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored, Timing};
 use crate::site::Site;
 
-/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the page.
+/// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the snapshot.
 const KEPT: u64 = 1_000;
 
 /// See the module.
@@ -27,7 +27,7 @@ pub struct Ledger {
     timing: Timing,
     cluster: Cluster,
     applied: u64,
-    /// How a log begins that has this cluster as its page.
+    /// How a log begins that has this cluster as its snapshot.
     shown: Start,
     /// The disk says that entries up to here are committed.
     committed: u64,
@@ -35,8 +35,8 @@ pub struct Ledger {
     ballot: Ballot,
     last: u64,
     start: Start,
-    /// The page there is older than that.
-    is_page_due: bool,
+    /// The snapshot there is older than that.
+    is_snapshot_due: bool,
     /// A cluster that another node gave, and its entry. It counts once it is on the disk.
     newer: Option<(u64, Cluster)>,
     /// What the disk has not done yet.
@@ -64,7 +64,7 @@ impl Ledger {
             committed,
             start,
         } = Head::from_bytes(&log.head)?;
-        let (applied, cluster) = log.page.split_first_chunk()?;
+        let (applied, cluster) = log.snapshot.split_first_chunk()?;
         let (applied, cluster) = (u64::from_le_bytes(*applied), Cluster::from_bytes(cluster)?);
         let stored = Stored {
             ballot,
@@ -84,7 +84,7 @@ impl Ledger {
             ballot,
             last: log.start + log.entries.len() as u64,
             start,
-            is_page_due: false,
+            is_snapshot_due: false,
             newer: None,
             writes: VecDeque::new(),
             seats: BTreeMap::new(),
@@ -103,9 +103,9 @@ impl Ledger {
         self.applied
     }
 
-    pub fn page(&self) -> Page {
+    pub fn snapshot(&self) -> Snapshot {
         let (start, cluster) = (self.shown.clone(), self.cluster.clone());
-        Page { start, cluster }
+        Snapshot { start, cluster }
     }
 
     pub fn seat(&self) -> Seat {
@@ -156,7 +156,7 @@ impl Ledger {
     fn save(&mut self, save: Save, site: &mut Site) {
         if let Some(start) = save.start {
             self.start = start;
-            self.is_page_due = true;
+            self.is_snapshot_due = true;
         }
         self.ballot = save.ballot;
         self.last = save.after;
@@ -179,7 +179,7 @@ impl Ledger {
         let change = LogChange {
             group: CLUSTER_GROUP,
             head: head.to_bytes(),
-            page: std::mem::take(&mut self.is_page_due).then(|| stored(shown, cluster)),
+            snapshot: std::mem::take(&mut self.is_snapshot_due).then(|| stored(shown, cluster)),
             start: self.start.at.index,
             after: self.last,
             entries: entries.iter().map(Entry::to_bytes).collect(),
@@ -233,7 +233,7 @@ impl Ledger {
         }
         if self.applied > self.start.at.index + 2 * KEPT {
             let start = self.raft.trim(self.applied - KEPT).clone();
-            self.is_page_due |= start != self.start;
+            self.is_snapshot_due |= start != self.start;
             self.start = start;
         }
     }
@@ -256,11 +256,11 @@ impl Ledger {
         if !entries.is_empty() {
             return Some(ClusterTalk::Entries { after, entries });
         }
-        Some(ClusterTalk::Page(self.page().to_bytes()))
+        Some(ClusterTalk::Snapshot(self.snapshot().to_bytes()))
     }
 
-    /// Takes the page of another node, if this log ends before it.
-    pub fn take(&mut self, Page { start, cluster }: Page, site: &mut Site) {
+    /// Takes the snapshot of another node, if this log ends before it.
+    pub fn take(&mut self, Snapshot { start, cluster }: Snapshot, site: &mut Site) {
         let (mut effects, at) = (Vec::new(), start.at);
         if self.raft.copy(start, &mut effects) {
             self.newer = Some((at.index, cluster));

@@ -99,7 +99,7 @@ pub struct GroupLog {
     /// What is to be known of it beside its entries. Small.
     pub head: Bytes,
     /// What its entries have led to, if the group keeps that here; else empty.
-    pub page: Bytes,
+    pub snapshot: Bytes,
     /// The number of the entry before the first one that is here.
     pub start: u64,
     /// The entries. At a start, those up to [`applied_in`](crate::consistent::applied_in) may come without their data.
@@ -114,7 +114,7 @@ pub struct LogChange {
     /// Replaces the one before.
     pub head: Bytes,
     /// The same, if there is a new one.
-    pub page: Option<Bytes>,
+    pub snapshot: Option<Bytes>,
     /// Entries up to this one are dropped.
     pub start: u64,
     /// Entries after this one are dropped, and `entries` stand there. At least `start`; more than the log has only if it is
@@ -147,8 +147,8 @@ impl GroupLog {
     pub fn change(&mut self, change: &LogChange) {
         self.group = change.group;
         self.head = change.head.clone();
-        if let Some(page) = &change.page {
-            self.page = page.clone();
+        if let Some(snapshot) = &change.snapshot {
+            self.snapshot = snapshot.clone();
         }
         let entries_upto = |index: u64| index.saturating_sub(self.start) as usize;
         let (kept, dropped) = (entries_upto(change.after), entries_upto(change.start));

@@ -116,7 +116,7 @@ impl Node {
     /// `seed` seeds every random choice.
     ///
     /// # Panics
-    /// If the disk knows no cluster: a node founds or joins one first ([`crate::cluster::Page`]).
+    /// If the disk knows no cluster: a node founds or joins one first ([`crate::cluster::Snapshot`]).
     #[must_use]
     pub fn new(seed: u64, boot: BootState, now: Now, out: &mut Outbox) -> Self {
         let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
@@ -191,7 +191,7 @@ impl Node {
             Input::Unsent { node, op, attempt } => self.on_refused(node, op, attempt, Refusal::Busy),
             Input::Unanswered { node, op, attempt } => self.site.refuse(node, Some(op), attempt, Refusal::Busy),
             Input::StoreHealth(health) => self.on_health(health),
-            Input::Page(page) => self.group.on_page(*page, &mut self.site),
+            Input::Snapshot(snapshot) => self.group.on_snapshot(*snapshot, &mut self.site),
             Input::Rescue(lost) => self.group.rescue(&lost, &mut self.site),
             Input::Control { work, change } => {
                 self.site.background.change(work, change);

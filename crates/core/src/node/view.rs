@@ -10,7 +10,7 @@ use crate::base::id::{BucketId, Life, NodeId};
 use crate::base::time::{Time, Wall};
 use crate::cluster::group_view::GroupView;
 use crate::cluster::ring::Ring;
-use crate::cluster::{NoRescue, Page};
+use crate::cluster::{NoRescue, Snapshot};
 use crate::consistent;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Load;
@@ -192,8 +192,8 @@ impl Node {
 
     /// The cluster, for a node that is to begin its log with it.
     #[must_use]
-    pub fn page(&self) -> Page {
-        self.group.page()
+    pub fn snapshot(&self) -> Snapshot {
+        self.group.snapshot()
     }
 
     /// The number of the ring that a member acts on, as far as this node has heard.

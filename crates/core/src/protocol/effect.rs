@@ -63,8 +63,8 @@ pub enum Input {
         /// Which of its reads.
         attempt: u16,
     },
-    /// A page of the cluster has come from a node that this one does not know as a member.
-    Page(Box<cluster::Page>),
+    /// A snapshot of the cluster has come from a node that this one does not know as a member.
+    Snapshot(Box<cluster::Snapshot>),
     /// An operator wants the cluster group founded anew without these members. Nothing happens unless they are the ones that
     /// `Node::rescue_plan` names.
     Rescue(Vec<NodeId>),

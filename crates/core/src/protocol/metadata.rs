@@ -19,8 +19,8 @@ pub enum ClusterTalk {
         /// In order.
         entries: Vec<Entry>,
     },
-    /// The entries are not here any more: this is the page that they have led to.
-    Page(Bytes),
+    /// The entries are not here any more: this is the snapshot that they have led to.
+    Snapshot(Bytes),
     /// Whoever leads is to write this command.
     Propose(Bytes),
     /// Nothing follows here.

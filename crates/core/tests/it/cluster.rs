@@ -7,7 +7,7 @@ use torc_core::base::id::{BucketId, NodeId, Place, RequestId, Token};
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::places::Places;
 use torc_core::cluster::ring::placement_hash;
-use torc_core::cluster::{self, Member, Page};
+use torc_core::cluster::{self, Member, Snapshot};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{ClientContext, Value, codec};
 use torc_core::model::command::{Command, Options, Request};
@@ -103,12 +103,12 @@ impl Cluster {
             dc: format!("dc{dc}").into(),
             ..Member::named(&format!("n{i}"))
         });
-        let page = Page::founding(
+        let snapshot = Snapshot::founding(
             cluster::Cluster::found(1, partitions, members.collect(), buckets),
             NodeId(1),
             1,
         );
-        let names: Vec<NodeId> = page.cluster.members().map(|(id, _)| id).collect();
+        let names: Vec<NodeId> = snapshot.cluster.members().map(|(id, _)| id).collect();
         let now = Now {
             time: Time(1_000_000),
             wall: Wall(1_700_000_000_000),
@@ -140,9 +140,9 @@ impl Cluster {
         };
         for &id in &names {
             let log = if id == names[0] {
-                page.log_of_founder()
+                snapshot.log_of_founder()
             } else {
-                page.log_of(id, 1)
+                snapshot.log_of(id, 1)
             };
             cluster.start(id, &log);
         }
@@ -276,7 +276,7 @@ impl Cluster {
     pub fn restart(&mut self, id: NodeId, mut boot: BootState) {
         let seed = boot.lineage.iter().sum();
         if boot.logs.is_empty() {
-            boot.change_log(&self.newest().page().log_of(id, seed));
+            boot.change_log(&self.newest().snapshot().log_of(id, seed));
         }
         let mut out = Outbox::new();
         let node = Node::new(seed, boot, self.now, &mut out);

@@ -6,7 +6,7 @@ mod weather;
 
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::cluster;
-use torc_core::cluster::group_view::{CopyView, GroupView};
+use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::NoRescue;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
@@ -65,7 +65,7 @@ impl Cluster {
         self.nodes[&node].groups().remove(0)
     }
 
-    fn copy(&self, node: NodeId) -> CopyView {
+    fn copy(&self, node: NodeId) -> MemberView {
         self.view(node).copy.expect("a member")
     }
 

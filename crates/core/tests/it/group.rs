@@ -2,7 +2,7 @@
 
 use torc_core::base::id::{NodeId, PartitionId};
 use torc_core::base::limits::FRAME_BYTES_MAX;
-use torc_core::cluster::{Command, Member, NoRescue, Page, PartId, PlacementId, Step};
+use torc_core::cluster::{Command, Member, NoRescue, PartId, PlacementId, Snapshot, Step};
 use torc_core::model::storage::{BootState, StoreHealth};
 use torc_core::protocol::effect::Input;
 
@@ -60,7 +60,7 @@ fn a_proposal_that_nearly_fills_a_frame_becomes_no_entry() {
     let steps = |count| Command::Steps(vec![(PartId { placement, partition }, u64::MAX, Step::Switch); count]);
     let step_bytes = steps(2).to_bytes().len() - steps(1).to_bytes().len();
     for (count, entries) in [(1, 1), (FRAME_BYTES_MAX / step_bytes - 10, 0)] {
-        let last = |cluster: &Cluster| cluster.nodes[&follower].group().page().start.at.index;
+        let last = |cluster: &Cluster| cluster.nodes[&follower].group().snapshot().start.at.index;
         cluster.run_for_ms(2_000);
         let before = last(&cluster);
         cluster.step(follower, Input::Propose(Box::new(steps(count))));
@@ -200,7 +200,7 @@ fn a_node_without_a_vote_does_not_rescue_a_group_that_works() {
 fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     let mut cluster = founded(3);
     let founder = cluster.names[0];
-    let first_day = Page::founding(cluster.newest().page().cluster, founder, 1);
+    let first_day = Snapshot::founding(cluster.newest().snapshot().cluster, founder, 1);
     propose(&mut cluster, founder, 7);
     cluster.run_for_ms(1_000);
     cluster.cut(founder);

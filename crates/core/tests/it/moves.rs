@@ -302,7 +302,7 @@ fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_
 
 #[test]
 fn quorums_by_number_do_not_fall_before_the_copies_have() {
-    let mut cluster = Cluster::new(3).newest().page().cluster;
+    let mut cluster = Cluster::new(3).newest().snapshot().cluster;
     let (r, w) = (QuorumSize::Count(1), QuorumSize::Count(1));
     let command = cluster.to_adjust(
         Bucket {
@@ -391,7 +391,7 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
     let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k");
-    let (wiped, home, old) = (homes[0], stand_ins[0], cluster.newest().page());
+    let (wiped, home, old) = (homes[0], stand_ins[0], cluster.newest().snapshot());
     cluster.decide(goal(&[home]));
     cluster.come_to_rest();
     cluster.put(home, DEFAULT, "k", "v", None);

@@ -43,7 +43,7 @@ impl Cluster {
         };
         self.decide(|_| command);
         let id = self.ring().cluster().named(&member.name).expect("a member");
-        self.start(id, &self.newest().page().log_of(id, 1));
+        self.start(id, &self.newest().snapshot().log_of(id, 1));
         self.names.push(id);
         self.bring_back(id);
         id

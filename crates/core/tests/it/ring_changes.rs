@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::{Page, Step};
+use torc_core::cluster::{Snapshot, Step};
 use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
@@ -13,19 +13,25 @@ use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 use crate::moves::goal;
 
 /// The cluster of one partition after `first` became its first home. Nodes hear of it only from the story.
-fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Page> {
+fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     cluster.uninformed = cluster.names.clone();
-    let mut page = cluster.newest().page();
+    let mut snapshot = cluster.newest().snapshot();
     let mut homes = homes(cluster);
     homes.sort_by_key(|home| *home != first);
-    page.start.at.index += 1;
-    let goal = goal(&homes)(page.cluster.epoch());
-    page.cluster.apply(page.start.at.index, goal).expect("they are members");
-    let (place, part) = page.cluster.restless().next().expect("it has a goal");
+    snapshot.start.at.index += 1;
+    let goal = goal(&homes)(snapshot.cluster.epoch());
+    snapshot
+        .cluster
+        .apply(snapshot.start.at.index, goal)
+        .expect("they are members");
+    let (place, part) = snapshot.cluster.restless().next().expect("it has a goal");
     let switch = torc_core::cluster::Command::Steps(vec![(place, part.epoch, Step::Switch)]);
-    page.start.at.index += 1;
-    page.cluster.apply(page.start.at.index, switch).expect("it is next");
-    Box::new(page)
+    snapshot.start.at.index += 1;
+    snapshot
+        .cluster
+        .apply(snapshot.start.at.index, switch)
+        .expect("it is next");
+    Box::new(snapshot)
 }
 
 /// The homes of everything, the first one first.
@@ -48,12 +54,12 @@ fn a_read_waits_for_a_change_that_its_homes_know_already() {
     cluster.put(homes[0], DEFAULT, "k", "v", None);
     let ring = led_by(&mut cluster, homes[2]);
     for &home in &homes[1..] {
-        cluster.step(home, Input::Page(ring.clone()));
+        cluster.step(home, Input::Snapshot(ring.clone()));
     }
     let read = cluster.begin(homes[0], get(DEFAULT, "k", Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(read));
-    cluster.step(homes[0], Input::Page(ring));
+    cluster.step(homes[0], Input::Snapshot(ring));
     cluster.run_for_ms(20);
     let Some(Outcome::Found(found)) = cluster.outcome(read) else {
         panic!("an answer")
@@ -66,11 +72,11 @@ fn a_write_waits_for_homes_that_have_yet_to_hear_of_a_change() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let homes = homes(&cluster);
     let ring = led_by(&mut cluster, homes[2]);
-    cluster.step(homes[0], Input::Page(ring.clone()));
+    cluster.step(homes[0], Input::Snapshot(ring.clone()));
     let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[1], Input::Page(ring));
+    cluster.step(homes[1], Input::Snapshot(ring));
     // It goes on at once: no time passes.
     cluster.deliver();
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
@@ -86,12 +92,12 @@ fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
     cluster.asleep = vec![homes[1]];
     let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.deliver();
-    cluster.step(homes[1], Input::Page(ring.clone()));
+    cluster.step(homes[1], Input::Snapshot(ring.clone()));
     cluster.wake();
     let name = cluster.name(DEFAULT, "k");
     assert!(!cluster.disks[&homes[1]].records.contains_key(&name));
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[0], Input::Page(ring));
+    cluster.step(homes[0], Input::Snapshot(ring));
     cluster.run_for_ms(40);
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
     assert!(cluster.disks[&homes[1]].records.contains_key(&name));
@@ -104,9 +110,9 @@ fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
     let homes = homes(&cluster);
     let ring = led_by(&mut cluster, homes[2]);
     let first = cluster.begin(homes[0], append("a"));
-    cluster.step(homes[0], Input::Page(ring.clone()));
+    cluster.step(homes[0], Input::Snapshot(ring.clone()));
     for &home in &homes[1..] {
-        cluster.step(home, Input::Page(ring.clone()));
+        cluster.step(home, Input::Snapshot(ring.clone()));
     }
     cluster.run_for_ms(100);
     let appended = |outcome: Option<Outcome>| match outcome {

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{Hello, PROTOCOL, Reply as PeerReply, Standing};
-use torc_core::cluster::{Command, Member, Page};
+use torc_core::cluster::{Command, Member, Snapshot};
 use torc_core::model::seal::Seals;
 use torc_core::protocol::wire::{Frame, FrameDecoder, encode_hello_frame, encode_reply_frame};
 
@@ -381,7 +381,7 @@ fn sockets_that_say_nothing_keep_no_caller_out() {
     assert!(is_heard(&cluster[0]), "by a member");
 }
 
-/// This caller knows more than a stranger would: the cluster has no secret, so it can get a true page to forge.
+/// This caller knows more than a stranger would: the cluster has no secret, so it can get a true snapshot to forge.
 #[test]
 fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     let mut cluster = Cluster::start(&small(2));
@@ -408,10 +408,10 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     let Some(Frame::Reply(reply)) = greet(&hello) else {
         panic!("no reply")
     };
-    let PeerReply::Page(_, page) = *reply else {
+    let PeerReply::Snapshot(_, snapshot) = *reply else {
         panic!("{reply:?}")
     };
-    let (mut forged, ring, node) = (page.cluster, 1_000, NodeId(9));
+    let (mut forged, ring, node) = (snapshot.cluster, 1_000, NodeId(9));
     forged.apply(ring, Command::Remove(NodeId(1))).expect("a member");
     let port = cluster[0].base_port + 50;
     hello.member = member("n9", port);
@@ -420,8 +420,8 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
         node,
         ring,
     });
-    let (page, mut lie) = (Page::founding(forged, NodeId(2), 1), BytesMut::new());
-    encode_reply_frame(&PeerReply::Page(hello.clone(), Box::new(page)), &mut lie).expect("short");
+    let (snapshot, mut lie) = (Snapshot::founding(forged, NodeId(2), 1), BytesMut::new());
+    encode_reply_frame(&PeerReply::Snapshot(hello.clone(), Box::new(snapshot)), &mut lie).expect("short");
 
     assert_eq!(say(&cluster[0], &lie), None);
     let listener = std::net::TcpListener::bind(("127.0.0.1", port + 1)).expect("a port of this test");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::group_view::{CopyView, GroupView};
+use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::records;
 use torc_core::model::key::RecordKey;
 use torc_core::raft::{Content, Entry, Seat};
@@ -30,7 +30,7 @@ pub struct Members {
     /// By term: host and boot.
     leaders: BTreeMap<u64, (usize, u32)>,
     /// What each host has shown last, and in which boot.
-    seen: BTreeMap<usize, (u32, CopyView)>,
+    seen: BTreeMap<usize, (u32, MemberView)>,
     /// Hosts whose disks may have lost what they had acknowledged.
     forgetful: Vec<usize>,
     /// The seats of the voters.
@@ -61,7 +61,7 @@ impl Members {
     }
 
     /// Judges a host after a step. If its copy has changed, says how it was and how it is.
-    pub fn check(&mut self, host: usize, world: &mut World) -> Result<Option<(CopyView, CopyView)>, Violation> {
+    pub fn check(&mut self, host: usize, world: &mut World) -> Result<Option<(MemberView, MemberView)>, Violation> {
         let Some(GroupView {
             copy: Some(copy),
             voters,
@@ -84,7 +84,7 @@ impl Members {
         if before == Some(copy) {
             return Ok(None);
         }
-        let standing = |copy: CopyView| (copy.term, copy.is_leading, copy.is_voter, copy.is_whole);
+        let standing = |copy: MemberView| (copy.term, copy.is_leading, copy.is_voter, copy.is_whole);
         if before.map(standing) != Some(standing(copy)) {
             world
                 .trace
@@ -99,7 +99,7 @@ impl Members {
         for index in before.map_or(0, |before| before.committed) + 1..=copy.committed {
             self.check_entry(host, index, &voters, world)?;
         }
-        let settled = |copy: CopyView| (copy.is_whole && copy.stored == copy.applied).then_some(copy.stored);
+        let settled = |copy: MemberView| (copy.is_whole && copy.stored == copy.applied).then_some(copy.stored);
         if settled(copy).is_some() && settled(copy) != before.and_then(settled) {
             self.check_records(host, copy.stored, world)?;
         }
@@ -186,7 +186,7 @@ impl Members {
         if let Some(seat) = self.seats.iter().find(|seat| self.lost.contains(seat)) {
             return Some(format!("{seat:?} was lost, and still votes"));
         }
-        let is_sound = |copy: CopyView| copy.is_whole && copy.is_voter && copy.committed >= index.max(self.voters.0);
+        let is_sound = |copy: MemberView| copy.is_whole && copy.is_voter && copy.committed >= index.max(self.voters.0);
         let is_weak = |host: &usize| {
             let view = view(*host, world).filter(|view| view.voters.len() == homes.len());
             world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)

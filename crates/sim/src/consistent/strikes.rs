@@ -2,7 +2,7 @@
 //!
 //! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any state by then.
 
-use torc_core::cluster::group_view::CopyView;
+use torc_core::cluster::group_view::MemberView;
 
 use crate::consistent::{LOG, Run, view};
 use crate::scenario::FaultKind;
@@ -11,7 +11,7 @@ use crate::world::membership::Standing;
 use crate::world::{Alarm, Event};
 
 /// Tells such a moment by a member's copy before and after a step.
-pub type Moment = fn(CopyView, CopyView) -> bool;
+pub type Moment = fn(MemberView, MemberView) -> bool;
 
 const MOMENTS: [Moment; 8] = [
     |before, after| after.is_leading && after.last > before.last,
@@ -44,7 +44,7 @@ impl Run {
     }
 
     /// A member's copy has changed. An ambush strikes that member, or the leader on which it depends.
-    pub(super) fn on_change(&mut self, host: usize, before: CopyView, after: CopyView) {
+    pub(super) fn on_change(&mut self, host: usize, before: MemberView, after: MemberView) {
         if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
             self.ambushes.swap_remove(at);
             let victim = self.leader().filter(|_| self.chance.percent(30));

@@ -58,7 +58,7 @@ impl Calm {
     pub fn of_size(nodes: usize, partitions: u32, seed: u64) -> Self {
         let members = (1..=nodes).map(|number| Member::named(&format!("n{number}"))).collect();
         let cluster = Cluster::found(1, partitions, members, Bucket::initial().into_iter().collect());
-        let page = cluster::Page::founding(cluster.clone(), NodeId(1), seed);
+        let snapshot = cluster::Snapshot::founding(cluster.clone(), NodeId(1), seed);
         let ring = Arc::new(Ring::of(Arc::new(cluster)));
         let catalog = Arc::clone(ring.catalog());
         let ids: Vec<NodeId> = ring.members().iter().map(|member| member.id).collect();
@@ -76,9 +76,9 @@ impl Calm {
                 ..BootState::default()
             };
             boot.change_log(&if number == 0 {
-                page.log_of_founder()
+                snapshot.log_of_founder()
             } else {
-                page.log_of(id, seed)
+                snapshot.log_of(id, seed)
             });
             Node::new(seed ^ u64::from(id.0), boot, now, &mut Outbox::new())
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Arrival, Cluster, Member, Page};
+use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
 use torc_core::protocol::effect::Input;
 
 use crate::scenario::Scenario;
@@ -26,11 +26,11 @@ pub enum Standing {
     Gone,
 }
 
-/// The first page of a scenario's cluster.
-pub(super) fn founding(scenario: &Scenario) -> Page {
+/// The first snapshot of a scenario's cluster.
+pub(super) fn founding(scenario: &Scenario) -> Snapshot {
     let members = (0..scenario.nodes).map(|host| member(host, scenario.dcs)).collect();
     let cluster = Cluster::found(scenario.seed, scenario.partitions, members, scenario.buckets.clone());
-    Page::founding(cluster, NodeId(1), scenario.seed)
+    Snapshot::founding(cluster, NodeId(1), scenario.seed)
 }
 
 fn member(host: usize, dcs: usize) -> Member {
@@ -92,20 +92,20 @@ impl World {
         let Some(node) = self.hosts[asked].node.as_ref().filter(|_| can_ask) else {
             return false;
         };
-        let (page, id) = (node.page(), self.hosts[host].id);
+        let (snapshot, id) = (node.snapshot(), self.hosts[host].id);
         // As the docs say, an operator starts a wiped member only while a node runs that knows the newest ring.
         let is_moving = self.scenario.ring.is_some() && self.now_us < self.scenario.hostile_us;
         if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
             return false;
         }
-        let own = page
+        let own = snapshot
             .cluster
             .member(id)
             .cloned()
             .unwrap_or_else(|| member(host, self.scenario.dcs));
-        match page.cluster.admit(&own) {
+        match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
-                let log = page.log_of(id, self.chance.draw());
+                let log = snapshot.log_of(id, self.chance.draw());
                 self.hosts[host].disk.begin_log(log);
                 return true;
             }
@@ -121,7 +121,7 @@ impl World {
         node.is_some_and(|node| node.ring().member(self.hosts[peer].id).is_some())
     }
 
-    /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over their pages.
+    /// Hosts dial the members to which they have no connection. If only one of two knows the other, they hand over their snapshots.
     pub fn dial(&mut self) {
         let count = self.hosts.len();
         for (a, b) in (0..count).flat_map(|a| (a + 1..count).map(move |b| (a, b))) {
@@ -130,17 +130,17 @@ impl World {
                 continue;
             }
             if self.knows(a, b) != self.knows(b, a) {
-                self.hand_page(a, b);
-                self.hand_page(b, a);
+                self.hand_snapshot(a, b);
+                self.hand_snapshot(b, a);
             } else if !self.network.end(a, b).is_up || !self.network.end(b, a).is_up {
                 self.connect(a, b);
             }
         }
     }
 
-    fn hand_page(&mut self, from: usize, to: usize) {
+    fn hand_snapshot(&mut self, from: usize, to: usize) {
         if let Some(node) = &self.hosts[from].node {
-            self.step(to, Input::Page(Box::new(node.page())));
+            self.step(to, Input::Snapshot(Box::new(node.snapshot())));
         }
     }
 

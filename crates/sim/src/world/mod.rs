@@ -220,16 +220,16 @@ impl World {
         let mut chance = Chance::new(scenario.seed, 3);
         let read_chance = Chance::new(scenario.seed, 16);
         let catalog = Arc::new(Catalog::new(scenario.buckets.iter().cloned()));
-        let page = founding(&scenario);
-        let ring = Arc::new(Ring::of(Arc::new(page.cluster.clone())));
+        let snapshot = founding(&scenario);
+        let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
         let mut hosts: Vec<Host> = (0..scenario.hosts()).map(|_| host(&scenario, &mut chance)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
             (host.id, host.standing) = (member.id, Standing::Wanted);
             let is_founder = member.id == NodeId(1);
             host.disk.begin_log(if is_founder {
-                page.log_of_founder()
+                snapshot.log_of_founder()
             } else {
-                page.log_of(member.id, scenario.seed)
+                snapshot.log_of(member.id, scenario.seed)
             });
         }
         let index_of = ring.members().iter().map(|member| member.id).zip(0..).collect();

@@ -131,7 +131,7 @@ fn digest_of_input(input: &Input) -> u64 {
         | Input::Withdraw
         | Input::LookAtClients => 30,
         Input::Propose(_) => 13,
-        Input::Page(page) => 12 ^ (page.cluster.epoch() << 8),
+        Input::Snapshot(snapshot) => 12 ^ (snapshot.cluster.epoch() << 8),
         Input::Rescue(_) => 14,
         Input::Tick => 6,
     }

@@ -27,7 +27,7 @@ fn change(step: u64, model: &mut Model, group: GroupId) -> StoreOp {
     let change = LogChange {
         group,
         head: Bytes::from(format!("head {step}")),
-        page: (start > log.start).then(|| Bytes::from(format!("page {step}"))),
+        snapshot: (start > log.start).then(|| Bytes::from(format!("page {step}"))),
         start,
         after,
         entries: (0..draw(5)).map(entry).collect(),
@@ -89,7 +89,7 @@ fn long_entries_are_read_back_one_batch_at_a_time() {
     tested.run([StoreOp::ChangeLog(Box::new(LogChange {
         group,
         head: Bytes::from("head"),
-        page: None,
+        snapshot: None,
         start: 0,
         after: 0,
         entries: lengths.map(|length| Bytes::from(vec![1; length])).into(),
@@ -138,7 +138,7 @@ fn a_log_that_is_longer_than_a_segment_is_not_copied_again_and_again() {
     tested.run([StoreOp::ChangeLog(Box::new(LogChange {
         group: GroupId(1),
         head: Bytes::new(),
-        page: None,
+        snapshot: None,
         start: 0,
         after: 0,
         entries: vec![vec![1; 1 << 20].into(); 65],

@@ -3,7 +3,7 @@
 
 use crate::base::id::NodeId;
 use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
-use crate::cluster::{Arrival, Cluster, Command, Member, Page, Refusal};
+use crate::cluster::{Arrival, Cluster, Command, Member, Refusal, Snapshot};
 use crate::model::seal::Seals;
 
 /// What a member judges by.
@@ -26,17 +26,17 @@ pub enum DoorDecision {
     Link(NodeId),
     /// Say who answers here, and no more.
     Note,
-    /// Give it the page: it is behind, or was removed.
+    /// Give it the snapshot: it is behind, or was removed.
     Tell,
-    /// It has a newer ring, and has joined since this node's. It may be called back for the page.
+    /// It has a newer ring, and has joined since this node's. It may be called back for the snapshot.
     Ahead,
-    /// It has an empty directory and is a member: give it the page.
+    /// It has an empty directory and is a member: give it the snapshot.
     Admit,
     /// It is a newcomer: propose this, and judge again.
     Propose(Box<Command>),
 }
 
-/// What a page in a reply means.
+/// What a snapshot in a reply means.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lesson {
     /// It is old, or not to be believed.
@@ -107,16 +107,16 @@ impl Door<'_> {
         (cluster == self.cluster.id() && node != self.id && member.name == hello.member.name).then_some(node)
     }
 
-    /// Judges the page of a node that this one has called.
+    /// Judges the snapshot of a node that this one has called.
     #[must_use]
-    pub fn learn(&self, teller: &Hello, page: &Page) -> Lesson {
+    pub fn learn(&self, teller: &Hello, snapshot: &Snapshot) -> Lesson {
         // After two rescues each side has removed the other. Neither may end the other.
         let has_a_say = teller.standing.is_some_and(|its| !self.cluster.was_removed(its.node));
-        if !has_a_say || page.cluster.id() != self.cluster.id() {
+        if !has_a_say || snapshot.cluster.id() != self.cluster.id() {
             Lesson::Nothing
-        } else if page.cluster.was_removed(self.id) {
+        } else if snapshot.cluster.was_removed(self.id) {
             Lesson::Removed
-        } else if page.cluster.epoch() > self.cluster.epoch() && page.cluster.member(self.id).is_some() {
+        } else if snapshot.cluster.epoch() > self.cluster.epoch() && snapshot.cluster.member(self.id).is_some() {
             Lesson::News
         } else {
             Lesson::Nothing

@@ -8,7 +8,7 @@
 
 use crate::base::id::NodeId;
 use crate::cluster::handshake::{Hello, Origin, Reply, check, is_sound};
-use crate::cluster::{Arrival, Member, Page};
+use crate::cluster::{Arrival, Member, Snapshot};
 use crate::model::seal::Seals;
 
 /// See the module.
@@ -23,7 +23,7 @@ pub struct Entrance {
 #[derive(Clone, PartialEq, Debug)]
 pub enum Next {
     /// It is this member of this cluster.
-    Join(NodeId, Box<Page>),
+    Join(NodeId, Box<Snapshot>),
     /// It founds a cluster of these members. It is the first of them.
     Found(Vec<Member>),
     /// It asks again. The text says what it waits for.
@@ -63,12 +63,14 @@ impl Entrance {
         self.seeker.as_ref()
     }
 
-    /// The id that a reply gives to this node, and the page that says so.
+    /// The id that a reply gives to this node, and the snapshot that says so.
     #[must_use]
-    pub fn admission<'a>(&self, reply: &'a Reply) -> Option<(NodeId, &'a Page)> {
-        let Reply::Page(_, page) = reply else { return None };
-        match page.cluster.admit(&self.own.member) {
-            Arrival::Known(id) => Some((id, page)),
+    pub fn admission<'a>(&self, reply: &'a Reply) -> Option<(NodeId, &'a Snapshot)> {
+        let Reply::Snapshot(_, snapshot) = reply else {
+            return None;
+        };
+        match snapshot.cluster.admit(&self.own.member) {
+            Arrival::Known(id) => Some((id, snapshot)),
             Arrival::New(_) | Arrival::Refused(_) => None,
         }
     }
@@ -80,8 +82,8 @@ impl Entrance {
                 .iter()
                 .filter_map(|(address, reply)| Some((address, reply.as_ref().ok()?)))
         };
-        if let Some((id, page)) = replies().find_map(|(_, reply)| self.admission(reply)) {
-            return Next::Join(id, Box::new(page.clone()));
+        if let Some((id, snapshot)) = replies().find_map(|(_, reply)| self.admission(reply)) {
+            return Next::Join(id, Box::new(snapshot.clone()));
         }
         self.follows = match round.first() {
             Some((_, Ok(Reply::NoCluster(first, _)))) => Some(first.process),
@@ -117,7 +119,7 @@ impl Entrance {
         let (hello, follows) = match reply {
             Ok(Reply::NoCluster(hello, follows)) if is_sound(&hello.member) => (hello, *follows),
             Ok(Reply::Wait(why) | Reply::Refused(why)) | Err(why) => return Err(why.clone()),
-            Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Page(..) | Reply::NoCluster(..)) => {
+            Ok(Reply::Linked(_) | Reply::Noted(_) | Reply::Snapshot(..) | Reply::NoCluster(..)) => {
                 return Err("its answer does not fit the question".into());
             }
         };

@@ -2,7 +2,7 @@
 //! Only after [`Reply::Linked`] does the connection stay open for messages.
 //!
 //! `door.rs` decides what a member replies, and what a member believes of a reply. `entrance.rs` decides for a node that has no
-//! cluster yet. A caller never brings a page, so a node learns of its own removal only from a node that it has called.
+//! cluster yet. A caller never brings a snapshot, so a node learns of its own removal only from a node that it has called.
 
 mod door;
 mod entrance;
@@ -14,7 +14,7 @@ use std::net::IpAddr;
 pub use self::door::{Door, DoorDecision, Lesson};
 pub use self::entrance::{Entrance, Next};
 use crate::base::id::NodeId;
-use crate::cluster::{Member, Page};
+use crate::cluster::{Member, Snapshot};
 use crate::model::seal::Seals;
 
 /// The version of what nodes say to one another. It rises when commands of the cluster group are judged by other rules.
@@ -60,7 +60,7 @@ pub enum Reply {
     /// It is a member of the caller's cluster, and has nothing more to say.
     Noted(Hello),
     /// The cluster as it knows it: for a caller that has joined, is behind, or was removed.
-    Page(Hello, Box<Page>),
+    Snapshot(Hello, Box<Snapshot>),
     /// It has no cluster either. The number is the process that may found one for it, if it has found that one.
     NoCluster(Hello, Option<u64>),
     /// The caller may ask again. The text is for its operator.
@@ -74,7 +74,7 @@ impl Reply {
     #[must_use]
     pub fn checked(self) -> Self {
         match &self {
-            Self::Linked(its) | Self::Noted(its) | Self::Page(its, _) | Self::NoCluster(its, _)
+            Self::Linked(its) | Self::Noted(its) | Self::Snapshot(its, _) | Self::NoCluster(its, _)
                 if its.version < PROTOCOL_MIN =>
             {
                 Self::Wait(format!(

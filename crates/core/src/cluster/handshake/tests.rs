@@ -33,7 +33,7 @@ pub(crate) fn member(number: u32, ring: u64, to: Option<u32>) -> Hello {
 }
 
 /// Four founders, of which these were removed.
-pub(crate) fn page(id: u64, removed: &[u32]) -> Page {
+pub(crate) fn snapshot(id: u64, removed: &[u32]) -> Snapshot {
     let members = (1..=4).map(|number| newcomer(number).member).collect();
     let mut cluster = Cluster::found(id, 2, members, Bucket::initial());
     for &node in removed {
@@ -41,7 +41,7 @@ pub(crate) fn page(id: u64, removed: &[u32]) -> Page {
             .apply(cluster.epoch() + 1, Command::Remove(NodeId(node)))
             .expect("a member");
     }
-    Page::founding(cluster, NodeId(1), 1)
+    Snapshot::founding(cluster, NodeId(1), 1)
 }
 
 /// Asks n2, which knows that n4 was removed.
@@ -49,7 +49,7 @@ fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
     ask(Door {
         id: NodeId(2),
         own: &newcomer(2),
-        cluster: &page(CLUSTER_ID, &[4]).cluster,
+        cluster: &snapshot(CLUSTER_ID, &[4]).cluster,
         seals: &Seals::public(),
     })
 }
@@ -86,7 +86,7 @@ fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
     assert!(waits_for(&round(&mut nodes[..2], 0, &list), "place 2: silent"));
     let all = [1, 2, 3].map(|number| newcomer(number).member).to_vec();
     assert_eq!(round(&mut nodes, 0, &list), Next::Found(all));
-    // The page of its last process may still be on its way to the others.
+    // The snapshot of its last process may still be on its way to the others.
     nodes[0] = Entrance::new(Hello {
         process: 11,
         ..newcomer(1)
@@ -115,7 +115,7 @@ fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
 /// A leaver that was removed by force said that it had left, and its directory was taken for worthless.
 #[test]
 fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
-    let mut cluster = page(CLUSTER_ID, &[]).cluster;
+    let mut cluster = snapshot(CLUSTER_ID, &[]).cluster;
     cluster
         .apply(cluster.epoch() + 1, Command::Join(NodeId(5), newcomer(5).member))
         .expect("a newcomer");
@@ -152,16 +152,16 @@ fn lists_in_different_orders_and_nodes_of_one_name_found_nothing() {
 }
 
 #[test]
-fn a_page_admits_only_a_node_that_it_names_and_beats_a_refusal() {
-    let page = Box::new(page(CLUSTER_ID, &[]));
+fn a_snapshot_admits_only_a_node_that_it_names_and_beats_a_refusal() {
+    let snapshot = Box::new(snapshot(CLUSTER_ID, &[]));
     let replies = [
         Reply::Refused("no".into()),
-        Reply::Page(member(2, 1, None), page.clone()),
+        Reply::Snapshot(member(2, 1, None), snapshot.clone()),
     ];
     let replies = replies.map(|reply| (String::new(), Ok(reply)));
     assert_eq!(
         Entrance::new(newcomer(3)).on_round(&replies),
-        Next::Join(NodeId(3), page)
+        Next::Join(NodeId(3), snapshot)
     );
     assert!(matches!(Entrance::new(newcomer(5)).on_round(&replies), Next::GiveUp(_)));
 }
@@ -231,12 +231,12 @@ fn only_a_member_with_a_smaller_id_gets_a_link() {
 
 #[test]
 fn a_removal_is_believed_only_of_the_own_cluster_and_not_from_a_removed_node() {
-    let learn = |teller, page: Page| at_n2(|door| door.learn(&member(teller, 9, None), &page));
-    assert_eq!(learn(1, page(CLUSTER_ID, &[4, 2])), Lesson::Removed);
-    assert_eq!(learn(1, page(CLUSTER_ID + 1, &[4, 2])), Lesson::Nothing);
-    assert_eq!(learn(4, page(CLUSTER_ID, &[3, 2])), Lesson::Nothing);
-    assert_eq!(learn(5, page(CLUSTER_ID, &[4, 3])), Lesson::News);
-    assert_eq!(learn(1, page(CLUSTER_ID, &[])), Lesson::Nothing);
+    let learn = |teller, snapshot: Snapshot| at_n2(|door| door.learn(&member(teller, 9, None), &snapshot));
+    assert_eq!(learn(1, snapshot(CLUSTER_ID, &[4, 2])), Lesson::Removed);
+    assert_eq!(learn(1, snapshot(CLUSTER_ID + 1, &[4, 2])), Lesson::Nothing);
+    assert_eq!(learn(4, snapshot(CLUSTER_ID, &[3, 2])), Lesson::Nothing);
+    assert_eq!(learn(5, snapshot(CLUSTER_ID, &[4, 3])), Lesson::News);
+    assert_eq!(learn(1, snapshot(CLUSTER_ID, &[])), Lesson::Nothing);
 }
 
 #[test]

@@ -482,7 +482,7 @@ impl Journal {
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
             group: GroupId(self.bucket.0.into()),
             head: packed::to_bytes(VERSION, &notes),
-            page: None,
+            snapshot: None,
             start: self.head.start.at.index,
             after,
             entries: entries.iter().map(Entry::to_bytes).collect(),

@@ -7,7 +7,7 @@ use crate::protocol::wire::{WireError, counted, v1};
 const ASK: u32 = 1;
 const LED: u32 = 2;
 const ENTRIES: u32 = 3;
-const PAGE: u32 = 4;
+const SNAPSHOT: u32 = 4;
 const PROPOSE: u32 = 5;
 const NOT_LED: u32 = 6;
 
@@ -25,9 +25,9 @@ pub(super) fn pack(talk: &ClusterTalk) -> v1::Cluster {
             packed.after = *after;
             packed.entry_list = push_entries(entries);
         }
-        ClusterTalk::Page(page) => {
-            packed.talk_code = PAGE;
-            packed.data = page.clone();
+        ClusterTalk::Snapshot(snapshot) => {
+            packed.talk_code = SNAPSHOT;
+            packed.data = snapshot.clone();
         }
         ClusterTalk::Propose(command) => {
             packed.talk_code = PROPOSE;
@@ -48,7 +48,7 @@ pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterTalk, WireError> {
             let entries = entries(&packed.entry_list)?;
             ClusterTalk::Entries { after, entries }
         }
-        PAGE => ClusterTalk::Page(packed.data),
+        SNAPSHOT => ClusterTalk::Snapshot(packed.data),
         PROPOSE => ClusterTalk::Propose(packed.data),
         _ => return Err(WireError::Malformed),
     })

@@ -3,12 +3,12 @@
 use crate::base::id::NodeId;
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::cluster::handshake::{Hello, Reply, Standing};
-use crate::cluster::{Member, Page};
+use crate::cluster::{Member, Snapshot};
 use crate::protocol::wire::{HELLO_BYTES_MAX, WireError, counted, v1};
 
 const LINKED: u32 = 1;
 const NOTED: u32 = 2;
-const PAGE: u32 = 3;
+const SNAPSHOT: u32 = 3;
 const NO_CLUSTER: u32 = 4;
 const WAIT: u32 = 5;
 const REFUSED: u32 = 6;
@@ -73,9 +73,9 @@ pub(super) fn pack_reply(reply: &Reply) -> v1::HelloReply {
     match reply {
         Reply::Linked(hello) => of(LINKED, hello),
         Reply::Noted(hello) => of(NOTED, hello),
-        Reply::Page(hello, page) => v1::HelloReply {
-            page: page.to_bytes(),
-            ..of(PAGE, hello)
+        Reply::Snapshot(hello, snapshot) => v1::HelloReply {
+            snapshot: snapshot.to_bytes(),
+            ..of(SNAPSHOT, hello)
         },
         Reply::NoCluster(hello, follows) => v1::HelloReply {
             follows: *follows,
@@ -92,9 +92,9 @@ pub(super) fn unpack_reply(packed: v1::HelloReply) -> Result<Reply, WireError> {
     Ok(match packed.reply_code {
         LINKED => Reply::Linked(hello?),
         NOTED => Reply::Noted(hello?),
-        PAGE => {
-            let page = Page::from_bytes(&packed.page).ok_or(WireError::Malformed)?;
-            Reply::Page(hello?, Box::new(page))
+        SNAPSHOT => {
+            let snapshot = Snapshot::from_bytes(&packed.snapshot).ok_or(WireError::Malformed)?;
+            Reply::Snapshot(hello?, Box::new(snapshot))
         }
         NO_CLUSTER => Reply::NoCluster(hello?, packed.follows),
         WAIT => Reply::Wait(text(packed.why, HELLO_BYTES_MAX)?),
@@ -114,7 +114,7 @@ mod tests {
 
     use crate::base::cursor::crc32c;
     use crate::cluster::handshake::Reply;
-    use crate::cluster::handshake::tests::{CLUSTER_ID, member, newcomer, page};
+    use crate::cluster::handshake::tests::{CLUSTER_ID, member, newcomer, snapshot};
     use crate::cluster::ring::Ring;
     use crate::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
@@ -145,7 +145,7 @@ mod tests {
         for reply in [
             Reply::Linked(member(1, 5, None)),
             Reply::Noted(member(1, 5, None)),
-            Reply::Page(member(1, 5, None), Box::new(page(CLUSTER_ID, &[4]))),
+            Reply::Snapshot(member(1, 5, None), Box::new(snapshot(CLUSTER_ID, &[4]))),
             Reply::NoCluster(newcomer(1), Some(0)),
             Reply::NoCluster(newcomer(1), None),
             Reply::Wait("later".into()),
@@ -158,10 +158,13 @@ mod tests {
         }
     }
 
-    /// A fuzzer that starts from nothing hardly ever makes a page that can be read.
+    /// A fuzzer that starts from nothing hardly ever makes a snapshot that can be read.
     #[test]
-    fn a_page_with_any_bit_changed_is_refused_or_makes_a_ring() {
-        let good = framed(&Reply::Page(member(1, 5, None), Box::new(page(CLUSTER_ID, &[4]))));
+    fn a_snapshot_with_any_bit_changed_is_refused_or_makes_a_ring() {
+        let good = framed(&Reply::Snapshot(
+            member(1, 5, None),
+            Box::new(snapshot(CLUSTER_ID, &[4])),
+        ));
         let mut rings = 0;
         for bit in HEADER_BYTES * 8..good.len() * 8 {
             let mut bad = good.clone();
@@ -169,9 +172,9 @@ mod tests {
             let checksum = crc32c(&bad[HEADER_BYTES..]);
             bad[4..HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
             if let Ok(Some(Frame::Reply(reply))) = FrameDecoder::new().next_frame(&mut bad)
-                && let Reply::Page(_, page) = *reply
+                && let Reply::Snapshot(_, snapshot) = *reply
             {
-                drop(Ring::of(page.cluster.into()));
+                drop(Ring::of(snapshot.cluster.into()));
                 rings += 1;
             }
         }

@@ -77,7 +77,7 @@ impl Server {
             incarnation: 1,
             ..BootState::default()
         };
-        boot.change_log(&cluster::Page::founding(Cluster::clone(ring.cluster()), NodeId(1), 1).log_of_founder());
+        boot.change_log(&cluster::Snapshot::founding(Cluster::clone(ring.cluster()), NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
         let node = Node::new(7, boot, now, &mut out);
         let mut server = Self {

@@ -61,7 +61,7 @@ impl World {
             incarnation: 1,
             ..BootState::default()
         };
-        boot.change_log(&cluster::Page::founding(cluster, NodeId(1), 1).log_of_founder());
+        boot.change_log(&cluster::Snapshot::founding(cluster, NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
         let node = Node::new(1, boot, now, &mut out);
         let mut world = Self {

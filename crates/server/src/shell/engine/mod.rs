@@ -15,7 +15,7 @@ use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId, OpId, RequestId, Token};
 use torc_core::base::time::{Now, Time};
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{self, Page};
+use torc_core::cluster::{self, Snapshot};
 use torc_core::gossip::member::Usage;
 use torc_core::model::command::{Command, Options, Request};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
@@ -309,10 +309,10 @@ impl Engine {
         self.step(Input::Propose(Box::new(command)));
     }
 
-    /// A node that was called has given a newer page.
-    pub fn page(&mut self, page: Box<Page>) {
+    /// A node that was called has given a newer snapshot.
+    pub fn snapshot(&mut self, snapshot: Box<Snapshot>) {
         self.begin_turn();
-        self.step(Input::Page(page));
+        self.step(Input::Snapshot(snapshot));
     }
 
     /// An operator wants the cluster group founded anew without these members.

@@ -1,11 +1,11 @@
 //! Metrics of the Raft groups of consistent buckets, by bucket, at the nodes that hold a copy.
 
-use torc_core::cluster::group_view::{CopyView, GroupView};
+use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::node::Node;
 
 use crate::shell::metrics::exposition::Exposition;
 
-type Measure = fn(&GroupView, CopyView, &Node) -> u64;
+type Measure = fn(&GroupView, MemberView, &Node) -> u64;
 
 #[rustfmt::skip]
 const GAUGES: [(&str, &str, Measure); 9] = [
@@ -20,7 +20,7 @@ const GAUGES: [(&str, &str, Measure); 9] = [
     ("torc_raft_waiters", "Blocking commands that wait at this leader", |group, _, _| group.waiters as u64),
 ];
 
-fn missing(group: &GroupView, _: CopyView, node: &Node) -> u64 {
+fn missing(group: &GroupView, _: MemberView, node: &Node) -> u64 {
     group.voters.iter().filter(|voter| !node.is_reachable(**voter)).count() as u64
 }
 

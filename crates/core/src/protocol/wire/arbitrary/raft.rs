@@ -65,7 +65,7 @@ pub(super) fn cluster_talk() -> impl Strategy<Value = ClusterTalk> {
         counted().prop_map(|after| ClusterTalk::Ask { after }),
         any::<bool>().prop_map(|is_led| ClusterTalk::Level { is_led }),
         (counted(), entries).prop_map(|(after, entries)| ClusterTalk::Entries { after, entries }),
-        bytes().prop_map(ClusterTalk::Page),
+        bytes().prop_map(ClusterTalk::Snapshot),
         bytes().prop_map(ClusterTalk::Propose),
     ]
 }

@@ -42,7 +42,7 @@ pub(in crate::protocol::wire) struct HelloReply {
     #[prost(message, optional, tag = "2")]
     pub(in crate::protocol::wire) hello: Option<Hello>,
     #[prost(bytes = "bytes", tag = "3")]
-    pub(in crate::protocol::wire) page: Bytes,
+    pub(in crate::protocol::wire) snapshot: Bytes,
     #[prost(fixed64, optional, tag = "4")]
     pub(in crate::protocol::wire) follows: Option<u64>,
     #[prost(string, tag = "5")]

@@ -367,7 +367,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
             Some(queue_bytes_max / 4 * 3)
         }
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
-        // A page is asked for again.
+        // A snapshot is asked for again.
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
         // A call is sent again, and a published message comes at most once.
         Message::Consistent(talk) => (talk.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),

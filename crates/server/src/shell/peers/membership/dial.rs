@@ -7,7 +7,7 @@ use anyhow::{bail, ensure};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::Page;
+use torc_core::cluster::Snapshot;
 use torc_core::cluster::handshake::{Hello, Lesson, Reply};
 
 use crate::config::peer_address;
@@ -27,7 +27,7 @@ enum Source {
     /// From the ring or the configuration.
     Trusted,
     /// From a caller that knows the cluster's id. It has called this node as a member, so a removal that it tells of is ignored.
-    /// Other pages are taken: such a caller is trusted like any peer.
+    /// Other snapshots are taken: such a caller is trusted like any peer.
     Claimed,
 }
 
@@ -119,8 +119,8 @@ async fn call(
     let (hello, call) = match reply {
         Reply::Linked(hello) => (hello, Some(call)),
         Reply::Noted(hello) => (hello, None),
-        Reply::Page(hello, page) => {
-            learn(membership, &hello, page, source);
+        Reply::Snapshot(hello, snapshot) => {
+            learn(membership, &hello, snapshot, source);
             (hello, None)
         }
         Reply::NoCluster(..) => bail!("it has not joined yet"),
@@ -140,14 +140,14 @@ async fn call(
     Ok(call.map(|call| (hello, call)))
 }
 
-fn learn(membership: &Membership, teller: &Hello, page: Box<Page>, source: Source) {
+fn learn(membership: &Membership, teller: &Hello, snapshot: Box<Snapshot>, source: Source) {
     let shell = &membership.shell;
     let mut engine = shell.engine.borrow_mut();
     if teller.standing.is_some_and(|its| engine.links.is_deaf_to(its.node)) {
         return;
     }
-    match membership.door(&shell.common.ring()).learn(teller, &page) {
-        Lesson::News => engine.page(page),
+    match membership.door(&shell.common.ring()).learn(teller, &snapshot) {
+        Lesson::News => engine.snapshot(snapshot),
         Lesson::Removed if source == Source::Trusted => membership.depart(),
         Lesson::Removed | Lesson::Nothing => {}
     }

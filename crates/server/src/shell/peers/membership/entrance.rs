@@ -1,4 +1,4 @@
-//! What happens before there is a core: a disk that knows no cluster founds or joins one, and keeps its first page.
+//! What happens before there is a core: a disk that knows no cluster founds or joins one, and keeps its first snapshot.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Entrance, Hello, Next, Reply};
-use torc_core::cluster::{Cluster, Page};
+use torc_core::cluster::{Cluster, Snapshot};
 use torc_core::metadata::group::known;
 use torc_core::model::seal::Seals;
 use torc_core::model::storage::{LogChange, StoreOp, StoreReply};
@@ -36,7 +36,7 @@ const QUIET_TIME: Duration = Duration::from_secs(2);
 const LISTEN_TIME: Duration = RETRY_TIME_MAX.saturating_add(Duration::from_millis(200));
 const TELL_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
-/// Gives a store that knows no cluster its first page. `None`: the node was asked to stop before that.
+/// Gives a store that knows no cluster its first snapshot. `None`: the node was asked to stop before that.
 ///
 /// # Errors
 /// The cluster refuses the node, or the disk fails.
@@ -134,9 +134,9 @@ async fn find_cluster(
         let round = ask_all(&addresses, hello, entrance).await;
         let next = entrance.borrow_mut().on_round(&round);
         match next {
-            Next::Join(id, page) => {
+            Next::Join(id, snapshot) => {
                 tracing::info!(cluster = config.cluster, id = id.0, "this node has joined its cluster");
-                return Ok(page.log_of(id, seed()));
+                return Ok(snapshot.log_of(id, seed()));
             }
             Next::Found(members) if members.len() == 1 && began.elapsed() < LISTEN_TIME => {
                 pause = LISTEN_TIME.saturating_sub(began.elapsed());
@@ -148,7 +148,7 @@ async fn find_cluster(
                     "this node founds a cluster"
                 );
                 let cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
-                return Ok(Page::founding(cluster, NodeId(1), seed()).log_of_founder());
+                return Ok(Snapshot::founding(cluster, NodeId(1), seed()).log_of_founder());
             }
             Next::GiveUp(why) => bail!("cannot join: {why}"),
             Next::Wait(waits_for) => {

@@ -94,7 +94,7 @@ fn reply(membership: &Membership, verdict: &DoorDecision, caller: &Hello) -> Rep
         DoorDecision::Link(_) => Reply::Linked(own),
         DoorDecision::Note | DoorDecision::Ahead => Reply::Noted(own),
         DoorDecision::Tell if is_cut => Reply::Noted(own),
-        DoorDecision::Tell | DoorDecision::Admit => Reply::Page(own, Box::new(node.page())),
+        DoorDecision::Tell | DoorDecision::Admit => Reply::Snapshot(own, Box::new(node.snapshot())),
         DoorDecision::Propose(_) => {
             let mut why =
                 "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();

@@ -48,7 +48,7 @@ enum State {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Copies {
+pub struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
@@ -56,7 +56,7 @@ pub struct Copies {
     giving: BTreeMap<NodeId, (Pull, Option<Token>)>,
 }
 
-impl Copies {
+impl SnapshotTransfer {
     /// Nothing is under way. That is the state after each change of what the journal lacks, too.
     pub fn new(journal: &mut Journal) -> Self {
         journal.is_paused = false;

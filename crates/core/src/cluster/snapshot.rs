@@ -1,4 +1,4 @@
-//! A page: the whole cluster as one entry of the log left it. A node begins its log with a page when it founds or joins a
+//! A snapshot: the whole cluster as one entry of the log left it. A node begins its log with a snapshot when it founds or joins a
 //! cluster, and when it lacks too many entries.
 
 use bytes::Bytes;
@@ -15,15 +15,15 @@ const INDEX_MAX: u64 = 1 << 49;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Page {
+pub struct Snapshot {
     /// The entry, and who voted then.
     pub start: Start,
     /// What all entries up to it have led to.
     pub cluster: Cluster,
 }
 
-impl Page {
-    /// The first page of a group. The founder is its only voter, and adds the others.
+impl Snapshot {
+    /// The first snapshot of a group. The founder is its only voter, and adds the others.
     #[must_use]
     pub fn founding(cluster: Cluster, founder: NodeId, seed: u64) -> Self {
         let (term, index) = (1, cluster.epoch);
@@ -32,7 +32,7 @@ impl Page {
         Self { start, cluster }
     }
 
-    /// What the founder's disk must hold of a founding page before the node starts.
+    /// What the founder's disk must hold of a founding snapshot before the node starts.
     #[must_use]
     pub fn log_of_founder(&self) -> LogChange {
         beginning(self.start.voters[0], self)
@@ -54,7 +54,7 @@ impl Page {
         out.into()
     }
 
-    /// Reads what [`Page::to_bytes`] gave; `None` if it is malformed, or no cluster that a node could serve.
+    /// Reads what [`Snapshot::to_bytes`] gave; `None` if it is malformed, or no cluster that a node could serve.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut cursor = Cursor::new(bytes);
@@ -101,8 +101,8 @@ impl Cluster {
     }
 }
 
-/// What the disk is to hold of a log that begins with a page.
-pub(crate) fn beginning(seat: Seat, Page { start, cluster }: &Page) -> LogChange {
+/// What the disk is to hold of a log that begins with a snapshot.
+pub(crate) fn beginning(seat: Seat, Snapshot { start, cluster }: &Snapshot) -> LogChange {
     let index = start.at.index;
     // Terms never fall in a log.
     let (term, vote) = (start.at.term, None);
@@ -116,14 +116,14 @@ pub(crate) fn beginning(seat: Seat, Page { start, cluster }: &Page) -> LogChange
             start: start.clone(),
         }
         .to_bytes(),
-        page: Some(stored(index, cluster)),
+        snapshot: Some(stored(index, cluster)),
         start: index,
         after: index,
         entries: Vec::new(),
     }
 }
 
-/// The entry that a page shows, and the cluster.
+/// The entry that a snapshot shows, and the cluster.
 pub(crate) fn stored(applied: u64, cluster: &Cluster) -> Bytes {
     [&applied.to_le_bytes()[..], &cluster.to_bytes()].concat().into()
 }
