@@ -14,7 +14,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::command::Call;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use crate::protocol::consistent::{Answer, Ask};
+use crate::protocol::consistent::{Answer, CallRequest};
 use crate::protocol::effect::Effect;
 use crate::site::Site;
 use crate::site::local::Origin;
@@ -131,7 +131,7 @@ impl Calls {
     }
 
     /// What is to be sent to the leader now.
-    pub fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(Ask)) {
+    pub fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
             self.slots
                 .iter_mut()
@@ -152,7 +152,7 @@ impl Calls {
             let steps = pending.attempts + (pending.job.as_bytes().len() / AGAIN_BYTES) as u64;
             pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
-            send(Ask {
+            send(CallRequest {
                 call: CallId { caller, slot, number },
                 job: pending.job.clone(),
                 left_ms: now.ms_until(pending.deadline()) as u32,

@@ -19,7 +19,7 @@ use crate::consistent::service::Service;
 use crate::consistent::{Settings, part_of, publish, say};
 use crate::model::outcome::Answered;
 use crate::model::storage::{GroupLog, StoreReply};
-use crate::protocol::consistent::{Status, Word};
+use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
 use crate::raft::BEAT_MS;
 use crate::site::Site;
@@ -222,12 +222,17 @@ impl BucketGroup {
             bytes += ask.job.as_bytes().len() as u64;
             asks.push(ask);
             if bytes >= RAFT_APPEND_BYTES_MAX {
-                say(&[leader.2], self.bucket, Word::Asks(std::mem::take(&mut asks)), site);
+                say(
+                    &[leader.2],
+                    self.bucket,
+                    GroupMessage::Calls(std::mem::take(&mut asks)),
+                    site,
+                );
                 bytes = 0;
             }
         });
         if !asks.is_empty() {
-            say(&[leader.2], self.bucket, Word::Asks(asks), site);
+            say(&[leader.2], self.bucket, GroupMessage::Calls(asks), site);
         }
     }
 
@@ -251,7 +256,7 @@ impl BucketGroup {
             }
             let own = by_node.remove(&site.id).unwrap_or_default();
             for (node, answers) in by_node {
-                say(&[node], self.bucket, Word::Answers(answers), site);
+                say(&[node], self.bucket, GroupMessage::Answers(answers), site);
             }
             // Last, so that the other nodes write to their clients meanwhile.
             for (call, answer) in own {
@@ -306,7 +311,7 @@ impl BucketGroup {
         let Some(part) = part_of(self.bucket, site) else { return };
         let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
         nodes.retain(|node| site.peers.is_up(*node));
-        say(&nodes, self.bucket, Word::Who { is_needed }, site);
+        say(&nodes, self.bucket, GroupMessage::StatusRequest { is_needed }, site);
         let own = self.status(site.id, is_needed, site);
         self.on_status(site.id, own, site);
     }
@@ -340,10 +345,10 @@ impl BucketGroup {
     }
 
     /// Another node says something.
-    pub fn on_word(&mut self, from: NodeId, word: Word, site: &mut Site) {
-        match (word, &mut self.member) {
+    pub fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
+        match (message, &mut self.member) {
             (
-                Word::Asks(asks),
+                GroupMessage::Calls(asks),
                 Some(GroupMember {
                     service: Some(service),
                     journal,
@@ -354,29 +359,36 @@ impl BucketGroup {
                     .for_each(|ask| service.take(from, ask, &journal.share, site));
             }
             (
-                Word::Cancel(call),
+                GroupMessage::Cancel(call),
                 Some(GroupMember {
                     service: Some(service), ..
                 }),
             ) => service.queue.close(call),
-            (Word::Answers(answers), _) => {
+            (GroupMessage::Answers(answers), _) => {
                 for (call, answer) in answers {
                     self.calls.on_answer(call, answer, self.majority, site);
                 }
             }
-            (word @ (Word::Who { .. } | Word::Asks(_)), _) => {
-                let status = self.status(from, word == Word::Who { is_needed: true }, site);
-                say(&[from], self.bucket, Word::Here(status), site);
+            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
+                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
+                say(&[from], self.bucket, GroupMessage::Status(status), site);
             }
-            (Word::Here(status), _) if status.seat.is_none_or(|seat| seat.node == from) => {
+            (GroupMessage::Status(status), _) if status.seat.is_none_or(|seat| seat.node == from) => {
                 self.on_status(from, status, site)
             }
-            (Word::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
-            (Word::Pull(pull), Some(member)) => member.transfer.on_pull(from, pull, &member.journal, site),
-            (Word::Pulled(nonce, page), Some(member)) => {
+            (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (GroupMessage::Pull(pull), Some(member)) => member.transfer.on_pull(from, pull, &member.journal, site),
+            (GroupMessage::Pulled(nonce, page), Some(member)) => {
                 member.transfer.on_pulled(nonce, page, &mut member.journal, site)
             }
-            (Word::Cancel(_) | Word::Here(_) | Word::Raft(..) | Word::Pull(_) | Word::Pulled(..), _) => {}
+            (
+                GroupMessage::Cancel(_)
+                | GroupMessage::Status(_)
+                | GroupMessage::Raft(..)
+                | GroupMessage::Pull(_)
+                | GroupMessage::Pulled(..),
+                _,
+            ) => {}
         }
     }
 
@@ -390,7 +402,7 @@ impl BucketGroup {
     /// The client of a blocking request has gone.
     pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
         match (self.calls.abandon(request, site), self.service()) {
-            (Some((node, call)), _) if node != site.id => say(&[node], self.bucket, Word::Cancel(call), site),
+            (Some((node, call)), _) if node != site.id => say(&[node], self.bucket, GroupMessage::Cancel(call), site),
             (Some((_, call)), Some(service)) => service.queue.close(call),
             (Some(_) | None, _) => {}
         }

@@ -20,7 +20,7 @@ use crate::consistent::succession::Succession;
 use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
 use crate::model::storage::{DiskRoom, StoreReply};
-use crate::protocol::consistent::{Header, Status, Word};
+use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::raft::{self, Effect, Goal, Seat};
 use crate::site::Site;
 
@@ -117,7 +117,12 @@ impl GroupMember {
             let is_voter = |node: NodeId| self.journal.raft.voters().iter().any(|seat| seat.node == node);
             let own = site.id;
             for node in ended.askers.into_iter().filter(|node| !is_voter(*node) && *node != own) {
-                say(&[node], self.journal.bucket, Word::Here(self.status(node, site)), site);
+                say(
+                    &[node],
+                    self.journal.bucket,
+                    GroupMessage::Status(self.status(node, site)),
+                    site,
+                );
             }
         }
         if serves && self.service.is_none() {
@@ -138,7 +143,7 @@ impl GroupMember {
                 say(
                     &[leader.node],
                     self.journal.bucket,
-                    Word::Who { is_needed: false },
+                    GroupMessage::StatusRequest { is_needed: false },
                     site,
                 );
             }
@@ -197,8 +202,8 @@ impl GroupMember {
         if !is_for_this || !journal.is_seated() {
             return;
         }
-        self.succession.on_word(from, header.is_fit, site.now.time);
-        if let raft::Talk::Append(append) = &message.talk {
+        self.succession.on_group_message(from, header.is_fit, site.now.time);
+        if let raft::Rpc::Append(append) = &message.rpc {
             self.is_behind &= append.is_start;
         }
         journal.on_raft(header, message, site);

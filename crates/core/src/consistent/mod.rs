@@ -47,7 +47,7 @@ use crate::model::bucket::Mode;
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
 use crate::model::storage::{GroupLog, StoreReply};
-use crate::protocol::consistent::{Talk, Word};
+use crate::protocol::consistent::{ConsistentMessage, GroupMessage};
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
 use crate::site::Site;
@@ -102,9 +102,12 @@ fn part_of(bucket: BucketId, site: &Site) -> Option<&Part> {
     cluster.part(cluster.place_of_group(bucket)?)
 }
 
-fn say(to: &[NodeId], bucket: BucketId, word: Word, site: &mut Site) {
+fn say(to: &[NodeId], bucket: BucketId, message: GroupMessage, site: &mut Site) {
     if !to.is_empty() {
-        site.send(to, Message::Consistent(Talk::Group(bucket, Box::new(word))));
+        site.send(
+            to,
+            Message::Consistent(ConsistentMessage::Group(bucket, Box::new(message))),
+        );
     }
 }
 
@@ -112,7 +115,10 @@ fn say(to: &[NodeId], bucket: BucketId, word: Word, site: &mut Site) {
 pub fn publish(channel: Bytes, message: Bytes, site: &mut Site) {
     let peers: Vec<NodeId> = site.peers.up().collect();
     if !peers.is_empty() {
-        site.send(&peers, Message::Consistent(Talk::Published(channel, message)));
+        site.send(
+            &peers,
+            Message::Consistent(ConsistentMessage::Published(channel, message)),
+        );
     }
 }
 
@@ -281,15 +287,17 @@ impl Groups {
     }
 
     /// Another node says something.
-    pub fn on_talk(&mut self, from: NodeId, talk: Talk, site: &mut Site) {
-        match talk {
-            Talk::Group(bucket, word) if self.groups.contains_key(&bucket) || part_of(bucket, site).is_some() => {
-                self.with(bucket, site, |group, site| group.on_word(from, *word, site));
+    pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
+        match message {
+            ConsistentMessage::Group(bucket, message)
+                if self.groups.contains_key(&bucket) || part_of(bucket, site).is_some() =>
+            {
+                self.with(bucket, site, |group, site| group.on_group_message(from, *message, site));
             }
-            Talk::Group(..) => {}
+            ConsistentMessage::Group(..) => {}
             // A node of an older release lets its clients publish there.
-            Talk::Published(channel, _) if torc_redis::is_sentinel_channel(&channel) => {}
-            Talk::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
+            ConsistentMessage::Published(channel, _) if torc_redis::is_sentinel_channel(&channel) => {}
+            ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
         }
     }
 

@@ -12,7 +12,7 @@ use crate::base::map::FastMap;
 use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::calls::WAIT_MS_MAX;
-use crate::protocol::consistent::Ask;
+use crate::protocol::consistent::CallRequest;
 use crate::site::Site;
 
 /// What a job, and each signal that it waits for, take in memory beside their bytes.
@@ -63,7 +63,7 @@ pub struct Queue {
 
 impl Queue {
     /// Takes a call. A full queue does not: the asker will send it again. The jobs of this node's clients are in its memory anyway.
-    pub fn push(&mut self, from: NodeId, ask: Ask, share: &Share, site: &Site) {
+    pub fn push(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
         let (now, is_own) = (site.now.time, from == site.id);
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&ask.call) {
             return;

@@ -20,7 +20,7 @@ use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskRoom, StoreError, StoreReply};
-use crate::protocol::consistent::{Answer, Ask};
+use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
 /// So many rounds may be under way. Meanwhile the next one gathers.
@@ -117,7 +117,7 @@ impl Service {
     }
 
     /// A call arrives.
-    pub fn take(&mut self, from: NodeId, ask: Ask, share: &Share, site: &Site) {
+    pub fn take(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
         self.askers.insert(from);
         self.queue.push(from, ask, share, site);
     }

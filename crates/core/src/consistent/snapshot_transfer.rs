@@ -16,7 +16,7 @@ use crate::consistent::journal::Journal;
 use crate::consistent::{records, say};
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskRoom, ScanPage, StoreReply};
-use crate::protocol::consistent::{Pull, Pulled, Word};
+use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::site::Site;
 
@@ -135,7 +135,7 @@ impl SnapshotTransfer {
         say(
             &[sources[self.failures % sources.len()]],
             journal.bucket,
-            Word::Pull(pull),
+            GroupMessage::Pull(pull),
             site,
         );
         (self.state, journal.is_paused) = (State::Asked { nonce, until }, !active(Mutant::AppliesDuringPull));
@@ -166,7 +166,7 @@ impl SnapshotTransfer {
         if is_sound && pull.era == journal.era && !is_reading {
             self.giving.insert(from, (pull, None));
         } else {
-            say(&[from], journal.bucket, Word::Pulled(pull.nonce, None), site);
+            say(&[from], journal.bucket, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
@@ -213,7 +213,7 @@ impl SnapshotTransfer {
                 end: page.next.unwrap_or(pull.end),
                 at_most: journal.touched(),
             });
-            say(&[to], journal.bucket, Word::Pulled(pull.nonce, page), site);
+            say(&[to], journal.bucket, GroupMessage::Pulled(pull.nonce, page), site);
             return None;
         }
         match &self.state {

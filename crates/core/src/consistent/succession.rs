@@ -31,7 +31,7 @@ pub struct Succession {
 
 impl Succession {
     /// A member says whether it is fit.
-    pub fn on_word(&mut self, from: NodeId, is_fit: bool, now: Time) {
+    pub fn on_group_message(&mut self, from: NodeId, is_fit: bool, now: Time) {
         if is_fit {
             self.fit.entry(from).or_insert(now);
         } else {

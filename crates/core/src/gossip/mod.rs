@@ -6,11 +6,11 @@
 pub mod health;
 pub mod liveness;
 pub mod member;
+pub mod message;
 pub mod phi;
 pub mod probes;
 mod sending;
 pub mod table;
-pub mod talk;
 #[cfg(test)]
 mod tests;
 pub mod watch;
@@ -26,10 +26,10 @@ use crate::base::time::Time;
 use crate::gossip::health::LocalHealth;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, MemberState, Witnesses};
+use crate::gossip::message::GossipMessage;
 use crate::gossip::phi::Phi;
 use crate::gossip::probes::{ProbeReason, Probes};
 use crate::gossip::table::{DIGEST_MEMBERS_MAX, EntryChange, Table};
-use crate::gossip::talk::Talk;
 use crate::gossip::watch::{FAILED_PROBES_MIN, Reason, Watch};
 
 /// How often a node raises its heartbeat, in milliseconds.
@@ -57,7 +57,7 @@ pub enum Output {
         /// To whom.
         to: SmallVec<[NodeId; 3]>,
         /// What.
-        talk: Talk,
+        message: GossipMessage,
     },
     /// Something else is believed of a member.
     Liveness {
@@ -235,28 +235,28 @@ impl Gossip {
     }
 
     /// A member says something about who is there.
-    pub fn on_talk(&mut self, from: NodeId, talk: Talk, now: Time) {
+    pub fn on_message(&mut self, from: NodeId, message: GossipMessage, now: Time) {
         let Some(index) = self.peer(from) else { return };
-        match talk {
-            Talk::Digest { own, members } => {
+        match message {
+            GossipMessage::Digest { own, members } => {
                 self.merge(&own, now);
                 self.answer(from, &members);
             }
-            Talk::Delta { states, wanted } => {
+            GossipMessage::Delta { states, wanted } => {
                 for state in states.iter().take(DIGEST_MEMBERS_MAX + 1) {
                     self.merge(state, now);
                 }
                 if !wanted.is_empty() {
                     let states = self.table.tell(&wanted);
                     let wanted = Vec::new();
-                    self.send(&[from], Talk::Delta { states, wanted });
+                    self.send(&[from], GossipMessage::Delta { states, wanted });
                 }
             }
-            Talk::Probe { nonce } => {
+            GossipMessage::Probe { nonce } => {
                 let own = *self.table.state(self.table.own());
-                self.send(&[from], Talk::ProbeReply { nonce, own });
+                self.send(&[from], GossipMessage::ProbeReply { nonce, own });
             }
-            Talk::ProbeReply { nonce, own } => {
+            GossipMessage::ProbeReply { nonce, own } => {
                 self.merge(&own, now);
                 let Some(probe) = self.probes.on_reply(from, nonce) else {
                     return;
@@ -266,8 +266,8 @@ impl Gossip {
                     self.report(asker, from, nonce, true);
                 }
             }
-            Talk::ProbeFor { node, nonce } => self.probe_for(from, node, nonce, now),
-            Talk::ProbeReport {
+            GossipMessage::ProbeFor { node, nonce } => self.probe_for(from, node, nonce, now),
+            GossipMessage::ProbeReport {
                 node,
                 nonce,
                 is_reached,
@@ -408,9 +408,9 @@ impl Gossip {
         self.table.index_of(node).filter(|&index| index != self.table.own())
     }
 
-    fn send(&mut self, to: &[NodeId], talk: Talk) {
+    fn send(&mut self, to: &[NodeId], message: GossipMessage) {
         let to = to.iter().copied().collect();
-        self.out.push_back(Output::Send { to, talk });
+        self.out.push_back(Output::Send { to, message });
     }
 }
 

@@ -4,8 +4,8 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Freshness;
+use crate::gossip::message::GossipMessage;
 use crate::gossip::probes::{Probe, ProbeReason};
-use crate::gossip::talk::Talk;
 use crate::gossip::{Gossip, PERIOD_MS, PROBE_MS_MAX, fanout};
 
 /// Probes of late members and suspects in a period.
@@ -45,7 +45,7 @@ impl Gossip {
         for &index in targets {
             self.said_at[index] = now;
         }
-        self.send(&nodes, Talk::Digest { own, members });
+        self.send(&nodes, GossipMessage::Digest { own, members });
     }
 
     /// Answers a digest with what is newer here.
@@ -55,7 +55,7 @@ impl Gossip {
             self.table.refute(*version);
         }
         let (states, wanted) = self.table.compare(members);
-        self.send(&[from], Talk::Delta { states, wanted });
+        self.send(&[from], GossipMessage::Delta { states, wanted });
     }
 
     /// Probes whoever is late, and asks others about suspects.
@@ -102,7 +102,7 @@ impl Gossip {
     }
 
     pub(super) fn report(&mut self, asker: NodeId, node: NodeId, nonce: u64, is_reached: bool) {
-        let report = Talk::ProbeReport {
+        let report = GossipMessage::ProbeReport {
             node,
             nonce,
             is_reached,
@@ -142,7 +142,7 @@ impl Gossip {
             until: now.plus_ms(PROBE_MS_MAX),
         });
         if self.connected[index] {
-            self.send(&[node], Talk::Probe { nonce });
+            self.send(&[node], GossipMessage::Probe { nonce });
         }
     }
 
@@ -155,7 +155,7 @@ impl Gossip {
         let heartbeat = self.table.state(self.table.own()).heartbeat;
         let nonce = self.salt.wrapping_add(heartbeat);
         let helpers: Vec<NodeId> = helpers.iter().map(|&index| self.table.state(index).node).collect();
-        self.send(&helpers, Talk::ProbeFor { node, nonce });
+        self.send(&helpers, GossipMessage::ProbeFor { node, nonce });
     }
 
     /// Other members drawn at random from those that fit. Tries at random while most fit, else looks at all.

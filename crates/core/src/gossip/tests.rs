@@ -4,7 +4,7 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Incarnation, Load, MemberState, Witnesses};
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::gossip::watch::Reason;
 use crate::gossip::{Gossip, Output, PERIOD_MS};
 
@@ -17,7 +17,7 @@ struct Play {
     gossip: Gossip,
     now: Time,
     heartbeat: u64,
-    said: Vec<(NodeId, Talk)>,
+    said: Vec<(NodeId, GossipMessage)>,
     changes: Vec<(NodeId, Liveness, Reason)>,
 }
 
@@ -53,7 +53,7 @@ impl Play {
             let own = state(node, 1, self.heartbeat, None);
             self.tell(
                 node,
-                Talk::Delta {
+                GossipMessage::Delta {
                     states: vec![own],
                     wanted: Vec::new(),
                 },
@@ -63,17 +63,17 @@ impl Play {
         self.drain();
     }
 
-    fn tell(&mut self, from: NodeId, talk: Talk) {
+    fn tell(&mut self, from: NodeId, message: GossipMessage) {
         self.gossip.enter(self.now);
         self.gossip.on_direct(from, self.now);
-        self.gossip.on_talk(from, talk, self.now);
+        self.gossip.on_message(from, message, self.now);
         self.drain();
     }
 
     fn drain(&mut self) {
         while let Some(output) = self.gossip.take() {
             match output {
-                Output::Send { to, talk } => self.said.extend(to.into_iter().map(|node| (node, talk.clone()))),
+                Output::Send { to, message } => self.said.extend(to.into_iter().map(|node| (node, message.clone()))),
                 Output::Liveness { node, to, reason, .. } => self.changes.push((node, to, reason)),
                 Output::Reachable { .. } | Output::Reconnect { .. } => {}
             }
@@ -93,8 +93,8 @@ impl Play {
 
     /// The number of the last question to the helper about the suspect.
     fn question(&self) -> u64 {
-        let asked = self.said.iter().rev().find_map(|(to, talk)| match talk {
-            Talk::ProbeFor { node, nonce } if *node == SUSPECT && *to == HELPER => Some(*nonce),
+        let asked = self.said.iter().rev().find_map(|(to, message)| match message {
+            GossipMessage::ProbeFor { node, nonce } if *node == SUSPECT && *to == HELPER => Some(*nonce),
             _ => None,
         });
         asked.expect("the helper was asked about the suspect")
@@ -104,7 +104,7 @@ impl Play {
         let node = SUSPECT;
         self.tell(
             from,
-            Talk::ProbeReport {
+            GossipMessage::ProbeReport {
                 node,
                 nonce,
                 is_reached,
@@ -183,14 +183,14 @@ fn a_suspect_that_answers_a_probe_is_alive_and_late_messages_do_not_bring_it_bac
     play.gossip.on_direct(SUSPECT, play.now);
     assert_eq!(play.gossip.liveness(SUSPECT), Liveness::Suspect);
     let stale = state(SUSPECT, 1, 3, None);
-    play.tell(SUSPECT, Talk::ProbeReply { nonce: 12, own: stale });
+    play.tell(SUSPECT, GossipMessage::ProbeReply { nonce: 12, own: stale });
     assert_eq!(play.gossip.liveness(SUSPECT), Liveness::Suspect, "nobody asked that");
-    let probe = play.said.iter().rev().find_map(|(to, talk)| match talk {
-        Talk::Probe { nonce } if *to == SUSPECT => Some(*nonce),
+    let probe = play.said.iter().rev().find_map(|(to, message)| match message {
+        GossipMessage::Probe { nonce } if *to == SUSPECT => Some(*nonce),
         _ => None,
     });
     let nonce = probe.expect("a suspect is probed");
-    play.tell(SUSPECT, Talk::ProbeReply { nonce, own: stale });
+    play.tell(SUSPECT, GossipMessage::ProbeReply { nonce, own: stale });
     assert_eq!(play.gossip.liveness(SUSPECT), Liveness::Alive);
 }
 
@@ -209,7 +209,7 @@ fn a_death_that_others_tell_of_is_believed_unless_the_member_is_heard_here() {
         let death = state(SUSPECT, 1, 60, Some(witnesses));
         play.tell(
             HELPER,
-            Talk::Delta {
+            GossipMessage::Delta {
                 states: vec![death],
                 wanted: Vec::new(),
             },
@@ -222,7 +222,7 @@ fn a_death_that_others_tell_of_is_believed_unless_the_member_is_heard_here() {
         };
         play.tell(
             HELPER,
-            Talk::Delta {
+            GossipMessage::Delta {
                 states: vec![refuted],
                 wanted: Vec::new(),
             },
@@ -245,13 +245,13 @@ fn a_node_that_hears_of_its_death_says_at_once_that_it_lives() {
     let members = vec![(OWN, death.version())];
     play.tell(
         HELPER,
-        Talk::Digest {
+        GossipMessage::Digest {
             own: state(HELPER, 1, 99, None),
             members,
         },
     );
     let answer = play.said.last().expect("an answer");
-    let Talk::Delta { states, .. } = &answer.1 else {
+    let GossipMessage::Delta { states, .. } = &answer.1 else {
         panic!("a digest is answered with a delta")
     };
     let said = states.iter().find(|state| state.node == OWN).expect("of itself");
@@ -265,7 +265,7 @@ fn a_helper_answers_by_its_own_evidence_alone() {
         play.said.clear();
         play.tell(
             HELPER,
-            Talk::ProbeFor {
+            GossipMessage::ProbeFor {
                 node: SUSPECT,
                 nonce: 5,
             },
@@ -273,12 +273,12 @@ fn a_helper_answers_by_its_own_evidence_alone() {
     };
     let report = |is_reached| {
         let (node, nonce) = (SUSPECT, 5);
-        let talk = Talk::ProbeReport {
+        let message = GossipMessage::ProbeReport {
             node,
             nonce,
             is_reached,
         };
-        (HELPER, talk)
+        (HELPER, message)
     };
     ask(&mut play);
     assert_eq!(play.said, [report(true)], "it was heard a moment ago");
@@ -286,7 +286,7 @@ fn a_helper_answers_by_its_own_evidence_alone() {
     play.period(&[HELPER]);
     ask(&mut play);
     assert!(
-        matches!(play.said[..], [(SUSPECT, Talk::Probe { .. })]),
+        matches!(play.said[..], [(SUSPECT, GossipMessage::Probe { .. })]),
         "it must be probed first: {:?}",
         play.said
     );
@@ -300,7 +300,7 @@ fn strangers_are_neither_heard_nor_told_of() {
     let stranger = NodeId(77);
     play.tell(
         stranger,
-        Talk::Digest {
+        GossipMessage::Digest {
             own: state(stranger, 1, 1, None),
             members: Vec::new(),
         },
@@ -309,7 +309,7 @@ fn strangers_are_neither_heard_nor_told_of() {
     assert_eq!(play.gossip.liveness(stranger), Liveness::Dead);
     play.tell(
         HELPER,
-        Talk::Delta {
+        GossipMessage::Delta {
             states: vec![state(stranger, 1, 1, None)],
             wanted: vec![stranger],
         },

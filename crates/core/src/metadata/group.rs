@@ -16,7 +16,7 @@ use crate::metadata::gathering::Gathering;
 use crate::metadata::ledger::Ledger;
 use crate::model::storage::{BootState, GroupLog, LogChange, StoreOp};
 use crate::protocol::message::Message;
-use crate::protocol::metadata::ClusterTalk;
+use crate::protocol::metadata::ClusterMessage;
 use crate::raft::{self, Raft};
 use crate::site::Site;
 
@@ -224,29 +224,29 @@ impl Group {
     fn ask(&self, peers: &[NodeId], site: &mut Site) {
         if !peers.is_empty() && !active(Mutant::NewsUnasked) {
             let after = self.ledger.applied();
-            site.send(peers, Message::Cluster(ClusterTalk::Ask { after }));
+            site.send(peers, Message::Cluster(ClusterMessage::Ask { after }));
         }
     }
 
     /// Another node asks, answers or proposes.
-    pub fn on_talk(&mut self, from: NodeId, talk: ClusterTalk, site: &mut Site) {
-        match talk {
-            ClusterTalk::Ask { after } => {
+    pub fn on_message(&mut self, from: NodeId, message: ClusterMessage, site: &mut Site) {
+        match message {
+            ClusterMessage::Ask { after } => {
                 let is_led = self.leader().is_some();
-                let answer = self.ledger.since(after).unwrap_or(ClusterTalk::Level { is_led });
+                let answer = self.ledger.since(after).unwrap_or(ClusterMessage::Level { is_led });
                 site.send(&[from], Message::Cluster(answer));
             }
-            ClusterTalk::Entries { after, entries } if self.is_of_this_era(after) => {
+            ClusterMessage::Entries { after, entries } if self.is_of_this_era(after) => {
                 self.led_at = site.now.time;
                 self.act(site, |raft, _, out| raft.learn(after, entries, out));
             }
-            ClusterTalk::Snapshot(bytes) => {
+            ClusterMessage::Snapshot(bytes) => {
                 if let Some(snapshot) = Snapshot::from_bytes(&bytes) {
                     self.on_snapshot(snapshot, site);
                 }
             }
             // A disk that has not been recognised may be an old one, and hold less than its node believes.
-            ClusterTalk::Propose(command) if site.peers.is_introduced(from) => {
+            ClusterMessage::Propose(command) if site.peers.is_introduced(from) => {
                 // Other voters pass nothing on: the sender has asked them all.
                 if self.is_leading()
                     && command.len() <= PROPOSAL_BYTES_MAX
@@ -255,13 +255,13 @@ impl Group {
                     self.propose(command, site);
                 }
             }
-            ClusterTalk::Level { is_led } => {
+            ClusterMessage::Level { is_led } => {
                 self.is_confirmed = true;
                 if is_led {
                     self.led_at = site.now.time;
                 }
             }
-            ClusterTalk::Entries { .. } | ClusterTalk::Propose(_) => {}
+            ClusterMessage::Entries { .. } | ClusterMessage::Propose(_) => {}
         }
     }
 
@@ -307,7 +307,7 @@ impl Group {
         if !self.is_leading() {
             let voters: Vec<NodeId> = self.voters().filter(|node| *node != site.id).collect();
             if !voters.is_empty() {
-                site.send(&voters, Message::Cluster(ClusterTalk::Propose(command.to_bytes())));
+                site.send(&voters, Message::Cluster(ClusterMessage::Propose(command.to_bytes())));
             }
             return;
         }

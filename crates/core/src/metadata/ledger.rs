@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, Command, Snapshot};
 use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::Message;
-use crate::protocol::metadata::ClusterTalk;
+use crate::protocol::metadata::ClusterMessage;
 use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored, Timing};
 use crate::site::Site;
 
@@ -239,7 +239,7 @@ impl Ledger {
     }
 
     /// What follows an entry, for a node that asks; `None` if that is nothing.
-    pub fn since(&self, after: u64) -> Option<ClusterTalk> {
+    pub fn since(&self, after: u64) -> Option<ClusterMessage> {
         if after >= self.applied {
             return None;
         }
@@ -254,9 +254,9 @@ impl Ledger {
         };
         let entries: Vec<Entry> = entries.take_while(is_small).cloned().collect();
         if !entries.is_empty() {
-            return Some(ClusterTalk::Entries { after, entries });
+            return Some(ClusterMessage::Entries { after, entries });
         }
-        Some(ClusterTalk::Snapshot(self.snapshot().to_bytes()))
+        Some(ClusterMessage::Snapshot(self.snapshot().to_bytes()))
     }
 
     /// Takes the snapshot of another node, if this log ends before it.

@@ -11,7 +11,7 @@ use crate::cluster::handshake::{BASE_PORT_MAX, split_address};
 use crate::model::bucket::Mode;
 use crate::presence::{Presence, Primary};
 use crate::protocol::effect::{Effect, Outbox};
-use crate::protocol::presence::{Change, Endpoint, Status, Talk, Topology};
+use crate::protocol::presence::{Change, Endpoint, PresenceMessage, Status, Topology};
 
 /// How often a node looks whether it is ready and whether it leads, in milliseconds.
 const LOOK_MS: u64 = 100;
@@ -59,10 +59,10 @@ impl Node {
         }
     }
 
-    pub(super) fn on_presence(&mut self, from: NodeId, talk: Talk) {
+    pub(super) fn on_presence(&mut self, from: NodeId, message: PresenceMessage) {
         let Some(clients) = &mut self.clients else { return };
         let before = clients.presence.status_of(from).cloned();
-        clients.presence.on_talk(from, talk, &mut self.site);
+        clients.presence.on_message(from, message, &mut self.site);
         if clients.presence.status_of(from) != before.as_ref() {
             self.look_at_clients_now();
         }

@@ -7,7 +7,7 @@ use crate::cluster::Survey;
 use crate::gossip::Output;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, Usage};
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::model::storage::{DiskRoom, StoreHealth};
 use crate::protocol::effect::{Effect, Notice};
 use crate::protocol::message::Message;
@@ -77,14 +77,14 @@ impl Node {
         self.gossip_to_world();
         self.uninformed = self.site.peers.up().collect();
         if !self.uninformed.is_empty() {
-            let question = Talk::Probe { nonce: LEAVING_NONCE };
+            let question = GossipMessage::Probe { nonce: LEAVING_NONCE };
             self.site.send(&self.uninformed, Message::Gossip(question));
         }
     }
 
     /// A peer has answered what followed the news that this node leaves.
-    pub(super) fn note_informed(&mut self, node: NodeId, talk: &Talk) {
-        if matches!(talk, Talk::ProbeReply { nonce, .. } if *nonce == LEAVING_NONCE) {
+    pub(super) fn note_informed(&mut self, node: NodeId, message: &GossipMessage) {
+        if matches!(message, GossipMessage::ProbeReply { nonce, .. } if *nonce == LEAVING_NONCE) {
             self.uninformed.retain(|other| *other != node);
         }
     }
@@ -147,7 +147,7 @@ impl Node {
     pub(super) fn gossip_to_world(&mut self) {
         while let Some(output) = self.gossip.take() {
             match output {
-                Output::Send { to, talk } => self.site.send(&to, Message::Gossip(talk)),
+                Output::Send { to, message } => self.site.send(&to, Message::Gossip(message)),
                 Output::Liveness { node, from, to, reason } => {
                     self.site.peers.set_liveness(node, to, self.site.now.time);
                     self.site.notice(Notice::Liveness { node, from, to, reason });

@@ -127,17 +127,17 @@ impl Node {
                 }
             }
             Message::Pulse => {}
-            Message::Entropy(talk) => self.entropy.on_talk(from, talk, &mut self.site),
-            Message::Reaping(talk) => self.on_reap_talk(from, talk),
+            Message::Entropy(message) => self.entropy.on_message(from, message, &mut self.site),
+            Message::Reaping(message) => self.on_reap_message(from, message),
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             Message::Raft(..) => {}
-            Message::Consistent(talk) => self.consistent.on_talk(from, talk, &mut self.site),
-            Message::Presence(talk) => self.on_presence(from, talk),
-            Message::Cluster(talk) => self.group.on_talk(from, talk, &mut self.site),
-            Message::Gossip(talk) => {
+            Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
+            Message::Presence(message) => self.on_presence(from, message),
+            Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),
+            Message::Gossip(message) => {
                 self.site.stats.gossip_messages += 1;
-                self.note_informed(from, &talk);
-                self.gossip.on_talk(from, talk, self.site.now.time);
+                self.note_informed(from, &message);
+                self.gossip.on_message(from, message, self.site.now.time);
                 self.note_load(from);
             }
         }

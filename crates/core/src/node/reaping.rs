@@ -11,7 +11,7 @@ use crate::base::time::Hlc;
 use crate::model::causality::Lives;
 use crate::model::key::RecordKey;
 use crate::model::storage::StoreReply;
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::site::Site;
 
 /// What this node holds for itself and for others.
@@ -51,12 +51,12 @@ impl Node {
         self.reaping.go_on(&mut held, &mut self.site);
     }
 
-    pub(super) fn on_reap_talk(&mut self, from: NodeId, talk: ReapTalk) {
+    pub(super) fn on_reap_message(&mut self, from: NodeId, message: ReapMessage) {
         let mut held = Held {
             replica: &mut self.replica,
             hints: &self.hints,
         };
-        self.reaping.on_talk(from, talk, &mut held, &mut self.site);
+        self.reaping.on_message(from, message, &mut held, &mut self.site);
     }
 
     /// A store effect is answered; gives it back if neither reaping nor the removal of leftovers has asked for it.

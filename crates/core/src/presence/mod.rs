@@ -16,7 +16,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
-use crate::protocol::presence::{MESSAGE_BYTES, Page, Status, Talk, Update, Version};
+use crate::protocol::presence::{MESSAGE_BYTES, Page, PresenceMessage, Status, Update, Version};
 use crate::site::Site;
 
 pub(crate) use crate::presence::primary::Primary;
@@ -106,7 +106,10 @@ impl Presence {
 
     fn send_changes(&mut self, changes: Vec<Change>, site: &mut Site) {
         self.version.number += 1;
-        send_to_all(Talk::Changes(self.version, self.status.clone(), changes), site);
+        send_to_all(
+            PresenceMessage::Changes(self.version, self.status.clone(), changes),
+            site,
+        );
     }
 
     /// Follows the peers that are in reach now, and no others.
@@ -128,25 +131,27 @@ impl Presence {
         }
         if now >= self.heartbeat_at && !active(Mutant::LastChangeUnnoticed) {
             self.heartbeat_at = now.plus_ms(HEARTBEAT_MS);
-            send_to_all(Talk::Heartbeat(self.version), site);
+            send_to_all(PresenceMessage::Heartbeat(self.version), site);
         }
     }
 
     /// A peer says something.
-    pub fn on_talk(&mut self, from: NodeId, talk: Talk, site: &mut Site) {
-        match (talk, self.peers.get_mut(&from)) {
-            (Talk::Ask(after), _) => site.send(&[from], Message::Presence(Talk::Page(self.page(after)))),
+    pub fn on_message(&mut self, from: NodeId, message: PresenceMessage, site: &mut Site) {
+        match (message, self.peers.get_mut(&from)) {
+            (PresenceMessage::Ask(after), _) => {
+                site.send(&[from], Message::Presence(PresenceMessage::Page(self.page(after))))
+            }
             (_, None) => {}
-            (Talk::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
+            (PresenceMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
                 (peer.version, peer.status) = (Some(version), Some(status));
                 tell(from, false, changes, site);
             }
-            (Talk::Changes(version, ..) | Talk::Heartbeat(version), Some(peer)) => {
+            (PresenceMessage::Changes(version, ..) | PresenceMessage::Heartbeat(version), Some(peer)) => {
                 if peer.has_missed(version) {
                     peer.copy_anew(from, site);
                 }
             }
-            (Talk::Page(page), Some(peer)) => peer.on_page(from, page, site),
+            (PresenceMessage::Page(page), Some(peer)) => peer.on_page(from, page, site),
         }
     }
 
@@ -190,7 +195,7 @@ impl Peer {
     }
 
     fn ask(&mut self, node: NodeId, after: Option<Bytes>, pause_ms: u64, site: &mut Site) {
-        site.send(&[node], Message::Presence(Talk::Ask(after.clone())));
+        site.send(&[node], Message::Presence(PresenceMessage::Ask(after.clone())));
         let again_at = site.now.time.plus_ms(pause_ms);
         self.asking = Some(Asking {
             after,
@@ -222,10 +227,10 @@ fn weight(key: &Bytes, value: Option<&Bytes>) -> usize {
     CHANGE_BYTES + key.len() + value.map_or(0, Bytes::len)
 }
 
-fn send_to_all(talk: Talk, site: &mut Site) {
+fn send_to_all(message: PresenceMessage, site: &mut Site) {
     let peers: Vec<NodeId> = site.peers.connected().collect();
     if !peers.is_empty() {
-        site.send(&peers, Message::Presence(talk));
+        site.send(&peers, Message::Presence(message));
     }
 }
 

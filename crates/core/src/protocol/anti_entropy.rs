@@ -34,7 +34,7 @@ pub enum Level {
 
 /// A message of anti-entropy.
 #[derive(Clone, PartialEq, Debug)]
-pub enum EntropyTalk {
+pub enum AntiEntropyMessage {
     /// Which of these differ from yours?
     Digests {
         /// Given back.

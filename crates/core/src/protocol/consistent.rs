@@ -11,27 +11,27 @@ use crate::raft::{self, Position, Seat, Start};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Talk {
+pub enum ConsistentMessage {
     /// About the group of a bucket.
-    Group(BucketId, Box<Word>),
+    Group(BucketId, Box<GroupMessage>),
     /// A channel, and a message for its subscribers.
     Published(Bytes, Bytes),
 }
 
 /// What is said about one group.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Word {
+pub enum GroupMessage {
     /// Members agree on the log.
     Raft(Header, raft::Message),
     /// What do you know of the group?
-    Who {
+    StatusRequest {
         /// A client waits. If the group is not founded yet, a home draws a seat for it.
         is_needed: bool,
     },
-    /// The answer. A node that does not lead answers `Asks` with it too.
-    Here(Status),
+    /// The answer. A node that does not lead answers `Calls` with it too.
+    Status(Status),
     /// Run these jobs.
-    Asks(Vec<Ask>),
+    Calls(Vec<CallRequest>),
     /// What came of them.
     Answers(Vec<(CallId, Answer)>),
     /// Nobody waits for this call any more.
@@ -88,7 +88,7 @@ pub struct Status {
 
 /// One attempt of a call.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Ask {
+pub struct CallRequest {
     /// The same in all attempts.
     pub call: CallId,
     /// What to run.
@@ -136,17 +136,17 @@ pub struct Pulled {
     pub at_most: u64,
 }
 
-impl Talk {
+impl ConsistentMessage {
     /// Which messages leave first.
     #[must_use]
     pub fn urgency(&self) -> Urgency {
-        let Self::Group(_, word) = self else {
+        let Self::Group(_, message) = self else {
             return Urgency::Client;
         };
-        match **word {
-            Word::Raft(..) | Word::Who { .. } | Word::Here(_) => Urgency::Control,
-            Word::Asks(_) | Word::Answers(_) | Word::Cancel(_) => Urgency::Client,
-            Word::Pull(_) | Word::Pulled(..) => Urgency::Background,
+        match **message {
+            GroupMessage::Raft(..) | GroupMessage::StatusRequest { .. } | GroupMessage::Status(_) => Urgency::Control,
+            GroupMessage::Calls(_) | GroupMessage::Answers(_) | GroupMessage::Cancel(_) => Urgency::Client,
+            GroupMessage::Pull(_) | GroupMessage::Pulled(..) => Urgency::Background,
         }
     }
 }
@@ -157,18 +157,18 @@ structs! {
     Position { term index }
     Header { era time_ms held shared is_fit is_full }
     Status { seat era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
-    Ask { call job left_ms wait_ms waited_ms }
+    CallRequest { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }
     Pulled { records end at_most }
 }
 
 enums! {
-    Talk { 1 Group { 0 bucket 1 word } 2 Published { 0 channel 1 message } }
-    Word {
+    ConsistentMessage { 1 Group { 0 bucket 1 message } 2 Published { 0 channel 1 message } }
+    GroupMessage {
         1 Raft { 0 header 1 message }
-        2 Who { is_needed is_needed }
-        3 Here { 0 status }
-        4 Asks { 0 asks }
+        2 StatusRequest { is_needed is_needed }
+        3 Status { 0 status }
+        4 Calls { 0 asks }
         5 Answers { 0 answers }
         6 Cancel { 0 call }
         7 Pull { 0 pull }
@@ -203,9 +203,9 @@ mod tests {
     use crate::base::packed::{from_bytes, to_bytes};
 
     #[test]
-    fn words_come_back_from_their_bytes_and_no_damage_panics() {
+    fn messages_come_back_from_their_bytes_and_no_damage_panics() {
         let call = CallId::default();
-        let ask = Ask {
+        let ask = CallRequest {
             call,
             job: Job::of(&[b"INCR", b"a"]),
             left_ms: 300,
@@ -222,19 +222,19 @@ mod tests {
             at_most: 9,
         };
         let answers = vec![(call, Answer::Done(Replies("x".into())))];
-        for word in [
-            Word::Asks(vec![ask]),
-            Word::Answers(answers),
-            Word::Here(status),
-            Word::Pulled(7, Some(page)),
+        for message in [
+            GroupMessage::Calls(vec![ask]),
+            GroupMessage::Answers(answers),
+            GroupMessage::Status(status),
+            GroupMessage::Pulled(7, Some(page)),
         ] {
-            let talk = Talk::Group(BucketId(3), Box::new(word));
-            let bytes = to_bytes(1, &talk);
-            assert_eq!(from_bytes(1, &bytes), Some(talk));
+            let message = ConsistentMessage::Group(BucketId(3), Box::new(message));
+            let bytes = to_bytes(1, &message);
+            assert_eq!(from_bytes(1, &bytes), Some(message));
             for at in 0..bytes.len() {
-                assert_eq!(from_bytes::<Talk>(1, &bytes[..at]), None);
+                assert_eq!(from_bytes::<ConsistentMessage>(1, &bytes[..at]), None);
                 for byte in 0..=u8::MAX {
-                    from_bytes::<Talk>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+                    from_bytes::<ConsistentMessage>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
                 }
             }
         }

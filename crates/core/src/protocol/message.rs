@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId, Place};
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::model::causality::{Record, Timestamp};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
@@ -59,19 +59,19 @@ pub enum Message {
     /// Nothing but the envelope: keeps session tokens and clock samples fresh between idle nodes.
     Pulse,
     /// Who is there.
-    Gossip(Talk),
+    Gossip(GossipMessage),
     /// Comparing copies.
-    Entropy(crate::protocol::anti_entropy::EntropyTalk),
+    Entropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     /// Forgetting dead records.
-    Reaping(crate::protocol::reaping::ReapTalk),
+    Reaping(crate::protocol::reaping::ReapMessage),
     /// Members of a group agree on its log.
     Raft(GroupId, Box<crate::raft::Message>),
     /// What the cluster group has decided.
-    Cluster(crate::protocol::metadata::ClusterTalk),
+    Cluster(crate::protocol::metadata::ClusterMessage),
     /// Consistent buckets, and messages for subscribers.
-    Consistent(crate::protocol::consistent::Talk),
+    Consistent(crate::protocol::consistent::ConsistentMessage),
     /// The clients of a node.
-    Presence(crate::protocol::presence::Talk),
+    Presence(crate::protocol::presence::PresenceMessage),
 }
 
 /// Which messages leave first where several wait.
@@ -103,7 +103,7 @@ impl Message {
             | Self::Cluster(_)
             | Self::WriteReply(_)
             | Self::Refused(_) => Urgency::Control,
-            Self::Consistent(talk) => talk.urgency(),
+            Self::Consistent(message) => message.urgency(),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
             Self::Read(_)
             | Self::Write(_)

@@ -6,7 +6,7 @@ use crate::raft::Entry;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum ClusterTalk {
+pub enum ClusterMessage {
     /// What was decided after this entry?
     Ask {
         /// The last entry that is known here, durably.

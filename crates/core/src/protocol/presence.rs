@@ -16,7 +16,7 @@ pub type Change = (Bytes, Option<Bytes>);
 pub struct Version {
     /// Drawn when the node starts.
     pub run: u64,
-    /// How many `Talk::Changes` it has sent since.
+    /// How many `PresenceMessage::Changes` it has sent since.
     pub number: u64,
 }
 
@@ -33,7 +33,7 @@ pub struct Status {
 
 /// One message.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Talk {
+pub enum PresenceMessage {
     /// What leads to this version from the one before it.
     Changes(Version, Status, Vec<Change>),
     /// This is the latest version. It shows a peer that the last changes were lost.
@@ -66,7 +66,7 @@ structs! {
 }
 
 enums! {
-    Talk {
+    PresenceMessage {
         1 Changes { 0 version 1 status 2 changes }
         2 Heartbeat { 0 version }
         3 Ask { 0 after }
@@ -134,17 +134,17 @@ mod tests {
             leads: Some((3, 4)),
         };
         let changes = vec![("a".into(), Some("v".into())), ("b".into(), None)];
-        let talk = Talk::Changes(Version { run: 7, number: 2 }, status, changes);
-        let bytes = to_bytes(1, &talk);
+        let message = PresenceMessage::Changes(Version { run: 7, number: 2 }, status, changes);
+        let bytes = to_bytes(1, &message);
         assert_eq!(
             bytes[..],
             b"\x01\x01\x07\x02\x03h:1\x01\x01\x03\x04\x02\x01a\x01\x01v\x01b\0"[..]
         );
-        assert_eq!(from_bytes(1, &bytes), Some(talk));
+        assert_eq!(from_bytes(1, &bytes), Some(message));
         for at in 0..bytes.len() {
-            assert_eq!(from_bytes::<Talk>(1, &bytes[..at]), None);
+            assert_eq!(from_bytes::<PresenceMessage>(1, &bytes[..at]), None);
             for byte in 0..=u8::MAX {
-                from_bytes::<Talk>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
+                from_bytes::<PresenceMessage>(1, &[&bytes[..at], &[byte], &bytes[at + 1..]].concat());
             }
         }
     }

@@ -7,7 +7,7 @@ use crate::model::key::RecordKey;
 
 /// A message of reaping.
 #[derive(Clone, PartialEq, Debug)]
-pub enum ReapTalk {
+pub enum ReapMessage {
     /// Do you hold exactly these, durably, and no field under a head among them?
     Ask {
         /// Given back.

@@ -4,7 +4,7 @@
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::message::{Ballot, Effect, Election, Position, Seat, Talk};
+use crate::raft::message::{Ballot, Effect, Election, Position, Rpc, Seat};
 use crate::raft::{Raft, Role, agreed};
 
 impl Raft {
@@ -20,7 +20,7 @@ impl Raft {
         let committed = self.log.voters_at(self.commit);
         if self.log.voters().contains(&self.seat) || committed.contains(&self.seat) {
             self.role = Role::Trying { yes: vec![self.seat] };
-            self.ask(Election::Trial, out);
+            self.ask(Election::PreVote, out);
             self.count_votes(now, out);
         } else if let Role::Following(following) = &mut self.role
             && !active(Mutant::LostLeaderNamed)
@@ -45,17 +45,17 @@ impl Raft {
     fn ask(&self, election: Election, out: &mut Vec<Effect>) {
         let last = self.log.last();
         for voter in self.log.voters().iter().filter(|voter| **voter != self.seat) {
-            self.send(*voter, Talk::Ask { election, last }, out);
+            self.send(*voter, Rpc::RequestVote { election, last }, out);
         }
     }
 
     pub(super) fn on_ask(&mut self, now: Time, from: Seat, election: Election, last: Position, out: &mut Vec<Effect>) {
         // Of two that want to lead at the same moment, both know which one goes on. Else each would keep its vote for itself.
         let is_better = (last, from) > (self.log.last(), self.seat);
-        let is_trial = election == Election::Trial;
+        let is_pre_vote = election == Election::PreVote;
         match self.role {
-            Role::Trying { .. } if is_trial && is_better => self.give_up(),
-            Role::Standing { .. } if !is_trial && !is_better => self.try_soon(now),
+            Role::Trying { .. } if is_pre_vote && is_better => self.give_up(),
+            Role::Standing { .. } if !is_pre_vote && !is_better => self.try_soon(now),
             // The asker can't get this vote, and this member may be the only one that can lead.
             Role::Following(_) | Role::Trying { .. } if last < self.log.last() => self.try_soon(now),
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
@@ -64,13 +64,13 @@ impl Raft {
         if last < self.log.last() && !active(Mutant::ShortLogWins) {
             return;
         }
-        if is_trial {
-            self.send(from, Talk::Yes { election }, out);
+        if is_pre_vote {
+            self.send(from, Rpc::Vote { election }, out);
         } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.seat)) {
             self.ballot.vote = Some(from);
             self.rest(now);
             if active(Mutant::VoteNotDurable) {
-                self.send(from, Talk::Yes { election }, out);
+                self.send(from, Rpc::Vote { election }, out);
             }
         }
     }
@@ -84,15 +84,15 @@ impl Raft {
             self.count_votes(now, out);
         } else if let Some(to) = self.ballot.vote.filter(|vote| *vote != self.seat) {
             let election = Election::Real;
-            self.send(to, Talk::Yes { election }, out);
+            self.send(to, Rpc::Vote { election }, out);
         }
     }
 
     pub(super) fn on_yes(&mut self, now: Time, from: Seat, election: Election, out: &mut Vec<Effect>) {
-        let is_trial = election == Election::Trial;
+        let is_pre_vote = election == Election::PreVote;
         let yes = match &mut self.role {
-            Role::Trying { yes } if is_trial => yes,
-            Role::Standing { yes, .. } if !is_trial => yes,
+            Role::Trying { yes } if is_pre_vote => yes,
+            Role::Standing { yes, .. } if !is_pre_vote => yes,
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => return,
         };
         if self.log.voters().contains(&from) && !yes.contains(&from) {
@@ -111,7 +111,7 @@ impl Raft {
         }
     }
 
-    /// The leader hands over: no trial is needed, and who is loyal to it votes too.
+    /// The leader hands over: no pre-vote is needed, and who is loyal to it votes too.
     pub(super) fn on_lead(&mut self, now: Time, from: Seat) {
         if self.leader() == Some(from) && self.log.voters().contains(&self.seat) && self.copying.is_none() {
             self.stand(now, Election::HandedOver);

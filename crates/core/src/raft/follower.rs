@@ -5,7 +5,7 @@ use std::iter::once;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, Position, Seat, Start, Talk};
+use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, Position, Rpc, Seat, Start};
 use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 
 /// What a follower knows of the present reign.
@@ -99,7 +99,7 @@ impl Raft {
             index: previous.index - 1,
         });
         let at = previous.index;
-        self.send(leader, Talk::Refuse { at, hint }, out);
+        self.send(leader, Rpc::Refuse { at, hint }, out);
     }
 
     /// Says what is durable here of the leader's log.
@@ -117,7 +117,7 @@ impl Raft {
                 beat: following.beat,
                 copying: self.copying,
             };
-            self.send(leader, Talk::Ack(ack), out);
+            self.send(leader, Rpc::Ack(ack), out);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::base::limits::{RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::log::Log;
-use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Seat, Talk};
+use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Rpc, Seat};
 use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
 
 /// What a leader knows of its reign.
@@ -278,7 +278,7 @@ impl Raft {
                     from: self.seat,
                     to: peer.seat,
                     term: self.ballot.term,
-                    talk: Talk::Append(append),
+                    rpc: Rpc::Append(append),
                 }));
             }
         }

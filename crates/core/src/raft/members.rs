@@ -7,7 +7,7 @@ use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::leader::{Heir, Reign};
-use crate::raft::message::{Content, Effect, Seat, Talk};
+use crate::raft::message::{Content, Effect, Rpc, Seat};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 
 impl Raft {
@@ -127,7 +127,7 @@ impl Raft {
                 .peer(heir.seat)
                 .is_some_and(|peer| peer.matched == self.log.last().index)
         {
-            self.send(heir.seat, Talk::Lead, out);
+            self.send(heir.seat, Rpc::TimeoutNow, out);
         }
     }
 

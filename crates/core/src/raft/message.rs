@@ -71,21 +71,21 @@ pub struct Message {
     /// The term of who says it.
     pub term: u64,
     /// What.
-    pub talk: Talk,
+    pub rpc: Rpc,
 }
 
 /// What is said.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub enum Talk {
+pub enum Rpc {
     /// A vote is wanted.
-    Ask {
+    RequestVote {
         /// For what.
         election: Election,
         /// The end of the log of who asks.
         last: Position,
     },
     /// It is given.
-    Yes {
+    Vote {
         /// As it was asked for.
         election: Election,
     },
@@ -103,7 +103,7 @@ pub enum Talk {
     /// The asker is behind: the message's term has begun.
     Newer,
     /// The leader wants this member to lead.
-    Lead,
+    TimeoutNow,
     /// The seat that was spoken to is not here: this one is.
     OtherSeat,
 }
@@ -112,7 +112,7 @@ pub enum Talk {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Election {
     /// To know whether an election could be won. Binds nobody.
-    Trial,
+    PreVote,
     /// To lead in the message's term.
     Real,
     /// The same, and the leader wants it: who hears that leader votes too.

@@ -27,7 +27,7 @@ use crate::raft::follower::Following;
 use crate::raft::leader::Reign;
 use crate::raft::log::Log;
 pub use crate::raft::message::{
-    Ack, Append, Ballot, Content, Effect, Election, Entry, Message, Position, Save, Seat, Start, Talk,
+    Ack, Append, Ballot, Content, Effect, Election, Entry, Message, Position, Rpc, Save, Seat, Start,
 };
 pub use crate::raft::timing::Timing;
 
@@ -176,42 +176,42 @@ impl Raft {
 
     /// Another member says something.
     pub fn on(&mut self, now: Time, message: Message, out: &mut Vec<Effect>) {
-        let Message { from, to, term, talk } = message;
-        if talk == Talk::OtherSeat {
+        let Message { from, to, term, rpc } = message;
+        if rpc == Rpc::OtherSeat {
             self.on_other_seat(from, out);
         } else if to != self.seat {
-            self.send(from, Talk::OtherSeat, out);
-        } else if self.minds_term(now, from, term, &talk, out) {
-            match talk {
-                Talk::Ask { election, last } => self.on_ask(now, from, election, last, out),
-                Talk::Yes { election } => self.on_yes(now, from, election, out),
-                Talk::Append(append) => self.on_append(now, from, append, out),
-                Talk::Ack(ack) => self.on_ack(now, from, ack, out),
-                Talk::Refuse { at, hint } => self.on_refuse(now, from, at, hint, out),
-                Talk::Lead => self.on_lead(now, from),
-                Talk::Newer | Talk::OtherSeat => {}
+            self.send(from, Rpc::OtherSeat, out);
+        } else if self.minds_term(now, from, term, &rpc, out) {
+            match rpc {
+                Rpc::RequestVote { election, last } => self.on_ask(now, from, election, last, out),
+                Rpc::Vote { election } => self.on_yes(now, from, election, out),
+                Rpc::Append(append) => self.on_append(now, from, append, out),
+                Rpc::Ack(ack) => self.on_ack(now, from, ack, out),
+                Rpc::Refuse { at, hint } => self.on_refuse(now, from, at, hint, out),
+                Rpc::TimeoutNow => self.on_lead(now, from),
+                Rpc::Newer | Rpc::OtherSeat => {}
             }
         }
         self.finish(out);
     }
 
     /// Whether a message is one of the present term, after this member has moved on to a newer one.
-    fn minds_term(&mut self, now: Time, from: Seat, term: u64, talk: &Talk, out: &mut Vec<Effect>) -> bool {
+    fn minds_term(&mut self, now: Time, from: Seat, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
         // A leader that asks for votes in its own term has given up, or has restarted.
-        if matches!(talk, Talk::Ask { election, .. } if *election == Election::Trial)
+        if matches!(rpc, Rpc::RequestVote { election, .. } if *election == Election::PreVote)
             && (self.leader(), self.ballot.term) == (Some(from), term)
         {
             self.on_leader_gone(now);
         }
         // A member that was removed or cut off asks in vain, and its term ends nobody's reign.
-        let is_unasked = matches!(talk, Talk::Ask { election, .. } if *election != Election::HandedOver);
+        let is_unasked = matches!(rpc, Rpc::RequestVote { election, .. } if *election != Election::HandedOver);
         if is_unasked && self.is_loyal(now) || term > self.ballot.term.saturating_add(LEAP_MAX) {
             return false;
         }
         if term < self.ballot.term {
             // Without this answer a leader would never learn that a follower can't go back to its term.
-            if matches!(talk, Talk::Ask { .. } | Talk::Append(_)) {
-                self.send(from, Talk::Newer, out);
+            if matches!(rpc, Rpc::RequestVote { .. } | Rpc::Append(_)) {
+                self.send(from, Rpc::Newer, out);
             }
             return false;
         }
@@ -297,7 +297,7 @@ impl Raft {
     /// Another member leads in this term, and does not speak to this one. It is told if that term is over.
     pub fn on_other_leader(&self, leader: Seat, term: u64, out: &mut Vec<Effect>) {
         if term < self.ballot.term {
-            self.send(leader, Talk::Newer, out);
+            self.send(leader, Rpc::Newer, out);
         }
     }
 
@@ -353,12 +353,12 @@ impl Raft {
         self.deadline = now.plus_ms(wait_ms);
     }
 
-    fn send(&self, to: Seat, talk: Talk, out: &mut Vec<Effect>) {
+    fn send(&self, to: Seat, rpc: Rpc, out: &mut Vec<Effect>) {
         out.push(Effect::Send(Message {
             from: self.seat,
             to,
             term: self.ballot.term,
-            talk,
+            rpc,
         }));
     }
 

@@ -3,7 +3,7 @@
 
 use crate::base::id::{NodeId, OpId};
 use crate::base::time::Time;
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::protocol::message::Message;
 use crate::site::Site;
 
@@ -71,7 +71,7 @@ impl Wait {
             site.peers.note_silent(self.of);
             return true;
         }
-        site.send(&[self.of], Message::Gossip(Talk::Probe { nonce: 0 }));
+        site.send(&[self.of], Message::Gossip(GossipMessage::Probe { nonce: 0 }));
         site.looks.insert(now.plus_ms(LOOK_MS), op);
         false
     }

@@ -15,10 +15,10 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Found, Outcome};
 use torc_core::model::storage::{BootState, Holding, LogChange, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
-use torc_core::protocol::anti_entropy::EntropyTalk;
+use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
-use torc_core::protocol::reaping::ReapTalk;
+use torc_core::protocol::reaping::ReapMessage;
 use torc_core::protocol::work::{PaceChange, Work};
 
 pub use crate::ask::{delete, get, keys, put, target};
@@ -541,12 +541,12 @@ impl Cluster {
             let Some((from, to, envelope)) = self.wire.pop_front() else {
                 break;
             };
-            if let Message::Entropy(talk) = &envelope.message {
-                let is_unheard = matches!(talk, EntropyTalk::Digests { .. }) && self.unheard.contains(&from);
+            if let Message::Entropy(message) = &envelope.message {
+                let is_unheard = matches!(message, AntiEntropyMessage::Digests { .. }) && self.unheard.contains(&from);
                 if self.loses_comparisons || is_unheard {
                     continue;
                 }
-                if let EntropyTalk::Keys { entries, .. } = talk {
+                if let AntiEntropyMessage::Keys { entries, .. } = message {
                     self.listings += 1;
                     self.named += entries.len();
                 }
@@ -558,7 +558,7 @@ impl Cluster {
             if matches!(envelope.message, Message::Raft(..) | Message::Cluster(_)) && self.uninformed.contains(&to) {
                 continue;
             }
-            let is_fold = matches!(envelope.message, Message::Reaping(ReapTalk::Fold { .. }));
+            let is_fold = matches!(envelope.message, Message::Reaping(ReapMessage::Fold { .. }));
             if is_fold && self.misses_folds.contains(&to) {
                 continue;
             }

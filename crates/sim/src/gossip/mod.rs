@@ -13,7 +13,7 @@ use torc_core::base::time::{Hlc, Time, Wall};
 use torc_core::cluster::ring::RingEpoch;
 use torc_core::gossip::liveness::Liveness;
 use torc_core::gossip::member::Load;
-use torc_core::gossip::talk::Talk;
+use torc_core::gossip::message::GossipMessage;
 use torc_core::gossip::watch::Reason;
 use torc_core::gossip::{Gossip, Output};
 use torc_core::protocol::message::{Envelope, Message};
@@ -69,13 +69,13 @@ struct Host {
     boot: u64,
     /// Stands still until then.
     paused_until_us: u64,
-    waiting: Vec<(NodeId, Talk)>,
+    waiting: Vec<(NodeId, GossipMessage)>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Event {
     Tick(usize, u64),
-    Deliver(usize, usize, Box<Talk>),
+    Deliver(usize, usize, Box<GossipMessage>),
     Resume(usize),
 }
 
@@ -265,31 +265,31 @@ impl Village {
                 let at_us = due.0.max(self.now_us) + self.chance.below(5_000);
                 self.schedule(at_us, Event::Tick(index, boot));
             }
-            Event::Deliver(from, to, talk) => {
+            Event::Deliver(from, to, message) => {
                 if self.hosts[to].paused_until_us > self.now_us {
-                    self.hosts[to].waiting.push((node_of(from), *talk));
+                    self.hosts[to].waiting.push((node_of(from), *message));
                 } else {
-                    self.deliver(node_of(from), to, *talk);
+                    self.deliver(node_of(from), to, *message);
                 }
             }
             Event::Resume(index) => {
                 // What piled up is read after the timers, as it may be on a real machine.
-                for (from, talk) in std::mem::take(&mut self.hosts[index].waiting) {
+                for (from, message) in std::mem::take(&mut self.hosts[index].waiting) {
                     let at_us = self.now_us + 1_000 + self.chance.below(50_000);
-                    self.schedule(at_us, Event::Deliver(self.index_of[&from], index, Box::new(talk)));
+                    self.schedule(at_us, Event::Deliver(self.index_of[&from], index, Box::new(message)));
                 }
             }
         }
     }
 
-    fn deliver(&mut self, from: NodeId, to: usize, talk: Talk) {
+    fn deliver(&mut self, from: NodeId, to: usize, message: GossipMessage) {
         let now = Time(self.now_us);
         let Some(gossip) = &mut self.hosts[to].gossip else {
             return;
         };
         gossip.enter(now);
         gossip.on_direct(from, now);
-        gossip.on_talk(from, talk, now);
+        gossip.on_message(from, message, now);
         self.after(to);
     }
 
@@ -297,9 +297,9 @@ impl Village {
     fn after(&mut self, index: usize) {
         while let Some(output) = self.hosts[index].gossip.as_mut().and_then(Gossip::take) {
             match output {
-                Output::Send { to, talk } => {
+                Output::Send { to, message } => {
                     for node in to {
-                        self.send(index, self.index_of[&node], &talk);
+                        self.send(index, self.index_of[&node], &message);
                     }
                 }
                 Output::Liveness { node, from, to, reason } => self.turns.push(Turn {
@@ -316,18 +316,18 @@ impl Village {
         }
     }
 
-    fn send(&mut self, from: usize, to: usize, talk: &Talk) {
+    fn send(&mut self, from: usize, to: usize, message: &GossipMessage) {
         self.messages += 1;
         if self.messages.is_multiple_of(MEASURED_ONE_OF) {
             self.measured.0 += 1;
-            self.measured.1 += frame_bytes(talk);
+            self.measured.1 += frame_bytes(message);
         }
         if self.cuts.contains(&(from, to)) || self.chance.per_mille(self.weather.loss_per_mille) {
             return;
         }
         let (least, most) = self.weather.delay_us;
         let at_us = self.now_us + self.chance.between(least, most);
-        self.schedule(at_us, Event::Deliver(from, to, Box::new(talk.clone())));
+        self.schedule(at_us, Event::Deliver(from, to, Box::new(message.clone())));
     }
 
     fn schedule(&mut self, at_us: u64, event: Event) {
@@ -342,7 +342,7 @@ fn node_of(index: usize) -> NodeId {
     NodeId((index as u32).wrapping_mul(0x9e37_79b9))
 }
 
-fn frame_bytes(talk: &Talk) -> u64 {
+fn frame_bytes(message: &GossipMessage) -> u64 {
     let envelope = Envelope {
         epoch: RingEpoch {
             number: 1,
@@ -351,7 +351,7 @@ fn frame_bytes(talk: &Talk) -> u64 {
         hlc: Hlc(u64::MAX),
         wall: Wall(1_790_000_000_000),
         session: u64::MAX,
-        message: Message::Gossip(talk.clone()),
+        message: Message::Gossip(message.clone()),
     };
     let mut frame = BytesMut::new();
     encode_frame(&envelope, &mut frame).expect("small");

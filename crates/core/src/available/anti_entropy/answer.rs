@@ -8,7 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Range, ScanPage, StoreOp};
-use crate::protocol::anti_entropy::{EntropyTalk, Level, TreeSet};
+use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::Message;
 use crate::site::Site;
 use crate::site::merkle::trees::TreeId;
@@ -52,7 +52,7 @@ impl Answers {
                 None => uncounted.push(number),
             }
         }
-        let reply = EntropyTalk::Differing { op, numbers, uncounted };
+        let reply = AntiEntropyMessage::Differing { op, numbers, uncounted };
         site.send(&[from], Message::Entropy(reply));
         equal
     }
@@ -94,7 +94,7 @@ impl Answers {
         };
         let op = asked.op;
         let Some(page) = page else {
-            let reply = EntropyTalk::Records {
+            let reply = AntiEntropyMessage::Records {
                 op,
                 complete_up_to: None,
                 records: Vec::new(),
@@ -128,7 +128,7 @@ impl Answers {
         if active(Mutant::AbsentIsNotSent) {
             missing.clear();
         }
-        let reply = EntropyTalk::Records {
+        let reply = AntiEntropyMessage::Records {
             op,
             complete_up_to: page.next,
             records,

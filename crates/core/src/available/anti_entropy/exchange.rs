@@ -19,7 +19,7 @@ use crate::model::causality::Record;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Range, ScanPage, Space, StoreOp};
-use crate::protocol::anti_entropy::{EntropyTalk, Level, TreeSet};
+use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Attempt, Message, WriteRecords};
 use crate::site::Site;
@@ -220,13 +220,13 @@ impl Exchange {
         }
         self.spend(digests.len() as u64 * DIGEST_BYTES, site);
         let op = self.next_op();
-        let talk = EntropyTalk::Digests {
+        let message = AntiEntropyMessage::Digests {
             op,
             group,
             level,
             digests,
         };
-        site.send(&[self.peer], Message::Entropy(talk));
+        site.send(&[self.peer], Message::Entropy(message));
         true
     }
 
@@ -307,8 +307,8 @@ impl Exchange {
         let (group, partition) = (self.group, listing.partition);
         for leaf in listing.run {
             site.trees.recount(TreeId { partition, group }, leaf);
-            let talk = EntropyTalk::Recount { group, partition, leaf };
-            site.send(&[self.peer], Message::Entropy(talk));
+            let message = AntiEntropyMessage::Recount { group, partition, leaf };
+            site.send(&[self.peer], Message::Entropy(message));
         }
     }
 
@@ -345,12 +345,12 @@ impl Exchange {
             Awaited::Records(range, page.records.into_iter().collect(), session),
             site,
         );
-        let talk = EntropyTalk::Keys {
+        let message = AntiEntropyMessage::Keys {
             op,
             range: asked,
             entries,
         };
-        site.send(&[self.peer], Message::Entropy(talk));
+        site.send(&[self.peer], Message::Entropy(message));
     }
 
     /// What comes behind the page that ends at `next`. Equal leaves are listed where they cost no page: what is left of one
@@ -369,7 +369,7 @@ impl Exchange {
     }
 
     /// The peer gives what it holds otherwise. Contradictions are told by the caller: their keys are given back.
-    pub(super) fn on_records(&mut self, op: OpId, talk: Answered, site: &mut Site) {
+    pub(super) fn on_records(&mut self, op: OpId, message: Answered, site: &mut Site) {
         if op != self.op || !matches!(self.awaited, Awaited::Records(..)) {
             return;
         }
@@ -380,8 +380,8 @@ impl Exchange {
         let rest_us = REST_FACTOR.saturating_mul(now.saturating_sub(self.listed_at.0));
         self.due = self.due.max(Time(now.saturating_add(rest_us.min(REST_MS_MAX * 1_000))));
         let Some(listing) = &mut self.listing else { return };
-        listing.differing += talk.records.len() + talk.missing.len() + usize::from(talk.failed);
-        if let Some(next) = talk.complete_up_to
+        listing.differing += message.records.len() + message.missing.len() + usize::from(message.failed);
+        if let Some(next) = message.complete_up_to
             && next > range.start
         {
             self.list_later(&range, next, site);
@@ -392,7 +392,7 @@ impl Exchange {
                 && range.end.as_ref().is_none_or(|end| key.as_bytes() < &end[..])
         };
         let (mut here, mut there) = (Vec::new(), Vec::new());
-        for (key, theirs) in talk.records.into_iter().filter(|entry| within(&entry.0)) {
+        for (key, theirs) in message.records.into_iter().filter(|entry| within(&entry.0)) {
             let Some(mine) = own.get(&key) else {
                 here.push((key, theirs));
                 continue;
@@ -412,7 +412,7 @@ impl Exchange {
                 there.push((key, merged));
             }
         }
-        for key in talk.missing {
+        for key in message.missing {
             if let Some(mine) = own.get(&key) {
                 let mine = Arc::clone(mine);
                 there.push((key, mine));

@@ -14,7 +14,7 @@ use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::model::storage::{ScanPage, StoreError, StoreOp, StoreReply};
-use crate::protocol::anti_entropy::{EntropyTalk, Level, TreeSet};
+use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::work::Work;
 use crate::site::Site;
 use crate::site::background::Runs;
@@ -298,10 +298,10 @@ impl Entropy {
     }
 
     /// A peer says something.
-    pub fn on_talk(&mut self, from: NodeId, talk: EntropyTalk, site: &mut Site) {
+    pub fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
         let exchange = self.exchange.as_mut().filter(|exchange| exchange.peer == from);
-        match talk {
-            EntropyTalk::Digests {
+        match message {
+            AntiEntropyMessage::Digests {
                 op,
                 group,
                 level,
@@ -315,13 +315,13 @@ impl Entropy {
                     }
                 }
             }
-            EntropyTalk::Differing { op, numbers, uncounted } => {
+            AntiEntropyMessage::Differing { op, numbers, uncounted } => {
                 if let Some(exchange) = exchange {
                     exchange.on_differing(op, numbers, &uncounted, site);
                 }
             }
-            EntropyTalk::Keys { op, range, entries } => self.answers.on_keys(from, op, range, entries, site),
-            EntropyTalk::Records {
+            AntiEntropyMessage::Keys { op, range, entries } => self.answers.on_keys(from, op, range, entries, site),
+            AntiEntropyMessage::Records {
                 op,
                 complete_up_to,
                 records,
@@ -338,7 +338,7 @@ impl Entropy {
                     exchange.on_records(op, answered, site);
                 }
             }
-            EntropyTalk::Recount { group, partition, leaf } => {
+            AntiEntropyMessage::Recount { group, partition, leaf } => {
                 if leaf < crate::site::merkle::tree::LEAVES {
                     site.trees.recount(TreeId { partition, group }, leaf);
                 }

@@ -15,7 +15,7 @@ use crate::model::causality::codec::record_hash;
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::storage::{Generation, Range, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::Message;
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::site::Site;
 
 /// Entries of one question, at most.
@@ -89,7 +89,7 @@ impl HomeSide {
         generation: u64,
         entries: Vec<(RecordKey, u128)>,
         site: &mut Site,
-    ) -> Option<ReapTalk> {
+    ) -> Option<ReapMessage> {
         let (partition, bucket) = place;
         let is_sound = entries.len() <= ENTRIES_MAX
             && entries.iter().all(|entry| {
@@ -156,7 +156,7 @@ impl HomeSide {
         reply: StoreReply,
         copies: &impl Copies,
         site: &mut Site,
-    ) -> Result<Option<(NodeId, ReapTalk)>, StoreReply> {
+    ) -> Result<Option<(NodeId, ReapMessage)>, StoreReply> {
         if reply == StoreReply::Done {
             // Facts become durable in order: the last speaks for those before it.
             self.unsaved.retain(|_, last| *last != token);
@@ -164,7 +164,7 @@ impl HomeSide {
         if let Some((asker, op)) = self.clearing.remove(&token) {
             let is_clear = reply == StoreReply::Done;
             let life = site.stamper.settled_life();
-            return Ok(Some((asker, ReapTalk::Clear { op, is_clear, life })));
+            return Ok(Some((asker, ReapMessage::Clear { op, is_clear, life })));
         }
         if let Some(check) = self.saving.remove(&token) {
             let is_durable = reply == StoreReply::Done;
@@ -203,7 +203,7 @@ impl HomeSide {
     }
 
     /// Everything was looked at: answer, or make the generation durable first.
-    fn looked(&mut self, check: Check, site: &mut Site) -> Option<ReapTalk> {
+    fn looked(&mut self, check: Check, site: &mut Site) -> Option<ReapMessage> {
         let (partition, bucket) = check.place;
         let own = site.generation(partition, bucket);
         if check.generation == 0 {
@@ -222,7 +222,7 @@ impl HomeSide {
         None
     }
 
-    fn pin(&mut self, check: Check, is_durable: bool, site: &Site) -> ReapTalk {
+    fn pin(&mut self, check: Check, is_durable: bool, site: &Site) -> ReapMessage {
         let own = site.generation(check.place.0, check.place.1).pinned;
         if !is_durable || own != check.generation {
             return answer_to(&check, true, own, site);
@@ -248,11 +248,11 @@ impl HomeSide {
         place: Place,
         generation: u64,
         site: &mut Site,
-    ) -> Option<ReapTalk> {
+    ) -> Option<ReapMessage> {
         let own = site.generation(place.0, place.1);
         if own.pinned >= generation && !self.unsaved.contains_key(&place) {
             let life = site.stamper.settled_life();
-            return Some(ReapTalk::Clear {
+            return Some(ReapMessage::Clear {
                 op,
                 is_clear: true,
                 life,
@@ -309,8 +309,8 @@ impl HomeSide {
 }
 
 /// This home can't take part now.
-pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapTalk {
-    ReapTalk::Answer {
+pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapMessage {
+    ReapMessage::Answer {
         op,
         differing: Vec::new(),
         unable: true,
@@ -319,8 +319,8 @@ pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapT
     }
 }
 
-fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapTalk {
-    ReapTalk::Answer {
+fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapMessage {
+    ReapMessage::Answer {
         op: check.op,
         differing: check.differing.iter().copied().collect(),
         unable,
@@ -353,8 +353,8 @@ fn fields_of(head: &RecordKey) -> (Bytes, Bytes) {
 }
 
 /// Says something to a node that is not this one.
-pub(super) fn say(to: NodeId, talk: ReapTalk, site: &mut Site) {
-    site.send(&[to], Message::Reaping(talk));
+pub(super) fn say(to: NodeId, message: ReapMessage, site: &mut Site) {
+    site.send(&[to], Message::Reaping(message));
 }
 
 /// True if a planted bug lets a node forget what has expired by its own clock alone, or fold what it alone holds.
@@ -396,11 +396,10 @@ mod tests {
         assert_eq!(tokens.len(), 2);
         for (token, (asker, op)) in tokens.into_iter().zip([first, second]) {
             let answer = home.on_stored(token, StoreReply::Done, &NoCopies, &mut site);
-            let is_clear =
-                |talk: &ReapTalk| matches!(talk, ReapTalk::Clear { op: of, is_clear: true, .. } if *of == op);
-            assert!(matches!(answer, Ok(Some((to, talk))) if to == asker && is_clear(&talk)));
+            let is_clear = |message: &ReapMessage| matches!(message, ReapMessage::Clear { op: of, is_clear: true, .. } if *of == op);
+            assert!(matches!(answer, Ok(Some((to, message))) if to == asker && is_clear(&message)));
         }
         let known = home.on_clear(NodeId(8), OpId(3), place, 5, &mut site);
-        assert!(matches!(known, Some(ReapTalk::Clear { is_clear: true, .. })));
+        assert!(matches!(known, Some(ReapMessage::Clear { is_clear: true, .. })));
     }
 }

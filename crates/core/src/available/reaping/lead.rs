@@ -19,7 +19,7 @@ use crate::base::time::{Time, Wall};
 use crate::model::causality::Lives;
 use crate::model::causality::bounds::is_over;
 use crate::model::key::RecordKey;
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::site::Site;
 
 /// Batches on their way at a time.
@@ -84,7 +84,7 @@ pub enum Block {
 }
 
 /// Questions to be sent.
-pub(super) type Questions = Vec<(NodeId, ReapTalk)>;
+pub(super) type Questions = Vec<(NodeId, ReapMessage)>;
 
 /// See the module.
 #[derive(Debug)]
@@ -250,7 +250,7 @@ impl Lead {
         batch.is_refused = false;
         batch.due = site.now.time.plus_ms(ANSWER_MS);
         for &node in &homes {
-            let ask = ReapTalk::Ask {
+            let ask = ReapMessage::Ask {
                 op: batch.op,
                 partition: batch.place.0,
                 bucket: batch.place.1,
@@ -294,7 +294,7 @@ impl Lead {
         batch.waiting = batch.keepers.clone();
         batch.is_refused = false;
         for &node in &batch.keepers {
-            let ask = ReapTalk::Outstanding {
+            let ask = ReapMessage::Outstanding {
                 op: batch.op,
                 partition,
                 bucket,
@@ -495,13 +495,13 @@ fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &m
         let (partition, bucket) = batch.place;
         let spared = batch.differing.iter().copied().collect();
         let agreed = match batch.goal {
-            Ending::Reap => ReapTalk::Reap {
+            Ending::Reap => ReapMessage::Reap {
                 partition,
                 bucket,
                 generation,
                 spared,
             },
-            Ending::Fold => ReapTalk::Fold {
+            Ending::Fold => ReapMessage::Fold {
                 partition,
                 bucket,
                 generation,
@@ -543,8 +543,9 @@ mod tests {
     }
 
     fn pinning(questions: &Questions) -> usize {
-        let is_pinning = |talk: &ReapTalk| matches!(talk, ReapTalk::Ask { generation, .. } if *generation > 0);
-        questions.iter().filter(|(_, talk)| is_pinning(talk)).count()
+        let is_pinning =
+            |message: &ReapMessage| matches!(message, ReapMessage::Ask { generation, .. } if *generation > 0);
+        questions.iter().filter(|(_, message)| is_pinning(message)).count()
     }
 
     /// Both took the same generation: one took the pin of the other, or was thrown away after three minutes.

@@ -16,7 +16,7 @@ use crate::base::id::{Life, NodeId, Place, Token};
 use crate::base::time::Time;
 use crate::model::causality::Lives;
 use crate::model::storage::{StoreError, StoreReply};
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::protocol::work::Work;
 use crate::site::Site;
 use crate::site::background::Runs;
@@ -57,7 +57,7 @@ pub struct Reaping {
     lead: Lead,
     walk: Walk,
     /// What this node says to itself.
-    own: VecDeque<ReapTalk>,
+    own: VecDeque<ReapMessage>,
     runs: Runs,
     /// How often the run at hand has walked once more, and not for want of room.
     again: u8,
@@ -153,8 +153,8 @@ impl Reaping {
     }
 
     /// A peer says something.
-    pub fn on_talk(&mut self, from: NodeId, talk: ReapTalk, copies: &mut impl Copies, site: &mut Site) {
-        self.hear(from, talk, copies, site);
+    pub fn on_message(&mut self, from: NodeId, message: ReapMessage, copies: &mut impl Copies, site: &mut Site) {
+        self.hear(from, message, copies, site);
         self.hear_own(copies, site);
     }
 
@@ -227,9 +227,9 @@ impl Reaping {
         self.go_on(copies, site);
     }
 
-    fn hear(&mut self, from: NodeId, talk: ReapTalk, copies: &mut impl Copies, site: &mut Site) {
-        match talk {
-            ReapTalk::Ask {
+    fn hear(&mut self, from: NodeId, message: ReapMessage, copies: &mut impl Copies, site: &mut Site) {
+        match message {
+            ReapMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -245,7 +245,7 @@ impl Reaping {
                     self.answer(from, answer, site);
                 }
             }
-            ReapTalk::Answer {
+            ReapMessage::Answer {
                 op,
                 differing,
                 unable,
@@ -256,7 +256,7 @@ impl Reaping {
                 let questions = lead.on_answer(from, op, &differing, unable, generation, life, site);
                 self.ask(questions, copies, site);
             }
-            ReapTalk::Outstanding {
+            ReapMessage::Outstanding {
                 op,
                 partition,
                 bucket,
@@ -268,17 +268,17 @@ impl Reaping {
                     self.home.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
                     let life = site.stamper.settled_life();
-                    Some(ReapTalk::Clear { op, is_clear, life })
+                    Some(ReapMessage::Clear { op, is_clear, life })
                 };
                 if let Some(answer) = answer {
                     self.answer(from, answer, site);
                 }
             }
-            ReapTalk::Clear { op, is_clear, life } => {
+            ReapMessage::Clear { op, is_clear, life } => {
                 let questions = self.lead.on_clear(from, op, is_clear, life, site);
                 self.ask(questions, copies, site);
             }
-            ReapTalk::Reap {
+            ReapMessage::Reap {
                 partition,
                 bucket,
                 generation,
@@ -290,7 +290,7 @@ impl Reaping {
                     copies.reap(dead, site);
                 }
             }
-            ReapTalk::Fold {
+            ReapMessage::Fold {
                 partition,
                 bucket,
                 generation,
@@ -307,24 +307,24 @@ impl Reaping {
     }
 
     fn ask(&mut self, questions: Questions, copies: &mut impl Copies, site: &mut Site) {
-        for (to, talk) in questions {
-            self.answer(to, talk, site);
+        for (to, message) in questions {
+            self.answer(to, message, site);
         }
         self.hear_own(copies, site);
     }
 
-    fn answer(&mut self, to: NodeId, talk: ReapTalk, site: &mut Site) {
+    fn answer(&mut self, to: NodeId, message: ReapMessage, site: &mut Site) {
         if to == site.id {
-            self.own.push_back(talk);
+            self.own.push_back(message);
         } else {
-            say(to, talk, site);
+            say(to, message, site);
         }
     }
 
     /// What this node asked of itself, it answers.
     fn hear_own(&mut self, copies: &mut impl Copies, site: &mut Site) {
-        while let Some(talk) = self.own.pop_front() {
-            self.hear(site.id, talk, copies, site);
+        while let Some(message) = self.own.pop_front() {
+            self.hear(site.id, message, copies, site);
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::base::time::Time;
 use crate::consistent::budget::Share;
 use crate::consistent::{records, say};
 use crate::model::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
-use crate::protocol::consistent::{Header, Word};
+use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
 use crate::site::Site;
 
@@ -255,7 +255,7 @@ impl Journal {
     /// Another member says something.
     pub fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         let (from, term, mut effects) = (message.from, message.term, Vec::new());
-        if let raft::Talk::Append(append) = &mut message.talk
+        if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
             && !active(Mutant::TakesWithoutRoom)
         {
@@ -289,8 +289,8 @@ impl Journal {
                 // This node had that seat before it lost its disk.
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
-                    let (to, word) = (message.to.node, Word::Raft(self.header(site), message));
-                    say(&[to], self.bucket, word, site);
+                    let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
+                    say(&[to], self.bucket, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtReignStart) && self.is_leading() => {
                     self.clock = (site.now.wall.0, site.now.time)

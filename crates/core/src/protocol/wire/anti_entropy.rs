@@ -10,7 +10,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{OpId, PartitionId};
 use crate::cluster::PlacementId;
 use crate::model::bucket::StorageClass;
-use crate::protocol::anti_entropy::{EntropyTalk, Level, TreeSet};
+use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::wire::message::{pack_range, unpack_range};
 use crate::protocol::wire::{WireError, lists, v1};
 
@@ -28,16 +28,16 @@ const ON_DISK: u32 = 1;
 const IN_MEMORY: u32 = 2;
 
 /// The prost form.
-pub(super) fn pack(talk: &EntropyTalk) -> v1::Entropy {
+pub(super) fn pack(message: &AntiEntropyMessage) -> v1::Entropy {
     let mut packed = v1::Entropy::default();
-    match talk {
-        EntropyTalk::Digests {
+    match message {
+        AntiEntropyMessage::Digests {
             op,
             group,
             level,
             digests,
         } => {
-            packed.talk_code = DIGESTS;
+            packed.kind = DIGESTS;
             packed.op = op.0;
             push_group(*group, &mut packed);
             let (code, partition) = match level {
@@ -54,35 +54,35 @@ pub(super) fn pack(talk: &EntropyTalk) -> v1::Entropy {
             }
             packed.digest_list = Bytes::from(out);
         }
-        EntropyTalk::Differing { op, numbers, uncounted } => {
-            packed.talk_code = DIFFERING;
+        AntiEntropyMessage::Differing { op, numbers, uncounted } => {
+            packed.kind = DIFFERING;
             packed.op = op.0;
             packed.number_list = push_numbers(numbers);
             packed.uncounted_list = push_numbers(uncounted);
         }
-        EntropyTalk::Keys { op, range, entries } => {
-            packed.talk_code = KEYS;
+        AntiEntropyMessage::Keys { op, range, entries } => {
+            packed.kind = KEYS;
             packed.op = op.0;
             packed.range = Some(pack_range(range));
             packed.key_list = lists::push_items(entries.iter().map(|entry| entry.0.as_bytes()));
             packed.digest_list = entries.iter().flat_map(|entry| entry.1.to_le_bytes()).collect();
         }
-        EntropyTalk::Records {
+        AntiEntropyMessage::Records {
             op,
             complete_up_to,
             records,
             missing,
             failed,
         } => {
-            packed.talk_code = RECORDS;
+            packed.kind = RECORDS;
             packed.op = op.0;
             packed.complete_up_to.clone_from(complete_up_to);
             packed.record_list = lists::push_records(records);
             packed.key_list = lists::push_keys(missing);
             packed.is_failed = *failed;
         }
-        EntropyTalk::Recount { group, partition, leaf } => {
-            packed.talk_code = RECOUNT;
+        AntiEntropyMessage::Recount { group, partition, leaf } => {
+            packed.kind = RECOUNT;
             push_group(*group, &mut packed);
             packed.partition = u32::from(partition.0);
             packed.leaf = u32::from(*leaf);
@@ -92,9 +92,9 @@ pub(super) fn pack(talk: &EntropyTalk) -> v1::Entropy {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: v1::Entropy) -> Result<EntropyTalk, WireError> {
+pub(super) fn unpack(packed: v1::Entropy) -> Result<AntiEntropyMessage, WireError> {
     let op = OpId(packed.op);
-    Ok(match packed.talk_code {
+    Ok(match packed.kind {
         DIGESTS => {
             let partition = PartitionId(small(packed.partition)?);
             let level = match packed.level_code {
@@ -108,14 +108,14 @@ pub(super) fn unpack(packed: v1::Entropy) -> Result<EntropyTalk, WireError> {
             while cursor.left() > 0 {
                 digests.push((cursor.u16()?, u128_of(&mut cursor)?));
             }
-            EntropyTalk::Digests {
+            AntiEntropyMessage::Digests {
                 op,
                 group: group(&packed)?,
                 level,
                 digests,
             }
         }
-        DIFFERING => EntropyTalk::Differing {
+        DIFFERING => AntiEntropyMessage::Differing {
             op,
             numbers: numbers(&packed.number_list)?,
             uncounted: numbers(&packed.uncounted_list)?,
@@ -130,20 +130,20 @@ pub(super) fn unpack(packed: v1::Entropy) -> Result<EntropyTalk, WireError> {
             for key in keys {
                 entries.push((key, u128_of(&mut cursor)?));
             }
-            EntropyTalk::Keys {
+            AntiEntropyMessage::Keys {
                 op,
                 range: unpack_range(packed.range.ok_or(WireError::Malformed)?),
                 entries,
             }
         }
-        RECORDS => EntropyTalk::Records {
+        RECORDS => AntiEntropyMessage::Records {
             op,
             complete_up_to: packed.complete_up_to,
             records: lists::records(&packed.record_list)?,
             missing: lists::keys(&packed.key_list)?,
             failed: packed.is_failed,
         },
-        RECOUNT => EntropyTalk::Recount {
+        RECOUNT => AntiEntropyMessage::Recount {
             group: group(&packed)?,
             partition: PartitionId(small(packed.partition)?),
             leaf: small(packed.leaf)?,

@@ -1,6 +1,6 @@
 //! What nodes say of the cluster group's decisions, to its prost form and back.
 
-use crate::protocol::metadata::ClusterTalk;
+use crate::protocol::metadata::ClusterMessage;
 use crate::protocol::wire::raft::{entries, push_entries};
 use crate::protocol::wire::{WireError, counted, v1};
 
@@ -12,25 +12,25 @@ const PROPOSE: u32 = 5;
 const NOT_LED: u32 = 6;
 
 /// The prost form.
-pub(super) fn pack(talk: &ClusterTalk) -> v1::Cluster {
+pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {
     let mut packed = v1::Cluster::default();
-    match talk {
-        ClusterTalk::Ask { after } => {
-            packed.talk_code = ASK;
+    match message {
+        ClusterMessage::Ask { after } => {
+            packed.kind = ASK;
             packed.after = *after;
         }
-        ClusterTalk::Level { is_led } => packed.talk_code = if *is_led { LED } else { NOT_LED },
-        ClusterTalk::Entries { after, entries } => {
-            packed.talk_code = ENTRIES;
+        ClusterMessage::Level { is_led } => packed.kind = if *is_led { LED } else { NOT_LED },
+        ClusterMessage::Entries { after, entries } => {
+            packed.kind = ENTRIES;
             packed.after = *after;
             packed.entry_list = push_entries(entries);
         }
-        ClusterTalk::Snapshot(snapshot) => {
-            packed.talk_code = SNAPSHOT;
+        ClusterMessage::Snapshot(snapshot) => {
+            packed.kind = SNAPSHOT;
             packed.data = snapshot.clone();
         }
-        ClusterTalk::Propose(command) => {
-            packed.talk_code = PROPOSE;
+        ClusterMessage::Propose(command) => {
+            packed.kind = PROPOSE;
             packed.data = command.clone();
         }
     }
@@ -38,18 +38,18 @@ pub(super) fn pack(talk: &ClusterTalk) -> v1::Cluster {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterTalk, WireError> {
+pub(super) fn unpack(packed: v1::Cluster) -> Result<ClusterMessage, WireError> {
     let after = counted(packed.after)?;
-    Ok(match packed.talk_code {
-        ASK => ClusterTalk::Ask { after },
-        LED => ClusterTalk::Level { is_led: true },
-        NOT_LED => ClusterTalk::Level { is_led: false },
+    Ok(match packed.kind {
+        ASK => ClusterMessage::Ask { after },
+        LED => ClusterMessage::Level { is_led: true },
+        NOT_LED => ClusterMessage::Level { is_led: false },
         ENTRIES => {
             let entries = entries(&packed.entry_list)?;
-            ClusterTalk::Entries { after, entries }
+            ClusterMessage::Entries { after, entries }
         }
-        SNAPSHOT => ClusterTalk::Snapshot(packed.data),
-        PROPOSE => ClusterTalk::Propose(packed.data),
+        SNAPSHOT => ClusterMessage::Snapshot(packed.data),
+        PROPOSE => ClusterMessage::Propose(packed.data),
         _ => return Err(WireError::Malformed),
     })
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use crate::base::cursor::{Cursor, Malformed, push_varint};
 use crate::base::id::NodeId;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::protocol::wire::{WireError, counted, v1};
 
 const DIGEST: u32 = 1;
@@ -27,39 +27,39 @@ const SLOW: u8 = 2;
 const MEASURED: u8 = 4;
 
 /// The prost form.
-pub(super) fn pack(talk: &Talk) -> v1::Gossip {
+pub(super) fn pack(message: &GossipMessage) -> v1::Gossip {
     let mut packed = v1::Gossip::default();
-    match talk {
-        Talk::Digest { own, members } => {
-            packed.talk_code = DIGEST;
+    match message {
+        GossipMessage::Digest { own, members } => {
+            packed.kind = DIGEST;
             packed.state_list = push_states(std::slice::from_ref(own));
             packed.version_list = push_versions(members);
         }
-        Talk::Delta { states, wanted } => {
-            packed.talk_code = DELTA;
+        GossipMessage::Delta { states, wanted } => {
+            packed.kind = DELTA;
             packed.state_list = push_states(states);
             packed.node_list = wanted.iter().flat_map(|node| node.0.to_le_bytes()).collect();
         }
-        Talk::Probe { nonce } => {
-            packed.talk_code = PROBE;
+        GossipMessage::Probe { nonce } => {
+            packed.kind = PROBE;
             packed.nonce = *nonce;
         }
-        Talk::ProbeReply { nonce, own } => {
-            packed.talk_code = PROBE_REPLY;
+        GossipMessage::ProbeReply { nonce, own } => {
+            packed.kind = PROBE_REPLY;
             packed.nonce = *nonce;
             packed.state_list = push_states(std::slice::from_ref(own));
         }
-        Talk::ProbeFor { node, nonce } => {
-            packed.talk_code = PROBE_FOR;
+        GossipMessage::ProbeFor { node, nonce } => {
+            packed.kind = PROBE_FOR;
             packed.nonce = *nonce;
             packed.node = node.0;
         }
-        Talk::ProbeReport {
+        GossipMessage::ProbeReport {
             node,
             nonce,
             is_reached,
         } => {
-            packed.talk_code = PROBE_REPORT;
+            packed.kind = PROBE_REPORT;
             packed.nonce = *nonce;
             packed.node = node.0;
             packed.is_reached = *is_reached;
@@ -69,25 +69,25 @@ pub(super) fn pack(talk: &Talk) -> v1::Gossip {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: &v1::Gossip) -> Result<Talk, WireError> {
+pub(super) fn unpack(packed: &v1::Gossip) -> Result<GossipMessage, WireError> {
     let nonce = packed.nonce;
     let node = NodeId(packed.node);
-    Ok(match packed.talk_code {
-        DIGEST => Talk::Digest {
+    Ok(match packed.kind {
+        DIGEST => GossipMessage::Digest {
             own: one_state(&packed.state_list)?,
             members: versions(&packed.version_list)?,
         },
-        DELTA => Talk::Delta {
+        DELTA => GossipMessage::Delta {
             states: states(&packed.state_list)?,
             wanted: nodes(&packed.node_list)?,
         },
-        PROBE => Talk::Probe { nonce },
-        PROBE_REPLY => Talk::ProbeReply {
+        PROBE => GossipMessage::Probe { nonce },
+        PROBE_REPLY => GossipMessage::ProbeReply {
             nonce,
             own: one_state(&packed.state_list)?,
         },
-        PROBE_FOR => Talk::ProbeFor { node, nonce },
-        PROBE_REPORT => Talk::ProbeReport {
+        PROBE_FOR => GossipMessage::ProbeFor { node, nonce },
+        PROBE_REPORT => GossipMessage::ProbeReport {
             node,
             nonce,
             is_reached: packed.is_reached,

@@ -199,13 +199,13 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             reaped_epoch: reply.generation.epoch.0,
         }),
         Message::Pulse => v1::Body::Pulse(v1::Pulse {}),
-        Message::Gossip(talk) => v1::Body::Gossip(gossip::pack(talk)),
-        Message::Entropy(talk) => v1::Body::Entropy(Box::new(anti_entropy::pack(talk))),
-        Message::Reaping(talk) => v1::Body::Reaping(Box::new(reaping::pack(talk))),
+        Message::Gossip(message) => v1::Body::Gossip(gossip::pack(message)),
+        Message::Entropy(message) => v1::Body::Entropy(Box::new(anti_entropy::pack(message))),
+        Message::Reaping(message) => v1::Body::Reaping(Box::new(reaping::pack(message))),
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
-        Message::Cluster(talk) => v1::Body::Cluster(Box::new(cluster::pack(talk))),
-        Message::Consistent(talk) => v1::Body::Consistent(packed::to_bytes(1, talk)),
-        Message::Presence(talk) => v1::Body::Presence(packed::to_bytes(1, talk)),
+        Message::Cluster(message) => v1::Body::Cluster(Box::new(cluster::pack(message))),
+        Message::Consistent(message) => v1::Body::Consistent(packed::to_bytes(1, message)),
+        Message::Presence(message) => v1::Body::Presence(packed::to_bytes(1, message)),
     })
 }
 

@@ -6,7 +6,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::GroupId;
 use crate::base::packed::Packed;
 use crate::protocol::wire::{WireError, counted, lists, v1};
-use crate::raft::{Ack, Append, Election, Entry, Message, Position, Talk, push_seats, read_seat};
+use crate::raft::{Ack, Append, Election, Entry, Message, Position, Rpc, push_seats, read_seat};
 
 const ASK: u32 = 1;
 const YES: u32 = 2;
@@ -31,18 +31,18 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
         packed.position_term = position.term;
         packed.position_index = position.index;
     };
-    match &message.talk {
-        Talk::Ask { election, last } => {
-            packed.talk_code = ASK;
+    match &message.rpc {
+        Rpc::RequestVote { election, last } => {
+            packed.kind = ASK;
             packed.election_code = pack_election(*election);
             set_position(&mut packed, *last);
         }
-        Talk::Yes { election } => {
-            packed.talk_code = YES;
+        Rpc::Vote { election } => {
+            packed.kind = YES;
             packed.election_code = pack_election(*election);
         }
-        Talk::Append(append) => {
-            packed.talk_code = APPEND;
+        Rpc::Append(append) => {
+            packed.kind = APPEND;
             set_position(&mut packed, append.previous);
             packed.is_start = append.is_start;
             packed.index = append.commit;
@@ -50,20 +50,20 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
             packed.needed_after = Some(append.keep_after);
             packed.entry_list = push_entries(&append.entries);
         }
-        Talk::Ack(ack) => {
-            packed.talk_code = ACK;
+        Rpc::Ack(ack) => {
+            packed.kind = ACK;
             packed.index = ack.upto;
             packed.beat = ack.beat;
             packed.needed_after = ack.copying;
         }
-        Talk::Refuse { at, hint } => {
-            packed.talk_code = REFUSE;
+        Rpc::Refuse { at, hint } => {
+            packed.kind = REFUSE;
             packed.index = *at;
             set_position(&mut packed, *hint);
         }
-        Talk::Newer => packed.talk_code = NEWER,
-        Talk::Lead => packed.talk_code = LEAD,
-        Talk::OtherSeat => packed.talk_code = OTHER_SEAT,
+        Rpc::Newer => packed.kind = NEWER,
+        Rpc::TimeoutNow => packed.kind = LEAD,
+        Rpc::OtherSeat => packed.kind = OTHER_SEAT,
     }
     packed
 }
@@ -78,15 +78,15 @@ pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError>
     };
     let (index, beat) = (counted(packed.index)?, counted(packed.beat)?);
     let needed_after = packed.needed_after.map(counted).transpose()?;
-    let talk = match packed.talk_code {
-        ASK => Talk::Ask {
+    let rpc = match packed.kind {
+        ASK => Rpc::RequestVote {
             election: unpack_election(packed.election_code)?,
             last: position,
         },
-        YES => Talk::Yes {
+        YES => Rpc::Vote {
             election: unpack_election(packed.election_code)?,
         },
-        APPEND => Talk::Append(Append {
+        APPEND => Rpc::Append(Append {
             previous: position,
             is_start: packed.is_start,
             entries: entries(&packed.entry_list)?,
@@ -94,27 +94,27 @@ pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError>
             beat,
             keep_after: needed_after.ok_or(WireError::Malformed)?,
         }),
-        ACK => Talk::Ack(Ack {
+        ACK => Rpc::Ack(Ack {
             upto: index,
             beat,
             copying: needed_after,
         }),
-        REFUSE => Talk::Refuse {
+        REFUSE => Rpc::Refuse {
             at: index,
             hint: position,
         },
-        NEWER => Talk::Newer,
-        LEAD => Talk::Lead,
-        OTHER_SEAT => Talk::OtherSeat,
+        NEWER => Rpc::Newer,
+        LEAD => Rpc::TimeoutNow,
+        OTHER_SEAT => Rpc::OtherSeat,
         _ => return Err(WireError::Malformed),
     };
     let term = counted(packed.term)?;
-    Ok((GroupId(packed.group), Message { from, to, term, talk }))
+    Ok((GroupId(packed.group), Message { from, to, term, rpc }))
 }
 
 fn pack_election(election: Election) -> u32 {
     match election {
-        Election::Trial => 1,
+        Election::PreVote => 1,
         Election::Real => 2,
         Election::HandedOver => 3,
     }
@@ -122,7 +122,7 @@ fn pack_election(election: Election) -> u32 {
 
 fn unpack_election(code: u32) -> Result<Election, WireError> {
     Ok(match code {
-        1 => Election::Trial,
+        1 => Election::PreVote,
         2 => Election::Real,
         3 => Election::HandedOver,
         _ => return Err(WireError::Malformed),

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::base::cursor::Cursor;
 use crate::base::id::{BucketId, Life, NodeId, OpId, PartitionId};
 use crate::model::causality::Lives;
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::protocol::wire::anti_entropy::{numbers, push_numbers, small, u128_of};
 use crate::protocol::wire::{WireError, counted, lists, v1};
 
@@ -20,17 +20,17 @@ const FOLD: u32 = 6;
 const LIFE_BYTES: usize = 12;
 
 /// The prost form.
-pub(super) fn pack(talk: &ReapTalk) -> v1::Reaping {
+pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
     let mut packed = v1::Reaping::default();
-    match talk {
-        ReapTalk::Ask {
+    match message {
+        ReapMessage::Ask {
             op,
             partition,
             bucket,
             generation,
             entries,
         } => {
-            packed.talk_code = ASK;
+            packed.kind = ASK;
             packed.op = op.0;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
@@ -41,58 +41,58 @@ pub(super) fn pack(talk: &ReapTalk) -> v1::Reaping {
                 .flat_map(|entry| entry.1.to_le_bytes())
                 .collect::<Bytes>();
         }
-        ReapTalk::Answer {
+        ReapMessage::Answer {
             op,
             differing,
             unable,
             generation,
             life,
         } => {
-            packed.talk_code = ANSWER;
+            packed.kind = ANSWER;
             packed.op = op.0;
             packed.number_list = push_numbers(differing);
             packed.is_refused = *unable;
             packed.generation = *generation;
             packed.life = life.map(|life| life.0);
         }
-        ReapTalk::Outstanding {
+        ReapMessage::Outstanding {
             op,
             partition,
             bucket,
             generation,
         } => {
-            packed.talk_code = OUTSTANDING;
+            packed.kind = OUTSTANDING;
             packed.op = op.0;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
             packed.generation = *generation;
         }
-        ReapTalk::Clear { op, is_clear, life } => {
-            packed.talk_code = CLEAR;
+        ReapMessage::Clear { op, is_clear, life } => {
+            packed.kind = CLEAR;
             packed.op = op.0;
             packed.life = life.map(|life| life.0);
             packed.is_refused = !is_clear;
         }
-        ReapTalk::Reap {
+        ReapMessage::Reap {
             partition,
             bucket,
             generation,
             spared,
         } => {
-            packed.talk_code = REAP;
+            packed.kind = REAP;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
             packed.generation = *generation;
             packed.number_list = push_numbers(spared);
         }
-        ReapTalk::Fold {
+        ReapMessage::Fold {
             partition,
             bucket,
             generation,
             spared,
             lives,
         } => {
-            packed.talk_code = FOLD;
+            packed.kind = FOLD;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
             packed.generation = *generation;
@@ -104,12 +104,12 @@ pub(super) fn pack(talk: &ReapTalk) -> v1::Reaping {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapTalk, WireError> {
+pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
     let op = OpId(packed.op);
     let partition = PartitionId(small(packed.partition)?);
     let bucket = BucketId(packed.bucket);
     let generation = counted(packed.generation)?;
-    Ok(match packed.talk_code {
+    Ok(match packed.kind {
         ASK => {
             let keys = lists::keys(&packed.key_list)?;
             if packed.digest_list.len() != keys.len() * 16 {
@@ -120,7 +120,7 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapTalk, WireError> {
             for key in keys {
                 entries.push((key, u128_of(&mut cursor)?));
             }
-            ReapTalk::Ask {
+            ReapMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -128,31 +128,31 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapTalk, WireError> {
                 entries,
             }
         }
-        ANSWER => ReapTalk::Answer {
+        ANSWER => ReapMessage::Answer {
             op,
             differing: numbers(&packed.number_list)?,
             unable: packed.is_refused,
             generation,
             life: packed.life.map(Life),
         },
-        OUTSTANDING => ReapTalk::Outstanding {
+        OUTSTANDING => ReapMessage::Outstanding {
             op,
             partition,
             bucket,
             generation,
         },
-        CLEAR => ReapTalk::Clear {
+        CLEAR => ReapMessage::Clear {
             op,
             is_clear: !packed.is_refused,
             life: packed.life.map(Life),
         },
-        REAP => ReapTalk::Reap {
+        REAP => ReapMessage::Reap {
             partition,
             bucket,
             generation,
             spared: numbers(&packed.number_list)?,
         },
-        FOLD => ReapTalk::Fold {
+        FOLD => ReapMessage::Fold {
             partition,
             bucket,
             generation,

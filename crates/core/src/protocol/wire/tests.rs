@@ -12,7 +12,7 @@ use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::member::{Incarnation, Load, MemberState, Usage, Witnesses};
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::model::causality::{LwwRecord, Payload, Record, Value};
 use crate::model::command::{Command, Get, Options, Target};
 use crate::model::key::RecordKey;
@@ -144,20 +144,20 @@ fn gossip_has_these_bytes_for_ever() {
         }),
         ..own
     };
-    let digest = Talk::Digest {
+    let digest = GossipMessage::Digest {
         own,
         members: vec![(NodeId(8), dead.version())],
     };
-    let delta = Talk::Delta {
+    let delta = GossipMessage::Delta {
         states: vec![own, dead],
         wanted: vec![NodeId(10)],
     };
-    let report = Talk::ProbeReport {
+    let report = GossipMessage::ProbeReport {
         node: NodeId(8),
         nonce: 0x3132_3334_3536_3738,
         is_reached: true,
     };
-    for (talk, bytes) in [
+    for (message, bytes) in [
         (
             digest,
             "44000000abf4d7c702080111080706050403020119181716151413121120ac02292827262524232221b2012008011212070000000302ac02050646090180804003041a08080000000303ac02",
@@ -172,7 +172,7 @@ fn gossip_has_these_bytes_for_ever() {
         ),
     ] {
         let envelope = Envelope {
-            message: Message::Gossip(talk),
+            message: Message::Gossip(message),
             ..pulse()
         };
         assert_eq!(hex(&framed(&envelope)), bytes);

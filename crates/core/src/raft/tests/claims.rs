@@ -7,7 +7,7 @@ use crate::base::random::Random;
 use crate::raft::tests::traps::settled;
 use crate::raft::tests::world::{World, seat};
 use crate::raft::{
-    Ack, Append, Content, Effect, Election, Entry, Goal, Message, Position, Raft, Refusal, Role, Seat, Start, Talk,
+    Ack, Append, Content, Effect, Election, Entry, Goal, Message, Position, Raft, Refusal, Role, Rpc, Seat, Start,
 };
 
 fn any_number(random: &mut Random) -> u64 {
@@ -37,13 +37,13 @@ fn any_entry(random: &mut Random) -> Entry {
     Entry { term, content }
 }
 
-fn any_talk(random: &mut Random) -> Talk {
-    let election = [Election::Trial, Election::Real, Election::HandedOver][random.below(3) as usize];
+fn any_rpc(random: &mut Random) -> Rpc {
+    let election = [Election::PreVote, Election::Real, Election::HandedOver][random.below(3) as usize];
     let last = any_position(random);
     match random.below(12) {
-        0 => Talk::Ask { election, last },
-        1 => Talk::Yes { election },
-        2..7 => Talk::Append(Append {
+        0 => Rpc::RequestVote { election, last },
+        1 => Rpc::Vote { election },
+        2..7 => Rpc::Append(Append {
             previous: last,
             is_start: random.chance(1, 4),
             entries: (0..random.below(4)).map(|_| any_entry(random)).collect(),
@@ -51,18 +51,18 @@ fn any_talk(random: &mut Random) -> Talk {
             beat: any_number(random),
             keep_after: any_number(random),
         }),
-        7 => Talk::Ack(Ack {
+        7 => Rpc::Ack(Ack {
             upto: any_number(random),
             beat: any_number(random),
             copying: random.chance(1, 4).then(|| any_number(random)),
         }),
-        8 => Talk::Refuse {
+        8 => Rpc::Refuse {
             at: any_number(random),
             hint: last,
         },
-        9 => Talk::Newer,
-        10 => Talk::Lead,
-        _ => Talk::OtherSeat,
+        9 => Rpc::Newer,
+        10 => Rpc::TimeoutNow,
+        _ => Rpc::OtherSeat,
     }
 }
 
@@ -101,7 +101,7 @@ fn no_message_ends_a_node() {
         let mut random = Random::new(seed);
         let mut world = World::new(3, 3);
         world.stand(0);
-        world.talk(&[0, 1, 2]);
+        world.rpc(&[0, 1, 2]);
         let mut raft = world.hosts[random.below(2) as usize].raft.clone();
         let mut saves = 10;
         for _ in 0..100 {
@@ -117,7 +117,7 @@ fn no_message_ends_a_node() {
                     .term
                     .saturating_add(random.below(8) / 6)
                     .max(any_number(&mut random) / 4),
-                talk: any_talk(&mut random),
+                rpc: any_rpc(&mut random),
             };
             raft.on(raft.deadline(), message, &mut Vec::new());
             go_on(&mut raft, &mut random, &mut saves);
@@ -133,20 +133,20 @@ fn a_term_from_nowhere_is_not_believed() {
         from: seat(1),
         to: seat(0),
         term: u64::MAX,
-        talk: Talk::Newer,
+        rpc: Rpc::Newer,
     };
     world.deliver(message);
     assert_eq!(world.hosts[0].raft.ballot.term, 0);
 }
 
 /// These say something to node 0, which leads.
-fn tell_leader(world: &mut World, nodes: &[usize], talk: &Talk) {
+fn tell_leader(world: &mut World, nodes: &[usize], rpc: &Rpc) {
     for &node in nodes {
         let message = Message {
             from: seat(node),
             to: seat(0),
             term: 1,
-            talk: talk.clone(),
+            rpc: rpc.clone(),
         };
         world.deliver(message);
     }
@@ -160,9 +160,9 @@ fn a_leader_believes_no_answer_to_what_it_has_not_said() {
         beat: 0,
         copying: None,
     };
-    tell_leader(&mut world, &[1, 2], &Talk::Ack(Ack { upto: 1 << 40, ..ack }));
+    tell_leader(&mut world, &[1, 2], &Rpc::Ack(Ack { upto: 1 << 40, ..ack }));
     assert_eq!(world.hosts[0].raft.commit, 2);
-    tell_leader(&mut world, &[1], &Talk::Ack(Ack { beat: 1 << 40, ..ack }));
+    tell_leader(&mut world, &[1], &Rpc::Ack(Ack { beat: 1 << 40, ..ack }));
     world.read(0);
     assert_eq!(world.reads_done, 0);
 }
@@ -178,8 +178,8 @@ fn a_leader_follows_no_other_of_its_term() {
         beat: 0,
         keep_after: 0,
     };
-    tell_leader(&mut world, &[1, 2], &Talk::Append(append.clone()));
-    tell_leader(&mut world, &[1, 2], &Talk::Lead);
+    tell_leader(&mut world, &[1, 2], &Rpc::Append(append.clone()));
+    tell_leader(&mut world, &[1, 2], &Rpc::TimeoutNow);
     assert_eq!(world.leader(), Some(0));
     assert_eq!(world.hosts[0].raft.ballot.term, 1);
     // Nor does a follower take entries of terms to come: nobody could lead without them.
@@ -189,7 +189,7 @@ fn a_leader_follows_no_other_of_its_term() {
         from: seat(0),
         to: seat(1),
         term: 1,
-        talk: Talk::Append(append),
+        rpc: Rpc::Append(append),
     };
     world.deliver(message);
     assert_eq!(world.hosts[1].raft.log.last().term, 1);
@@ -209,7 +209,7 @@ fn votes_are_kept_once_and_only_of_voters() {
             },
             to: seat(0),
             term: 1,
-            talk: Talk::Yes {
+            rpc: Rpc::Vote {
                 election: Election::Real,
             },
         };
@@ -222,7 +222,7 @@ fn votes_are_kept_once_and_only_of_voters() {
 fn a_silent_member_is_sent_no_more_than_it_may_have_under_way() {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.talk(&[0, 1, 2]);
+    world.rpc(&[0, 1, 2]);
     let data = vec![0; RAFT_APPEND_BYTES_MAX as usize / 2];
     let count = 2 * RAFT_UNCOMMITTED_BYTES_MAX / data.len() as u64;
     let results: Vec<_> = (0..count).map(|_| world.propose(0, data.clone())).collect();
@@ -233,8 +233,8 @@ fn a_silent_member_is_sent_no_more_than_it_may_have_under_way() {
     );
     let bytes_of = |entries: usize| (entries * data.len()) as u64;
     assert!(bytes_of(taken.len()) <= RAFT_UNCOMMITTED_BYTES_MAX);
-    let entries_of = |message: &Message| match &message.talk {
-        Talk::Append(append) if message.to == seat(1) => append.entries.len(),
+    let entries_of = |message: &Message| match &message.rpc {
+        Rpc::Append(append) if message.to == seat(1) => append.entries.len(),
         _ => 0,
     };
     let sent = world.sent.iter().map(entries_of).sum();
@@ -254,11 +254,11 @@ fn a_silent_member_is_not_sent_what_it_could_not_use() {
     for _ in 0..4 * RAFT_IN_FLIGHT_BYTES_MAX / data.len() as u64 {
         world.propose(0, data.clone()).expect("it leads");
         for message in &world.sent {
-            if let (Talk::Append(append), true) = (&message.talk, message.to == seat(1)) {
+            if let (Rpc::Append(append), true) = (&message.rpc, message.to == seat(1)) {
                 bytes += append.entries.len() * data.len();
             }
         }
-        world.talk(&[0, 2]);
+        world.rpc(&[0, 2]);
         world.host(0).raft.trim(u64::MAX);
     }
     assert!(bytes as u64 <= RAFT_IN_FLIGHT_BYTES_MAX, "{bytes} bytes were sent");
@@ -271,16 +271,16 @@ fn a_member_that_lacks_much_gets_it_in_portions() {
     let data = vec![0; RAFT_APPEND_BYTES_MAX as usize / 2];
     for _ in 0..4 * RAFT_IN_FLIGHT_BYTES_MAX / data.len() as u64 {
         world.propose(0, data.clone()).expect("it leads");
-        world.talk(&[0, 1]);
+        world.rpc(&[0, 1]);
     }
     world.stand(1);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     world.read(1);
     let mut entries = 0;
     while !world.sent.is_empty() {
         for message in std::mem::take(&mut world.sent) {
-            match &message.talk {
-                Talk::Append(append) if !append.entries.is_empty() => entries += append.entries.len(),
+            match &message.rpc {
+                Rpc::Append(append) if !append.entries.is_empty() => entries += append.entries.len(),
                 _ => world.deliver(message),
             }
         }

@@ -11,7 +11,7 @@ use crate::base::map::FastMap;
 use crate::base::random::Random;
 use crate::base::time::Time;
 use crate::raft::leader::Peer;
-use crate::raft::message::{Append, Message, Talk};
+use crate::raft::message::{Append, Message, Rpc};
 use crate::raft::tests::world::World;
 use crate::raft::{Role, Seat};
 
@@ -175,7 +175,7 @@ impl State {
             let next = |append: &Append| {
                 log.has(append.previous) && append.previous.index + append.entries.len() as u64 > log.last().index
             };
-            is_to_refuser && matches!(&message.talk, Talk::Append(append) if next(append))
+            is_to_refuser && matches!(&message.rpc, Rpc::Append(append) if next(append))
         })
     }
 
@@ -185,21 +185,21 @@ impl State {
         if message.term != raft.ballot.term {
             return message.term > raft.ballot.term;
         }
-        match (&message.talk, &raft.role) {
-            (Talk::Ask { .. }, _) => raft.ballot.vote.is_none(),
-            (Talk::Yes { .. }, Role::Standing { yes, .. }) => !yes.contains(&message.from),
-            (Talk::Ack(ack), Role::Leading(reign)) => {
+        match (&message.rpc, &raft.role) {
+            (Rpc::RequestVote { .. }, _) => raft.ballot.vote.is_none(),
+            (Rpc::Vote { .. }, Role::Standing { yes, .. }) => !yes.contains(&message.from),
+            (Rpc::Ack(ack), Role::Leading(reign)) => {
                 let is_news = |peer: &Peer| ack.upto > peer.matched || ack.beat > peer.beat || peer.is_probed;
                 reign.peer(message.from).is_some_and(is_news)
             }
-            (Talk::Refuse { .. }, Role::Leading(_)) => !self.is_overtaken(message),
-            (Talk::Append(append), Role::Following(following)) => {
+            (Rpc::Refuse { .. }, Role::Leading(_)) => !self.is_overtaken(message),
+            (Rpc::Append(append), Role::Following(following)) => {
                 let upto = append.previous.index + append.entries.len() as u64;
                 let is_new_leader = following.leader.is_none() || append.beat > following.beat;
                 // After a crash it would be news again.
                 self.left.crashes > 0 || is_new_leader || upto > following.matched || append.commit > raft.commit
             }
-            (Talk::Append(_), Role::Standing { .. }) => true,
+            (Rpc::Append(_), Role::Standing { .. }) => true,
             _ => false,
         }
     }
@@ -245,7 +245,7 @@ impl Event {
 fn settled() -> World {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.talk(&[0, 1, 2]);
+    world.rpc(&[0, 1, 2]);
     world
 }
 

@@ -2,7 +2,7 @@
 
 use crate::raft::tests::traps::{is_append, settled};
 use crate::raft::tests::world::{World, seat};
-use crate::raft::{Ack, Append, Content, Goal, Message, Position, Talk};
+use crate::raft::{Ack, Append, Content, Goal, Message, Position, Rpc};
 
 const ALL: [usize; 3] = [0, 1, 2];
 
@@ -10,7 +10,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 fn a_member_that_was_removed_while_it_was_away_ends_no_reign() {
     let mut world = settled();
     world.change(0, &[seat(0), seat(1)]);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
     world.pass_ms(10_000, &[0, 1]);
     world.pass_ms(10_000, &ALL);
@@ -33,15 +33,15 @@ fn a_member_that_hears_no_leader_ends_no_reign_while_others_hear_it() {
 fn a_learner_counts_for_no_majority() {
     let mut world = World::new(5, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     let goal = Goal {
         voters: Vec::new(),
         learners: vec![seat(3), seat(4)],
     };
     world.act(0, |raft, now, out| raft.change(now, goal, out));
-    world.talk(&[0, 3, 4]);
+    world.rpc(&[0, 3, 4]);
     world.propose(0, "for learners alone").expect("it leads");
-    world.talk(&[0, 3, 4]);
+    world.rpc(&[0, 3, 4]);
     assert_eq!(world.hosts[3].raft.log.last().index, 2);
     assert_eq!(world.hosts[0].raft.commit, 1);
 }
@@ -51,7 +51,7 @@ fn a_learner_counts_for_no_majority() {
 pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
-    world.talk(&[0, 1, 2, 3, 4]);
+    world.rpc(&[0, 1, 2, 3, 4]);
     let larger: Vec<_> = (0..5).map(seat).collect();
     world.change(0, &larger);
     world.talk_of(&[0, 4], |_| true);
@@ -68,7 +68,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
         "two of four can't commit, and two of three must not"
     );
     world.stand(0);
-    world.talk(&[0, 3, 4]);
+    world.rpc(&[0, 3, 4]);
     world.pass_ms(10_000, &[0, 1, 2, 3, 4]);
     assert!(world.leader().is_some());
 }
@@ -78,7 +78,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
 fn a_member_leads_until_its_removal_is_committed() {
     let mut world = World::new(2, 2);
     world.stand(0);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     world.change(0, &[seat(0)]);
     for message in std::mem::take(&mut world.sent) {
         world.deliver(message);
@@ -101,7 +101,7 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     assert_eq!(world.hosts[0].raft.voters().len(), 3, "it was heard, but not lately");
     // A new leader has not heard yet who is there.
     world.stand(0);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     world.pass_ms(2_000, &ALL);
     assert_eq!(world.hosts[0].raft.voters(), [seat(0), seat(1), seat(2)]);
     let new = world.replaced.pop().expect("the node says that it has another seat");
@@ -116,7 +116,7 @@ fn copying() -> (World, u64) {
     let mut world = settled();
     for _ in 0..8 {
         world.propose(0, "missed").expect("it leads");
-        world.talk(&[0, 1]);
+        world.rpc(&[0, 1]);
     }
     world.pass_ms(500, &[0, 1]);
     for node in [0, 1] {
@@ -127,7 +127,7 @@ fn copying() -> (World, u64) {
     world.propose(0, "in vain").expect("it leads");
     let is_for_it = |message: &Message| message.to == seat(2) && is_append(message);
     assert!(!world.sent.iter().any(is_for_it), "it could not use it");
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     let start = world.hosts[0].raft.start_at(9).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
     world.pass_ms(500, &ALL);
@@ -159,10 +159,10 @@ pub fn nobody_trims_what_a_copy_needs() {
         beat: 1,
         keep_after: 12,
     };
-    let talk = Talk::Append(append);
-    world.deliver(Message { from, to, term, talk });
-    let (from, to, talk) = (seat(2), seat(0), Talk::Ack(ack));
-    world.deliver(Message { from, to, term, talk });
+    let rpc = Rpc::Append(append);
+    world.deliver(Message { from, to, term, rpc });
+    let (from, to, rpc) = (seat(2), seat(0), Rpc::Ack(ack));
+    world.deliver(Message { from, to, term, rpc });
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
     // A new leader must first hear who copies.
     world.stand(1);
@@ -185,7 +185,7 @@ pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
     world.propose(0, "third").expect("it leads");
     world.talk_of(
         &ALL,
-        |message| !matches!(&message.talk, Talk::Append(append) if append.commit > 2),
+        |message| !matches!(&message.rpc, Rpc::Append(append) if append.commit > 2),
     );
     let start = world.hosts[0].raft.start_at(3).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
@@ -228,7 +228,7 @@ fn no_member_leaves_while_those_who_stay_lack_records() {
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     // A new leader must first hear who copies.
     world.stand(0);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     world.pass_ms(1_000, &[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     world.host(2).raft.on_copied();
@@ -241,7 +241,7 @@ fn no_member_leaves_while_those_who_stay_lack_records() {
 fn no_member_leaves_before_those_who_stay_were_heard() {
     let mut world = World::new(4, 4);
     world.stand(0);
-    world.talk(&[0, 1, 3]);
+    world.rpc(&[0, 1, 3]);
     world.change(0, &[0, 2, 3].map(seat));
     world.pass_ms(1_000, &[0, 1, 3]);
     assert_eq!(world.hosts[0].raft.voters().len(), 4);
@@ -254,7 +254,7 @@ fn no_member_leaves_before_those_who_stay_were_heard() {
 fn of_those_who_leave_the_silent_one_goes_first() {
     let mut world = settled();
     world.stand(0);
-    world.talk(&[0, 1]);
+    world.rpc(&[0, 1]);
     world.change(0, &[seat(0)]);
     world.pass_ms(1_000, &[0, 1]);
     assert_eq!(world.hosts[0].raft.voters(), [seat(0)]);
@@ -264,7 +264,7 @@ fn of_those_who_leave_the_silent_one_goes_first() {
 fn a_member_joins_once_the_log_is_on_its_disk() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.change(0, &[0, 1, 2, 3].map(seat));
     for _ in 0..10 {
         world.read(0);
@@ -281,7 +281,7 @@ fn a_member_joins_once_the_log_is_on_its_disk() {
 pub fn no_change_begins_before_the_last_one_is_committed() {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.change(0, &[seat(0)]);
     world.pass_ms(500, &[0]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
@@ -291,7 +291,7 @@ pub fn no_change_begins_before_the_last_one_is_committed() {
 fn a_member_is_replaced_by_adding_the_other_first() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.change(0, &[0, 1, 3].map(seat));
     world.pass_ms(1_000, &[0, 1, 2, 3]);
     assert_eq!(world.hosts[0].raft.voters(), [0, 1, 3].map(seat));
@@ -307,7 +307,7 @@ fn a_member_is_replaced_by_adding_the_other_first() {
 fn a_member_that_loses_its_disk_before_it_joins_is_replaced_too() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.change(0, &[0, 1, 2, 3].map(seat));
     world.wipe(3);
     world.pass_ms(500, &[0, 1, 2, 3]);
@@ -320,7 +320,7 @@ fn the_seat_of_a_lost_disk_goes_although_another_voter_is_down() {
     let mut world = World::new(5, 5);
     let up = [0, 1, 2, 3];
     world.stand(0);
-    world.talk(&up);
+    world.rpc(&up);
     world.wipe(3);
     world.pass_ms(1_000, &up);
     let wanted = [seat(0), seat(1), seat(2), seat(4), world.hosts[3].seat];
@@ -351,15 +351,15 @@ fn a_node_never_has_two_seats_among_three_copies() {
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.change(0, &[1, 2, 3].map(seat));
-    world.talk(&ALL);
+    world.rpc(&ALL);
     world.act(0, |raft, now, out| raft.hand_over(now, seat(1), out));
     std::mem::take(&mut world.sent)
         .into_iter()
         .for_each(|message| world.deliver(message));
     // The heir's disk takes a while for its vote.
     world.pass_ms(300, &[0, 2, 3]);
-    world.talk(&[0, 1, 2, 3]);
+    world.rpc(&[0, 1, 2, 3]);
     assert_eq!(world.leader(), Some(1));
 }

@@ -205,7 +205,7 @@ impl World {
     }
 
     /// The same, and all is wanted.
-    pub fn talk(&mut self, nodes: &[usize]) {
+    pub fn rpc(&mut self, nodes: &[usize]) {
         self.talk_of(nodes, |_| true);
     }
 

@@ -12,7 +12,7 @@ use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::time::Wall;
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Witnesses};
-use crate::gossip::talk::Talk;
+use crate::gossip::message::GossipMessage;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::arbitrary::{
     bytes, client_context, expiry_moment, hlc, record, record_key, request_id, timestamp, value,
@@ -25,7 +25,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Range, Space};
-use crate::protocol::anti_entropy::{EntropyTalk, Level, TreeSet};
+use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
@@ -265,7 +265,7 @@ fn member_state() -> impl Strategy<Value = MemberState> {
     })
 }
 
-fn talk() -> impl Strategy<Value = Talk> {
+fn gossip_message() -> impl Strategy<Value = GossipMessage> {
     let version = (any::<u32>(), incarnation(), any::<bool>(), any::<u64>()).prop_map(
         |(node, incarnation, is_dead, heartbeat)| {
             let version = Freshness {
@@ -278,16 +278,17 @@ fn talk() -> impl Strategy<Value = Talk> {
     );
     let nodes = prop::collection::vec(any::<u32>().prop_map(NodeId), 0..5);
     prop_oneof![
-        (member_state(), prop::collection::vec(version, 0..5)).prop_map(|(own, members)| Talk::Digest { own, members }),
+        (member_state(), prop::collection::vec(version, 0..5))
+            .prop_map(|(own, members)| GossipMessage::Digest { own, members }),
         (prop::collection::vec(member_state(), 0..5), nodes)
-            .prop_map(|(states, wanted)| Talk::Delta { states, wanted }),
-        any::<u64>().prop_map(|nonce| Talk::Probe { nonce }),
-        (any::<u64>(), member_state()).prop_map(|(nonce, own)| Talk::ProbeReply { nonce, own }),
-        any::<(u32, u64)>().prop_map(|(node, nonce)| Talk::ProbeFor {
+            .prop_map(|(states, wanted)| GossipMessage::Delta { states, wanted }),
+        any::<u64>().prop_map(|nonce| GossipMessage::Probe { nonce }),
+        (any::<u64>(), member_state()).prop_map(|(nonce, own)| GossipMessage::ProbeReply { nonce, own }),
+        any::<(u32, u64)>().prop_map(|(node, nonce)| GossipMessage::ProbeFor {
             node: NodeId(node),
             nonce
         }),
-        any::<(u32, u64, bool)>().prop_map(|(node, nonce, is_reached)| Talk::ProbeReport {
+        any::<(u32, u64, bool)>().prop_map(|(node, nonce, is_reached)| GossipMessage::ProbeReport {
             node: NodeId(node),
             nonce,
             is_reached
@@ -433,11 +434,11 @@ fn message() -> impl Strategy<Value = Message> {
                 })
             }),
         Just(Message::Pulse),
-        talk().prop_map(Message::Gossip),
+        gossip_message().prop_map(Message::Gossip),
         entropy().prop_map(Message::Entropy),
         reaping().prop_map(Message::Reaping),
         (any::<u64>(), raft::message()).prop_map(|(group, message)| Message::Raft(GroupId(group), Box::new(message))),
-        raft::cluster_talk().prop_map(Message::Cluster),
+        raft::cluster_message().prop_map(Message::Cluster),
     ]
 }
 
@@ -466,7 +467,7 @@ fn group() -> impl Strategy<Value = TreeSet> {
     (placement, class).prop_map(|(placement, class)| TreeSet { placement, class })
 }
 
-fn entropy() -> impl Strategy<Value = EntropyTalk> {
+fn entropy() -> impl Strategy<Value = AntiEntropyMessage> {
     let partition = || any::<u16>().prop_map(PartitionId);
     let numbers = || prop::collection::vec(any::<u16>(), 0..5);
     let level = prop_oneof![
@@ -478,20 +479,20 @@ fn entropy() -> impl Strategy<Value = EntropyTalk> {
     let entries = prop::collection::vec((record_key(), any::<u128>()), 0..4);
     let missing = prop::collection::vec(record_key(), 0..4);
     prop_oneof![
-        (op(), group(), level, digests).prop_map(|(op, group, level, digests)| EntropyTalk::Digests {
+        (op(), group(), level, digests).prop_map(|(op, group, level, digests)| AntiEntropyMessage::Digests {
             op,
             group,
             level,
             digests
         }),
-        (op(), numbers(), numbers()).prop_map(|(op, numbers, uncounted)| EntropyTalk::Differing {
+        (op(), numbers(), numbers()).prop_map(|(op, numbers, uncounted)| AntiEntropyMessage::Differing {
             op,
             numbers,
             uncounted
         }),
-        (op(), range(), entries).prop_map(|(op, range, entries)| EntropyTalk::Keys { op, range, entries }),
+        (op(), range(), entries).prop_map(|(op, range, entries)| AntiEntropyMessage::Keys { op, range, entries }),
         (op(), prop::option::of(bytes()), records(), missing, any::<bool>()).prop_map(
-            |(op, complete_up_to, records, missing, failed)| EntropyTalk::Records {
+            |(op, complete_up_to, records, missing, failed)| AntiEntropyMessage::Records {
                 op,
                 complete_up_to,
                 records,
@@ -499,7 +500,7 @@ fn entropy() -> impl Strategy<Value = EntropyTalk> {
                 failed
             }
         ),
-        (group(), partition(), any::<u16>()).prop_map(|(group, partition, leaf)| EntropyTalk::Recount {
+        (group(), partition(), any::<u16>()).prop_map(|(group, partition, leaf)| AntiEntropyMessage::Recount {
             group,
             partition,
             leaf

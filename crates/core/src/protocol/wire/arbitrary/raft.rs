@@ -4,9 +4,9 @@ use proptest::prelude::*;
 
 use crate::base::id::NodeId;
 use crate::model::causality::arbitrary::bytes;
-use crate::protocol::metadata::ClusterTalk;
+use crate::protocol::metadata::ClusterMessage;
 use crate::protocol::wire::arbitrary::counted;
-use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Seat, Talk};
+use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Rpc, Seat};
 
 fn seat() -> impl Strategy<Value = Seat> {
     any::<(u32, u64)>().prop_map(|(node, number)| Seat {
@@ -25,14 +25,14 @@ fn entry() -> impl Strategy<Value = Entry> {
     (any::<u64>(), content).prop_map(|(term, content)| Entry { term, content })
 }
 
-fn talk() -> impl Strategy<Value = Talk> {
-    let election = || prop::sample::select(vec![Election::Trial, Election::Real, Election::HandedOver]);
+fn rpc() -> impl Strategy<Value = Rpc> {
+    let election = || prop::sample::select(vec![Election::PreVote, Election::Real, Election::HandedOver]);
     let entries = prop::collection::vec(entry(), 0..4);
     prop_oneof![
-        (election(), position()).prop_map(|(election, last)| Talk::Ask { election, last }),
-        election().prop_map(|election| Talk::Yes { election }),
+        (election(), position()).prop_map(|(election, last)| Rpc::RequestVote { election, last }),
+        election().prop_map(|election| Rpc::Vote { election }),
         (position(), any::<bool>(), entries, [counted(), counted(), counted()]).prop_map(
-            |(previous, is_start, entries, [commit, beat, keep_after])| Talk::Append(Append {
+            |(previous, is_start, entries, [commit, beat, keep_after])| Rpc::Append(Append {
                 previous,
                 is_start,
                 entries,
@@ -41,31 +41,31 @@ fn talk() -> impl Strategy<Value = Talk> {
                 keep_after,
             })
         ),
-        (counted(), counted(), prop::option::of(counted())).prop_map(|(upto, beat, copying)| Talk::Ack(Ack {
+        (counted(), counted(), prop::option::of(counted())).prop_map(|(upto, beat, copying)| Rpc::Ack(Ack {
             upto,
             beat,
             copying
         })),
-        (counted(), position()).prop_map(|(at, hint)| Talk::Refuse { at, hint }),
-        Just(Talk::Newer),
-        Just(Talk::Lead),
-        Just(Talk::OtherSeat),
+        (counted(), position()).prop_map(|(at, hint)| Rpc::Refuse { at, hint }),
+        Just(Rpc::Newer),
+        Just(Rpc::TimeoutNow),
+        Just(Rpc::OtherSeat),
     ]
 }
 
 /// Whatever a member may say.
 pub(super) fn message() -> impl Strategy<Value = Message> {
-    (seat(), seat(), counted(), talk()).prop_map(|(from, to, term, talk)| Message { from, to, term, talk })
+    (seat(), seat(), counted(), rpc()).prop_map(|(from, to, term, rpc)| Message { from, to, term, rpc })
 }
 
 /// Whatever nodes say of the cluster group's decisions.
-pub(super) fn cluster_talk() -> impl Strategy<Value = ClusterTalk> {
+pub(super) fn cluster_message() -> impl Strategy<Value = ClusterMessage> {
     let entries = prop::collection::vec(entry(), 0..4);
     prop_oneof![
-        counted().prop_map(|after| ClusterTalk::Ask { after }),
-        any::<bool>().prop_map(|is_led| ClusterTalk::Level { is_led }),
-        (counted(), entries).prop_map(|(after, entries)| ClusterTalk::Entries { after, entries }),
-        bytes().prop_map(ClusterTalk::Snapshot),
-        bytes().prop_map(ClusterTalk::Propose),
+        counted().prop_map(|after| ClusterMessage::Ask { after }),
+        any::<bool>().prop_map(|is_led| ClusterMessage::Level { is_led }),
+        (counted(), entries).prop_map(|(after, entries)| ClusterMessage::Entries { after, entries }),
+        bytes().prop_map(ClusterMessage::Snapshot),
+        bytes().prop_map(ClusterMessage::Propose),
     ]
 }

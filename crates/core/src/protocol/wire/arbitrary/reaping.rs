@@ -4,10 +4,10 @@ use proptest::prelude::*;
 
 use crate::base::id::{BucketId, Life, NodeId, PartitionId};
 use crate::model::causality::arbitrary::record_key;
-use crate::protocol::reaping::ReapTalk;
+use crate::protocol::reaping::ReapMessage;
 use crate::protocol::wire::arbitrary::{counted, op};
 
-pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
+pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
     let partition = || any::<u16>().prop_map(PartitionId);
     let bucket = || any::<u32>().prop_map(BucketId);
     let numbers = || prop::collection::vec(any::<u16>(), 0..5);
@@ -19,7 +19,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
     );
     prop_oneof![
         (op(), partition(), bucket(), counted(), entries).prop_map(|(op, partition, bucket, generation, entries)| {
-            ReapTalk::Ask {
+            ReapMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -29,7 +29,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
         }),
         (op(), numbers(), (any::<bool>(), counted()), life()).prop_map(
             |(op, differing, (unable, generation), life)| {
-                ReapTalk::Answer {
+                ReapMessage::Answer {
                     op,
                     differing,
                     unable,
@@ -39,16 +39,16 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
             }
         ),
         (op(), partition(), bucket(), counted()).prop_map(|(op, partition, bucket, generation)| {
-            ReapTalk::Outstanding {
+            ReapMessage::Outstanding {
                 op,
                 partition,
                 bucket,
                 generation,
             }
         }),
-        (op(), any::<bool>(), life()).prop_map(|(op, is_clear, life)| ReapTalk::Clear { op, is_clear, life }),
+        (op(), any::<bool>(), life()).prop_map(|(op, is_clear, life)| ReapMessage::Clear { op, is_clear, life }),
         (partition(), bucket(), counted(), numbers()).prop_map(|(partition, bucket, generation, spared)| {
-            ReapTalk::Reap {
+            ReapMessage::Reap {
                 partition,
                 bucket,
                 generation,
@@ -57,7 +57,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapTalk> {
         }),
         (partition(), bucket(), counted(), numbers(), lives).prop_map(
             |(partition, bucket, generation, spared, lives)| {
-                ReapTalk::Fold {
+                ReapMessage::Fold {
                     partition,
                     bucket,
                     generation,

@@ -12,7 +12,7 @@ pub(in crate::protocol::wire) struct Raft {
     #[prost(uint64, tag = "3")]
     pub(in crate::protocol::wire) term: u64,
     #[prost(uint32, tag = "4")]
-    pub(in crate::protocol::wire) talk_code: u32,
+    pub(in crate::protocol::wire) kind: u32,
     #[prost(uint32, tag = "5")]
     pub(in crate::protocol::wire) election_code: u32,
     #[prost(uint64, tag = "6")]
@@ -34,7 +34,7 @@ pub(in crate::protocol::wire) struct Raft {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::protocol::wire) struct Cluster {
     #[prost(uint32, tag = "1")]
-    pub(in crate::protocol::wire) talk_code: u32,
+    pub(in crate::protocol::wire) kind: u32,
     #[prost(uint64, tag = "3")]
     pub(in crate::protocol::wire) after: u64,
     #[prost(bytes = "bytes", tag = "4")]

@@ -427,7 +427,7 @@ pub(super) struct Pulse {}
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Gossip {
     #[prost(uint32, tag = "1")]
-    pub(super) talk_code: u32,
+    pub(super) kind: u32,
     #[prost(bytes = "bytes", tag = "2")]
     pub(super) state_list: Bytes,
     #[prost(bytes = "bytes", tag = "3")]
@@ -445,7 +445,7 @@ pub(super) struct Gossip {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Entropy {
     #[prost(uint32, tag = "1")]
-    pub(super) talk_code: u32,
+    pub(super) kind: u32,
     #[prost(fixed64, tag = "2")]
     pub(super) op: u64,
     #[prost(uint32, tag = "3")]
@@ -479,7 +479,7 @@ pub(super) struct Entropy {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Reaping {
     #[prost(uint32, tag = "1")]
-    pub(super) talk_code: u32,
+    pub(super) kind: u32,
     #[prost(fixed64, tag = "2")]
     pub(super) op: u64,
     #[prost(uint32, tag = "3")]

@@ -370,7 +370,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // A snapshot is asked for again.
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
         // A call is sent again, and a published message comes at most once.
-        Message::Consistent(talk) => (talk.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
+        Message::Consistent(message) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         // A peer that misses a change copies the table.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)

@@ -5,7 +5,7 @@ use crate::gossip::member::{Freshness, MemberState};
 
 /// The messages of gossip. All may be lost, repeated or late.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Talk {
+pub enum GossipMessage {
     /// This is what I am, and how new what I know of these members is.
     Digest {
         /// The sender.
