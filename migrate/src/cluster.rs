@@ -6,16 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::cluster::{Cluster, Copies, Member, Snapshot};
 use torc_core::base::id::{BucketId, NodeId};
-use torc_core::raft::{Position, Seat, Start};
+use torc_core::raft::{Position, MemberId, Start};
 use torc_core::cluster::ring::Wanted;
 use torc_core::model::storage::LogChange;
 use twox_hash::XxHash3_64;
 
 use crate::old::{self, Identity, Layout};
 
-/// The first voters must know one another's seats without having met. [`Snapshot::log_of`] makes this number of this seed.
+/// The first voters must know one another's member ids without having met. [`Snapshot::log_of`] makes this number of this seed.
 const VOTER_SEED: u64 = 1;
-const VOTER_SEAT: u64 = 2;
+const VOTER_MEMBER_ID: u64 = 2;
 /// A cluster counts its buckets' ids up from the highest, so a bucket with an id from here on gets a lower one.
 const BUCKET_ID_LIMIT: u32 = 1 << 30;
 
@@ -73,7 +73,7 @@ impl Derived {
 
     /// What this node's disk is to hold of the cluster group's log. `chance` is drawn at random.
     pub fn log(&self, chance: u64) -> LogChange {
-        let votes = self.snapshot.start.voters.iter().any(|seat| seat.node == self.own);
+        let votes = self.snapshot.start.voters.iter().any(|member_id| member_id.node == self.own);
         self.snapshot.log_of(self.own, if votes { VOTER_SEED } else { chance })
     }
 
@@ -83,12 +83,12 @@ impl Derived {
     }
 }
 
-/// All voters have their seats from the start, so the group needs no particular node: a majority is enough.
+/// All voters have their member ids from the start, so the group needs no particular node: a majority is enough.
 fn first_snapshot(cluster: Cluster) -> Snapshot {
-    let (term, index, number) = (1, cluster.epoch(), VOTER_SEAT);
+    let (term, index, number) = (1, cluster.epoch(), VOTER_MEMBER_ID);
     let voters = cluster.voters(&[], |_| false, |_| false);
-    let mut voters: Vec<Seat> = voters.into_iter().map(|node| Seat { node, number }).collect();
-    voters.sort_by_key(|seat| seat.node);
+    let mut voters: Vec<MemberId> = voters.into_iter().map(|node| MemberId { node, number }).collect();
+    voters.sort_by_key(|member_id| member_id.node);
     let at = Position { term, index };
     let start = Start { at, voters };
     Snapshot { start, cluster }

@@ -214,12 +214,12 @@ pub enum Mutant {
     CopiesNeedlessly,
     /// A member that lacks records is taken for whole.
     PromotedTooEarly,
-    /// A node that has lost or cleared its copy takes its old seat.
-    SeatReused,
-    /// A node on an older disk keeps its seat.
-    OldDiskKeepsSeat,
-    /// A node gives up its seat for a peer that remembers only boots from before that seat.
-    OldMemoryTakesSeat,
+    /// A node that has lost or cleared its copy takes its old member id.
+    MemberIdReused,
+    /// A node on an older disk keeps its member id.
+    OldDiskKeepsMemberId,
+    /// A node gives up its member id for a peer that remembers only boots from before that member id.
+    OldMemoryTakesMemberId,
     /// A call is sent again under a new number.
     RunsAgain,
     /// A leader does not find the answers of earlier reigns.
@@ -405,9 +405,9 @@ impl Mutant {
         Self::HintAcknowledges,
         Self::CommitWithoutTerm,
         Self::LearnerCounts,
-        Self::SeatReused,
-        Self::OldDiskKeepsSeat,
-        Self::OldMemoryTakesSeat,
+        Self::MemberIdReused,
+        Self::OldDiskKeepsMemberId,
+        Self::OldMemoryTakesMemberId,
         Self::RunsAgain,
         Self::LeaderForgetsAnswers,
         Self::CallerReused,

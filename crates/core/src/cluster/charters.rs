@@ -6,7 +6,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{Partitions, placement_hash};
 use crate::cluster::{Answer, Cluster, PartId, Refusal};
 use crate::model::bucket::Mode;
-use crate::raft::Seat;
+use crate::raft::MemberId;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -16,7 +16,7 @@ pub struct Charter {
     /// How many charters the bucket had before.
     pub rescues: u16,
     /// The first voters.
-    pub voters: Vec<Seat>,
+    pub voters: Vec<MemberId>,
 }
 
 impl Cluster {
@@ -49,14 +49,14 @@ impl Cluster {
         era: u64,
         bucket: BucketId,
         after: u64,
-        voters: Vec<Seat>,
+        voters: Vec<MemberId>,
     ) -> Result<Answer, Refusal> {
         let before = self.charter(bucket).filter(|_| !active(Mutant::FoundedTwice));
         if before.map_or(0, |charter| charter.era) != after {
             return Err(Refusal::Stale);
         }
         let rescues = before.map_or(0, |charter| charter.rescues.saturating_add(1));
-        let is_once = |seat: &Seat| voters.iter().filter(|other| other.node == seat.node).count() == 1;
+        let is_once = |member_id: &MemberId| voters.iter().filter(|other| other.node == member_id.node).count() == 1;
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
             return Err(Refusal::Unsound);
         }
@@ -65,10 +65,12 @@ impl Cluster {
         let lives = |node| !self.was_removed(node);
         let homes = part.homes.iter().filter(|home| lives(**home));
         let fits = match rescues {
-            0 => voters.iter().all(|seat| part.homes.contains(&seat.node)) && voters.len() > homes.count() / 2,
+            0 => {
+                voters.iter().all(|member_id| part.homes.contains(&member_id.node)) && voters.len() > homes.count() / 2
+            }
             _ => voters.len() == 1 && part.names(voters[0].node),
         };
-        if !fits || !voters.iter().all(|seat| lives(seat.node)) {
+        if !fits || !voters.iter().all(|member_id| lives(member_id.node)) {
             return Err(Refusal::Stale);
         }
         // Steps of a move that were proposed without a look at this group are refused.

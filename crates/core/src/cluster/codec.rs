@@ -14,7 +14,7 @@ use crate::cluster::{
 };
 use crate::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use crate::model::quorum::QuorumSize;
-use crate::raft::Seat;
+use crate::raft::MemberId;
 
 const COMMAND_VERSION: u8 = 1;
 const CLUSTER_VERSION: u8 = 2;
@@ -64,7 +64,7 @@ structs! {
     Part { homes stand_ins epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
-    Seat { node number }
+    MemberId { node number }
     Charter { era rescues voters }
     Course { phase last_settled_node capacities_before }
     Cluster {

@@ -4,7 +4,7 @@ use crate::base::id::{BucketId, NodeId};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Flaw, Homes, Member, Obstacle, PartId};
 use crate::model::bucket::{Bucket, Databases};
-use crate::raft::Seat;
+use crate::raft::MemberId;
 
 /// One entry of the cluster group's log. Whoever does not hear what came of a command may say it again, however late: ids are
 /// never given twice, and where that is not enough, the command names the epoch on which it was decided (`expected`).
@@ -99,7 +99,7 @@ pub enum Command {
         /// The era that ends; 0 if there was none.
         after: u64,
         /// At first a majority of the homes; later the one survivor.
-        voters: Vec<Seat>,
+        voters: Vec<MemberId>,
     },
 }
 

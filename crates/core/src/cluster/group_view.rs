@@ -60,7 +60,7 @@ pub struct MemberView {
     pub stored: u64,
     /// It lacks no records.
     pub is_whole: bool,
-    /// Its seat has a vote.
+    /// Its member id has a vote.
     pub is_voter: bool,
     /// It leads.
     pub is_leading: bool,

@@ -8,7 +8,7 @@ use crate::base::id::{CLUSTER_GROUP, NodeId};
 use crate::base::limits::{CLUSTER_MEMBERS_MAX, PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX};
 use crate::cluster::{Cluster, Part};
 use crate::model::storage::LogChange;
-use crate::raft::{Ballot, Head, Position, Seat, Start};
+use crate::raft::{Ballot, Head, MemberId, Position, Start};
 
 /// No honest log comes this far, and sums of such numbers don't overflow.
 const INDEX_MAX: u64 = 1 << 49;
@@ -27,7 +27,7 @@ impl Snapshot {
     #[must_use]
     pub fn founding(cluster: Cluster, founder: NodeId, seed: u64) -> Self {
         let (term, index) = (1, cluster.epoch);
-        let (at, voters) = (Position { term, index }, vec![seat(founder, seed | 1)]);
+        let (at, voters) = (Position { term, index }, vec![member_id(founder, seed | 1)]);
         let start = Start { at, voters };
         Self { start, cluster }
     }
@@ -38,11 +38,11 @@ impl Snapshot {
         beginning(self.start.voters[0], self)
     }
 
-    /// The same for any other disk. It gets a seat that has promised nothing; `seed` is drawn at random.
+    /// The same for any other disk. It gets a member id that has promised nothing; `seed` is drawn at random.
     #[must_use]
     pub fn log_of(&self, node: NodeId, seed: u64) -> LogChange {
-        // Even, so it is never a founder's. 0 stands for a seat that is not known.
-        beginning(seat(node, (seed << 1).max(2)), self)
+        // Even, so it is never a founder's. 0 stands for a member id that is not known.
+        beginning(member_id(node, (seed << 1).max(2)), self)
     }
 
     /// Its bytes.
@@ -66,8 +66,8 @@ impl Snapshot {
     }
 }
 
-fn seat(node: NodeId, number: u64) -> Seat {
-    Seat { node, number }
+fn member_id(node: NodeId, number: u64) -> MemberId {
+    MemberId { node, number }
 }
 
 impl Cluster {
@@ -102,7 +102,7 @@ impl Cluster {
 }
 
 /// What the disk is to hold of a log that begins with a snapshot.
-pub(crate) fn beginning(seat: Seat, Snapshot { start, cluster }: &Snapshot) -> LogChange {
+pub(crate) fn beginning(member_id: MemberId, Snapshot { start, cluster }: &Snapshot) -> LogChange {
     let index = start.at.index;
     // Terms never fall in a log.
     let (term, vote) = (start.at.term, None);
@@ -110,7 +110,7 @@ pub(crate) fn beginning(seat: Seat, Snapshot { start, cluster }: &Snapshot) -> L
     LogChange {
         group: CLUSTER_GROUP,
         head: Head {
-            seat,
+            member_id,
             ballot,
             committed: index,
             start: start.clone(),

@@ -9,7 +9,7 @@ use crate::cluster::{self, Homes, Part};
 use crate::consistent::calls::Leader;
 use crate::consistent::part_of;
 use crate::protocol::consistent::Status;
-use crate::raft::Seat;
+use crate::raft::MemberId;
 use crate::site::Site;
 
 /// A founding rests on no older word than this, in milliseconds.
@@ -83,7 +83,7 @@ impl Census {
     }
 
     /// The voters by the longest log.
-    pub fn voters(&self) -> &[Seat] {
+    pub fn voters(&self) -> &[MemberId] {
         let longest = self.heard.values().max_by_key(|(status, _)| (status.era, status.last));
         longest.map_or(&[], |(status, _)| &status.voters)
     }
@@ -99,13 +99,13 @@ impl Census {
         (now < at.plus_ms(FRESH_MS)).then_some(status)
     }
 
-    /// The command that founds the group, once the homes have seats: all of them, or a majority if `is_late`.
+    /// The command that founds the group, once the homes have member ids: all of them, or a majority if `is_late`.
     pub fn founding(&self, bucket: BucketId, is_late: bool, site: &Site) -> Option<cluster::Command> {
         let mut homes = part_of(bucket, site)?.homes.clone();
         homes.retain(|node| *node == site.id || site.peers.is_known(*node));
-        let voters: Vec<Seat> = homes
+        let voters: Vec<MemberId> = homes
             .iter()
-            .filter_map(|node| self.fresh(*node, site.now.time)?.seat)
+            .filter_map(|node| self.fresh(*node, site.now.time)?.member_id)
             .collect();
         let needed = if is_late {
             homes.len() / 2 + 1
@@ -128,10 +128,10 @@ impl Census {
             self.fresh(node, site.now.time)
                 .filter(|status| status.era == charter.era)
         };
-        let all: Vec<(Seat, &Status)> = holders
+        let all: Vec<(MemberId, &Status)> = holders
             .iter()
             .filter_map(|node| fresh(*node))
-            .filter_map(|status| Some((status.seat?, status)))
+            .filter_map(|status| Some((status.member_id?, status)))
             .collect();
         if all
             .iter()
@@ -141,7 +141,7 @@ impl Census {
         }
         if let Some(node) = holders
             .iter()
-            .find(|node| all.iter().all(|(seat, _)| seat.node != **node))
+            .find(|node| all.iter().all(|(member_id, _)| member_id.node != **node))
         {
             return Err(NoRescue::Unheard(*node));
         }
@@ -156,15 +156,18 @@ impl Census {
             let has_records = status.last.index > 0 && !status.is_refilling;
             (has_records, is_recent(status), is_whole(status), status.last)
         };
-        let (seat, best) = all.iter().max_by_key(|one| worth(one.1)).unwrap_or(longest);
-        let left = all.iter().filter(|(seat, _)| longest.1.voters.contains(seat)).count();
+        let (member_id, best) = all.iter().max_by_key(|one| worth(one.1)).unwrap_or(longest);
+        let left = all
+            .iter()
+            .filter(|(member_id, _)| longest.1.voters.contains(member_id))
+            .count();
         if left > longest.1.voters.len() / 2 && is_whole(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
-        let (after, voters) = (charter.era, vec![*seat]);
+        let (after, voters) = (charter.era, vec![*member_id]);
         Ok(Rescue {
             command: cluster::Command::Found { bucket, after, voters },
-            survivor: seat.node,
+            survivor: member_id.node,
             last: best.last.index,
             is_whole: is_whole(best),
         })

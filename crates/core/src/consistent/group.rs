@@ -107,7 +107,7 @@ impl BucketGroup {
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
         let charter = site.places.ring().cluster().charter(self.bucket).cloned();
         if let Some(charter) = charter {
-            let is_named = |member: &GroupMember| charter.voters.contains(&member.journal.seat());
+            let is_named = |member: &GroupMember| charter.voters.contains(&member.journal.member_id());
             match self.member.take_if(|member| member.journal.era < charter.era) {
                 Some(member) if is_named(&member) => {
                     let mut journal = member.journal;
@@ -115,7 +115,7 @@ impl BucketGroup {
                     self.member = Some(GroupMember::new(journal));
                 }
                 Some(_) => self.clearing = Some(Clearing::begin(self.bucket, site)),
-                None => self.take_seat(charter.era, site),
+                None => self.take_member_id(charter.era, site),
             }
         }
         let is_empty =
@@ -125,7 +125,7 @@ impl BucketGroup {
         }
     }
 
-    fn take_seat(&mut self, era: u64, site: &mut Site) {
+    fn take_member_id(&mut self, era: u64, site: &mut Site) {
         if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
             self.member = Some(GroupMember::new(Journal::create(self.bucket, era, site)));
         }
@@ -148,9 +148,9 @@ impl BucketGroup {
         let known = journal.map_or((0, 0), |journal| (journal.era, journal.raft.term()));
         let followed = journal
             .and_then(|journal| journal.raft.leader())
-            .map(|seat| (known.0, known.1, seat.node));
+            .map(|member_id| (known.0, known.1, member_id.node));
         // A voter hears its leader itself.
-        let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.seat()));
+        let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.member_id()));
         let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Home;
         let told = self
             .census
@@ -285,7 +285,7 @@ impl BucketGroup {
         if is_late || is_leaving || needs_leader {
             self.ask_around(site);
         }
-        if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_seated()) {
+        if let Some(member) = self.member.as_mut().filter(|member| member.journal.is_member()) {
             member.look(site);
         }
         if let Some(clearing) = &mut self.clearing {
@@ -318,7 +318,7 @@ impl BucketGroup {
 
     fn status(&mut self, asker: NodeId, is_needed: bool, site: &mut Site) -> Status {
         if is_needed {
-            self.take_seat(0, site);
+            self.take_member_id(0, site);
         }
         let member = self.member.as_ref();
         member.map(|member| member.status(asker, site)).unwrap_or_default()
@@ -373,7 +373,7 @@ impl BucketGroup {
                 let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
                 say(&[from], self.bucket, GroupMessage::Status(status), site);
             }
-            (GroupMessage::Status(status), _) if status.seat.is_none_or(|seat| seat.node == from) => {
+            (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
                 self.on_status(from, status, site)
             }
             (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),

@@ -21,7 +21,7 @@ use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
 use crate::model::storage::{DiskRoom, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
-use crate::raft::{self, Effect, Goal, Seat};
+use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
 
 /// An election may take so long, in milliseconds. After that a member without a leader asks for votes often.
@@ -37,8 +37,8 @@ pub struct GroupMember {
     pub service: Option<Service>,
     pub succession: Succession,
     loader: Loader,
-    /// The seats of other nodes, as they have named them.
-    seats: BTreeMap<NodeId, Seat>,
+    /// The member ids of other nodes, as they have named them.
+    member_ids: BTreeMap<NodeId, MemberId>,
     /// The leader's log does not go on from this one.
     is_behind: bool,
     /// The highest term, and when its election may be taken for failed.
@@ -54,14 +54,14 @@ impl GroupMember {
             service: None,
             succession: Succession::default(),
             loader: Loader::default(),
-            seats: BTreeMap::new(),
+            member_ids: BTreeMap::new(),
             is_behind: false,
         }
     }
 
     /// Does what follows from the last event.
     pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
-        if !self.journal.is_seated() {
+        if !self.journal.is_member() {
             return;
         }
         self.succession.is_leaving = settings.is_leaving;
@@ -114,7 +114,13 @@ impl GroupMember {
         let serves = self.journal.is_leading() && (self.journal.lack.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
             // Nodes without a log would not hear of it until their calls are late.
-            let is_voter = |node: NodeId| self.journal.raft.voters().iter().any(|seat| seat.node == node);
+            let is_voter = |node: NodeId| {
+                self.journal
+                    .raft
+                    .voters()
+                    .iter()
+                    .any(|member_id| member_id.node == node)
+            };
             let own = site.id;
             for node in ended.askers.into_iter().filter(|node| !is_voter(*node) && *node != own) {
                 say(
@@ -134,8 +140,8 @@ impl GroupMember {
     fn on_news(&mut self, news: Effect, site: &mut Site) {
         match (news, &mut self.service, self.journal.raft.leader()) {
             (Effect::Confirmed(beat), Some(service), _) => service.confirmed = service.confirmed.max(beat),
-            (Effect::Replaced(seat), ..) if self.seats.get(&seat.node) != Some(&seat) => {
-                self.seats.insert(seat.node, seat);
+            (Effect::Replaced(member_id), ..) if self.member_ids.get(&member_id.node) != Some(&member_id) => {
+                self.member_ids.insert(member_id.node, member_id);
                 self.choose_members(site);
             }
             (Effect::Behind, _, Some(leader)) => {
@@ -166,7 +172,12 @@ impl GroupMember {
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
-        self.journal.reaches_all = !self.journal.raft.voters().iter().any(|seat| is_cut_off(seat.node));
+        self.journal.reaches_all = !self
+            .journal
+            .raft
+            .voters()
+            .iter()
+            .any(|member_id| is_cut_off(member_id.node));
         self.succession.look(&mut self.journal, site);
     }
 
@@ -174,23 +185,28 @@ impl GroupMember {
         let Some(part) = part_of(self.journal.bucket, site).filter(|_| self.journal.is_leading()) else {
             return;
         };
-        let seat_of = |node: NodeId| {
+        let member_id_of = |node: NodeId| {
             if node == site.id {
-                return Some(self.journal.seat());
+                return Some(self.journal.member_id());
             }
-            let voting = self.journal.raft.voters().iter().rfind(|seat| seat.node == node);
+            let voting = self
+                .journal
+                .raft
+                .voters()
+                .iter()
+                .rfind(|member_id| member_id.node == node);
             // A node answers to a wrong number with the right one.
-            let seat = self
-                .seats
+            let member_id = self
+                .member_ids
                 .get(&node)
                 .or(voting)
                 .copied()
-                .unwrap_or(Seat { node, number: 0 });
-            site.peers.is_known(node).then_some(seat)
+                .unwrap_or(MemberId { node, number: 0 });
+            site.peers.is_known(node).then_some(member_id)
         };
         let goal = Goal {
-            voters: part.next_homes().into_iter().filter_map(seat_of).collect(),
-            learners: part.wanted().into_iter().filter_map(seat_of).collect(),
+            voters: part.next_homes().into_iter().filter_map(member_id_of).collect(),
+            learners: part.wanted().into_iter().filter_map(member_id_of).collect(),
         };
         self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
     }
@@ -199,7 +215,7 @@ impl GroupMember {
     pub fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
         let journal = &mut self.journal;
         let is_for_this = header.era == journal.era && message.from.node == from && message.to.node == site.id;
-        if !is_for_this || !journal.is_seated() {
+        if !is_for_this || !journal.is_member() {
             return;
         }
         self.succession.on_group_message(from, header.is_fit, site.now.time);
@@ -214,11 +230,11 @@ impl GroupMember {
         let (journal, raft) = (&self.journal, &self.journal.raft);
         let is_out = raft
             .settled_voters()
-            .is_some_and(|voters| voters.iter().all(|seat| seat.node != asker));
+            .is_some_and(|voters| voters.iter().all(|member_id| member_id.node != asker));
         let part =
             part_of(journal.bucket, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
         Status {
-            seat: journal.is_seated().then(|| journal.seat()),
+            member_id: journal.is_member().then(|| journal.member_id()),
             era: journal.era,
             term: raft.term(),
             is_leading: journal.is_leading(),
@@ -240,7 +256,7 @@ impl GroupMember {
     /// A member that is behind gives up its records only for those of a leader that has them all.
     pub fn on_status(&mut self, status: &Status, site: &mut Site) {
         if let Some(leader) = status
-            .seat
+            .member_id
             .filter(|_| status.is_leading && status.era == self.journal.era)
         {
             // Else a removed member that once stood for election would never believe its dismissal.
@@ -280,12 +296,12 @@ impl GroupMember {
 
     /// True if a move need not wait for this member, which has this role in it.
     pub fn has_done_its_share(&self, role: Role) -> bool {
-        let (raft, seat) = (&self.journal.raft, self.journal.seat());
+        let (raft, member_id) = (&self.journal.raft, self.journal.member_id());
         let is_whole = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,
             Role::Newcomer => is_whole,
-            Role::Joining => is_whole && raft.settled_voters().is_some_and(|voters| voters.contains(&seat)),
+            Role::Joining => is_whole && raft.settled_voters().is_some_and(|voters| voters.contains(&member_id)),
             Role::Former => false,
             Role::Home | Role::Leaving | Role::Nobody => true,
         }
@@ -297,7 +313,7 @@ impl GroupMember {
         let due = service
             .map_or(Time::NEVER, |service| service.due(&self.journal, now))
             .min(self.journal.due());
-        if settings.is_discarding || !self.journal.is_seated() {
+        if settings.is_discarding || !self.journal.is_member() {
             due
         } else {
             due.min(self.transfer.due(&self.journal))

@@ -371,16 +371,16 @@ impl Groups {
         self.with_each(site, |group, site| group.look_at = site.now.time);
     }
 
-    /// A peer remembers boots up to number `seen` that this disk does not know. A seat that was drawn later has forgotten nothing.
-    /// It stays: a peer with an old memory could otherwise take the seats of a majority.
+    /// A peer remembers boots up to number `seen` that this disk does not know. A member id that was drawn later has forgotten nothing.
+    /// It stays: a peer with an old memory could otherwise take the member ids of a majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
-                (member.journal.seated_in <= seen || active(Mutant::OldMemoryTakesSeat))
-                    && !active(Mutant::OldDiskKeepsSeat)
+                (member.journal.member_since_boot <= seen || active(Mutant::OldMemoryTakesMemberId))
+                    && !active(Mutant::OldDiskKeepsMemberId)
             };
             if let Some(GroupMember { mut journal, .. }) = group.member.take_if(is_doubtful) {
-                journal.change_seat(site);
+                journal.change_member_id(site);
                 group.member = Some(GroupMember::new(journal));
             }
         });

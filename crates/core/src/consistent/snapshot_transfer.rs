@@ -118,7 +118,7 @@ impl SnapshotTransfer {
         if journal.applied() < journal.raft.committed() {
             return;
         }
-        let voters = journal.raft.voters().iter().map(|seat| seat.node);
+        let voters = journal.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
         let can_go_on = !sources.is_empty() && site.health.room != DiskRoom::Gone;
         let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {

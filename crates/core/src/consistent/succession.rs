@@ -6,7 +6,7 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::consistent::journal::Journal;
 use crate::model::storage::DiskRoom;
-use crate::raft::{Seat, Timing};
+use crate::raft::{MemberId, Timing};
 use crate::site::Site;
 
 /// For the sake of balance a group goes only to a member that has been fit for so long, in milliseconds: not to one that crashes
@@ -51,16 +51,16 @@ impl Succession {
             return;
         }
         let is_merely_slow = !self.is_leaving && site.health.slow && site.health.room == DiskRoom::Enough;
-        let is_better = |seat: &Seat| {
-            let is_no_help = is_merely_slow && self.timing.disk_ms(*seat) >= Some(NEARLY_SLOW_MS);
-            (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*seat)
+        let is_better = |member_id: &MemberId| {
+            let is_no_help = is_merely_slow && self.timing.disk_ms(*member_id) >= Some(NEARLY_SLOW_MS);
+            (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*member_id)
         };
         let heirs = journal.raft.heirs(site.now.time);
-        let mut heirs: Vec<Seat> = heirs
-            .filter(|seat| self.fit.contains_key(&seat.node) && is_better(seat))
+        let mut heirs: Vec<MemberId> = heirs
+            .filter(|member_id| self.fit.contains_key(&member_id.node) && is_better(member_id))
             .collect();
-        if heirs.iter().any(|seat| self.timing.keeps_pace(*seat)) {
-            heirs.retain(|seat| self.timing.keeps_pace(*seat));
+        if heirs.iter().any(|member_id| self.timing.keeps_pace(*member_id)) {
+            heirs.retain(|member_id| self.timing.keeps_pace(*member_id));
         }
         if !heirs.is_empty() {
             // The groups of a node don't all go to the same one.
@@ -71,11 +71,11 @@ impl Succession {
         }
     }
 
-    /// The seat of a node that could take over now without harm.
-    pub fn steady_heir(&self, node: NodeId, journal: &Journal, now: Time) -> Option<Seat> {
+    /// The member id of a node that could take over now without harm.
+    pub fn steady_heir(&self, node: NodeId, journal: &Journal, now: Time) -> Option<MemberId> {
         let is_steady = self.fit.get(&node)?.plus_ms(STEADY_MS) <= now;
         let has_failed = self.passed.0 == journal.raft.term() && now < self.passed.1;
-        let heir = journal.raft.heirs(now).find(|seat| seat.node == node)?;
+        let heir = journal.raft.heirs(now).find(|member_id| member_id.node == node)?;
         (is_steady && !has_failed && self.timing.keeps_pace(heir)).then_some(heir)
     }
 

@@ -31,7 +31,7 @@ impl Groups {
                 .map(|part| part.next_homes().to_vec())
                 .unwrap_or_default(),
             leader: group.and_then(|group| serving_leader(group, site)),
-            voters: voters.iter().map(|seat| seat.node).collect(),
+            voters: voters.iter().map(|member_id| member_id.node).collect(),
             copy: member.map(copy_of),
             calls: group.map_or(0, |group| group.calls.len()),
             waiters: service.map_or(0, |service| service.queue.waiters()),
@@ -58,7 +58,7 @@ fn copy_of(GroupMember { journal, .. }: &GroupMember) -> MemberView {
         applied: journal.touched(),
         stored: journal.stored(),
         is_whole: journal.lack.is_none(),
-        is_voter: journal.raft.voters().contains(&journal.seat()),
+        is_voter: journal.raft.voters().contains(&journal.member_id()),
         is_leading: journal.is_leading(),
         log_bytes: journal.raft.bytes(),
     }

@@ -80,7 +80,7 @@ impl Group {
         let ledger = Ledger::open(log, random.next_u64(), now)?;
         let members = ledger.cluster().living().count();
         Some(Self {
-            is_confirmed: members == 1 || ledger.raft().voters() != [ledger.seat()],
+            is_confirmed: members == 1 || ledger.raft().voters() != [ledger.member_id()],
             ledger,
             random,
             next: None,
@@ -94,7 +94,7 @@ impl Group {
     /// This node.
     #[must_use]
     pub fn node(&self) -> NodeId {
-        self.ledger.seat().node
+        self.ledger.member_id().node
     }
 
     /// The cluster, as far as this node knows it durably.
@@ -118,7 +118,7 @@ impl Group {
     /// Who leads. Only voters know that.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
-        self.ledger.raft().leader().map(|seat| seat.node)
+        self.ledger.raft().leader().map(|member_id| member_id.node)
     }
 
     /// True if this node has heard of no leader for several elections.
@@ -179,8 +179,9 @@ impl Group {
 
     /// The leader's steward sees an entry only once it is on this disk. So a slow disk here holds every change up.
     fn hand_over_if_slow(&mut self, site: &mut Site) {
-        let is_faster = |seat: &raft::Seat| {
-            !site.circuits.says_slow(seat.node) && (site.health.slow || self.ledger.timing().is_much_faster(*seat))
+        let is_faster = |member_id: &raft::MemberId| {
+            !site.circuits.says_slow(member_id.node)
+                && (site.health.slow || self.ledger.timing().is_much_faster(*member_id))
         };
         let heir = self.ledger.raft().heirs(site.now.time).find(is_faster);
         if let Some(heir) = heir {
@@ -325,7 +326,7 @@ impl Group {
         self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
-    /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new seat.
+    /// This node's disk is older than what its peers remember, and may have forgotten a vote. It takes a new member id.
     pub fn forget(&mut self, site: &mut Site) {
         if self.next.is_none() {
             let log = self.snapshot().log_of(site.id, self.random.next_u64());

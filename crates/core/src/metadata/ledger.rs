@@ -13,7 +13,7 @@ use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::Message;
 use crate::protocol::metadata::ClusterMessage;
-use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, Raft, Save, Seat, Start, Stored, Timing};
+use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, MemberId, Raft, Save, Start, Stored, Timing};
 use crate::site::Site;
 
 /// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the snapshot.
@@ -22,7 +22,7 @@ const KEPT: u64 = 1_000;
 /// See the module.
 #[derive(Debug)]
 pub struct Ledger {
-    seat: Seat,
+    member_id: MemberId,
     raft: Raft,
     timing: Timing,
     cluster: Cluster,
@@ -41,8 +41,8 @@ pub struct Ledger {
     newer: Option<(u64, Cluster)>,
     /// What the disk has not done yet.
     writes: VecDeque<Write>,
-    /// Seats that others have now, as they said.
-    seats: BTreeMap<NodeId, Seat>,
+    /// Member ids that others have now, as they said.
+    member_ids: BTreeMap<NodeId, MemberId>,
 }
 
 /// What is done once it is on the disk.
@@ -59,7 +59,7 @@ impl Ledger {
     /// As it is on the disk; `None` if nothing is there that goes on.
     pub fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
         let Head {
-            seat,
+            member_id,
             ballot,
             committed,
             start,
@@ -74,8 +74,8 @@ impl Ledger {
             copying: None,
         };
         let mut ledger = Self {
-            seat,
-            raft: Raft::new(seat, stored, seed, now)?,
+            member_id,
+            raft: Raft::new(member_id, stored, seed, now)?,
             timing: Timing::default(),
             cluster,
             applied,
@@ -87,7 +87,7 @@ impl Ledger {
             is_snapshot_due: false,
             newer: None,
             writes: VecDeque::new(),
-            seats: BTreeMap::new(),
+            member_ids: BTreeMap::new(),
         };
         ledger.apply(drop);
         Some(ledger)
@@ -108,8 +108,8 @@ impl Ledger {
         Snapshot { start, cluster }
     }
 
-    pub fn seat(&self) -> Seat {
-        self.seat
+    pub fn member_id(&self) -> MemberId {
+        self.member_id
     }
 
     pub fn raft(&self) -> &Raft {
@@ -121,7 +121,7 @@ impl Ledger {
     }
 
     pub fn is_leading(&self) -> bool {
-        self.raft.leader() == Some(self.seat)
+        self.raft.leader() == Some(self.member_id)
     }
 
     /// Lets the member of the Raft group do something, and does what follows from it.
@@ -132,12 +132,12 @@ impl Ledger {
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
-                // A seat that this node had before it lost its disk: nobody answers for it any more.
-                Effect::Send(message) if message.to.node == self.seat.node => {}
+                // A member id that this node had before it lost its disk: nobody answers for it any more.
+                Effect::Send(message) if message.to.node == self.member_id.node => {}
                 Effect::Send(message) => {
                     site.send(&[message.to.node], Message::Raft(CLUSTER_GROUP, Box::new(message)));
                 }
-                Effect::Replaced(seat) => drop(self.seats.insert(seat.node, seat)),
+                Effect::Replaced(member_id) => drop(self.member_ids.insert(member_id.node, member_id)),
                 // Whoever is behind asks, like every other node (`Group`).
                 Effect::Committed(_) | Effect::Confirmed(_) | Effect::Leader(_) | Effect::Behind => {}
             }
@@ -171,7 +171,7 @@ impl Ledger {
         };
         let shown = if self.newer.is_some() { committed } else { self.applied };
         let head = Head {
-            seat: self.seat,
+            member_id: self.member_id,
             ballot: self.ballot,
             committed,
             start: self.start.clone(),
@@ -276,21 +276,21 @@ impl Ledger {
     pub fn choose_voters(&mut self, is_away: impl Fn(NodeId) -> bool, site: &mut Site) {
         let voters = self.raft.voters().to_vec();
         let nodes: Vec<NodeId> = voters.iter().map(|voter| voter.node).collect();
-        let seat_of = |node: NodeId| {
-            if node == self.seat.node {
-                return self.seat;
+        let member_id_of = |node: NodeId| {
+            if node == self.member_id.node {
+                return self.member_id;
             }
-            let is_there = |seat: &&Seat| seat.node == node;
-            let known = self.seats.get(&node).or_else(|| voters.iter().find(is_there));
+            let is_there = |member_id: &&MemberId| member_id.node == node;
+            let known = self.member_ids.get(&node).or_else(|| voters.iter().find(is_there));
             // A node answers to a wrong number with the right one.
-            known.copied().unwrap_or(Seat { node, number: 0 })
+            known.copied().unwrap_or(MemberId { node, number: 0 })
         };
         let wanted = self
             .cluster
             .voters(&nodes, is_away, |node| !site.is_reachable(node))
             .into_iter();
         let goal = Goal {
-            voters: wanted.map(seat_of).collect(),
+            voters: wanted.map(member_id_of).collect(),
             learners: Vec::new(),
         };
         self.act(site, |raft, now, out| raft.change(now, goal, out));

@@ -7,7 +7,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::BucketId;
 use crate::base::packed::{Packed, enums, structs};
 use crate::protocol::message::Urgency;
-use crate::raft::{self, Position, Seat, Start};
+use crate::raft::{self, MemberId, Position, Start};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,7 +25,7 @@ pub enum GroupMessage {
     Raft(Header, raft::Message),
     /// What do you know of the group?
     StatusRequest {
-        /// A client waits. If the group is not founded yet, a home draws a seat for it.
+        /// A client waits. If the group is not founded yet, a home draws a member id for it.
         is_needed: bool,
     },
     /// The answer. A node that does not lead answers `Calls` with it too.
@@ -63,7 +63,7 @@ pub struct Header {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
     /// `None` if it is no member.
-    pub seat: Option<Seat>,
+    pub member_id: Option<MemberId>,
     /// See [`Header::era`]; 0 before the group is founded.
     pub era: u64,
     /// The highest term that it knows.
@@ -71,7 +71,7 @@ pub struct Status {
     /// It leads in that term.
     pub is_leading: bool,
     /// By its log.
-    pub voters: Vec<Seat>,
+    pub voters: Vec<MemberId>,
     /// The end of its log.
     pub last: Position,
     /// Its log has the entries after this one.
@@ -156,7 +156,7 @@ structs! {
     Replies { 0 }
     Position { term index }
     Header { era time_ms held shared is_fit is_full }
-    Status { seat era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
+    Status { member_id era term is_leading voters last trimmed is_refilling start time_ms dismissed_at }
     CallRequest { call job left_ms wait_ms waited_ms }
     Pull { era nonce start end at_least }
     Pulled { records end at_most }

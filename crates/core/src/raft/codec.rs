@@ -1,10 +1,10 @@
 //! Entries and the head of a log as bytes, the same on disks and between nodes. Numbers are little-endian.
 //!
 //! ```text
-//! entry: | term u64 | 0 | data |      or | term u64 | 1 | seat … |
-//! start: | term u64 | index u64 | seat … |
-//! head:  | 1 | own seat | term u64 | 0, or 1 and the seat that got the vote | committed u64 | start |
-//! seat:  | node u32 | number u64 |
+//! entry: | term u64 | 0 | data |      or | term u64 | 1 | member id … |
+//! start: | term u64 | index u64 | member id … |
+//! head:  | 1 | own member id | term u64 | 0, or 1 and the member id that got the vote | committed u64 | start |
+//! member id:  | node u32 | number u64 |
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -12,7 +12,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::NodeId;
 use crate::base::limits::RAFT_VOTERS_MAX;
-use crate::raft::{Ballot, Content, Entry, Position, Seat, Start};
+use crate::raft::{Ballot, Content, Entry, MemberId, Position, Start};
 
 const DATA: u8 = 0;
 const VOTERS: u8 = 1;
@@ -22,7 +22,7 @@ const HEAD_VERSION: u8 = 1;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Head {
     /// Whose log it is.
-    pub seat: Seat,
+    pub member_id: MemberId,
     /// Of the last save.
     pub ballot: Ballot,
     /// Up to here it knew that entries are committed. A node that acts on them must not forget that.
@@ -44,7 +44,7 @@ impl Entry {
             }
             Content::Voters(voters) => {
                 out.put_u8(VOTERS);
-                push_seats(voters, &mut out);
+                push_member_ids(voters, &mut out);
             }
         }
         out.freeze()
@@ -64,7 +64,7 @@ impl Entry {
         let (term, kind) = (cursor.u64().ok()?, cursor.u8().ok()?);
         let content = match kind {
             DATA => Content::Data(bytes.slice(cursor.at()..)),
-            VOTERS => Content::Voters(seats(&mut cursor).ok()?),
+            VOTERS => Content::Voters(member_ids(&mut cursor).ok()?),
             _ => return None,
         };
         Some(Self { term, content })
@@ -76,17 +76,17 @@ impl Head {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let Self {
-            seat,
+            member_id,
             ballot,
             committed,
             start,
         } = self;
         let mut out = BytesMut::new();
         out.put_u8(HEAD_VERSION);
-        push_seats(&[*seat], &mut out);
+        push_member_ids(&[*member_id], &mut out);
         out.put_u64_le(ballot.term);
         out.put_u8(u8::from(ballot.vote.is_some()));
-        push_seats(ballot.vote.as_slice(), &mut out);
+        push_member_ids(ballot.vote.as_slice(), &mut out);
         out.put_u64_le(*committed);
         start.push(&mut out);
         out.freeze()
@@ -103,18 +103,18 @@ impl Head {
         if cursor.u8()? != HEAD_VERSION {
             return Err(Malformed);
         }
-        let seat = read_seat(cursor)?;
+        let member_id = read_member_id(cursor)?;
         let term = cursor.u64()?;
         let vote = match cursor.u8()? {
             0 => None,
-            1 => Some(read_seat(cursor)?),
+            1 => Some(read_member_id(cursor)?),
             _ => return Err(Malformed),
         };
         let ballot = Ballot { term, vote };
         let committed = cursor.u64()?;
         let start = Start::read(cursor)?;
         Ok(Self {
-            seat,
+            member_id,
             ballot,
             committed,
             start,
@@ -140,47 +140,51 @@ impl Start {
     fn push(&self, out: &mut BytesMut) {
         out.put_u64_le(self.at.term);
         out.put_u64_le(self.at.index);
-        push_seats(&self.voters, out);
+        push_member_ids(&self.voters, out);
     }
 
     fn read(cursor: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let (term, index) = (cursor.u64()?, cursor.u64()?);
         let at = Position { term, index };
-        let voters = seats(cursor)?;
+        let voters = member_ids(cursor)?;
         Ok(Self { at, voters })
     }
 }
 
-/// Adds seats.
-pub(crate) fn push_seats(seats: &[Seat], out: &mut impl BufMut) {
-    for seat in seats {
-        out.put_u32_le(seat.node.0);
-        out.put_u64_le(seat.number);
+/// Adds member ids.
+pub(crate) fn push_member_ids(member_ids: &[MemberId], out: &mut impl BufMut) {
+    for member_id in member_ids {
+        out.put_u32_le(member_id.node.0);
+        out.put_u64_le(member_id.number);
     }
 }
 
-pub(crate) fn read_seat(cursor: &mut Cursor<'_>) -> Result<Seat, Malformed> {
+pub(crate) fn read_member_id(cursor: &mut Cursor<'_>) -> Result<MemberId, Malformed> {
     let node = NodeId(cursor.u32()?);
     let number = cursor.u64()?;
-    Ok(Seat { node, number })
+    Ok(MemberId { node, number })
 }
 
-/// All seats up to the end.
-pub(crate) fn seats(cursor: &mut Cursor<'_>) -> Result<Vec<Seat>, Malformed> {
-    let mut seats = Vec::new();
-    while cursor.left() > 0 && seats.len() < RAFT_VOTERS_MAX {
-        seats.push(read_seat(cursor)?);
+/// All member ids up to the end.
+pub(crate) fn member_ids(cursor: &mut Cursor<'_>) -> Result<Vec<MemberId>, Malformed> {
+    let mut member_ids = Vec::new();
+    while cursor.left() > 0 && member_ids.len() < RAFT_VOTERS_MAX {
+        member_ids.push(read_member_id(cursor)?);
     }
-    if cursor.left() > 0 { Err(Malformed) } else { Ok(seats) }
+    if cursor.left() > 0 {
+        Err(Malformed)
+    } else {
+        Ok(member_ids)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn seat(node: u32, number: u64) -> Seat {
+    fn member_id(node: u32, number: u64) -> MemberId {
         let node = NodeId(node);
-        Seat { node, number }
+        MemberId { node, number }
     }
 
     #[test]
@@ -189,19 +193,19 @@ mod tests {
         let entry = |content| Entry { term: 5, content };
         let data = entry(Content::Data(Bytes::from_static(b"ab")));
         assert_eq!(hex(data.to_bytes()), "0500000000000000006162");
-        let voters = entry(Content::Voters(vec![seat(7, 9)]));
+        let voters = entry(Content::Voters(vec![member_id(7, 9)]));
         assert_eq!(hex(voters.to_bytes()), "050000000000000001070000000900000000000000");
         let (term, index) = (2, 3);
         let head = Head {
-            seat: seat(1, 4),
+            member_id: member_id(1, 4),
             ballot: Ballot {
                 term: 6,
-                vote: Some(seat(7, 9)),
+                vote: Some(member_id(7, 9)),
             },
             committed: 8,
             start: Start {
                 at: Position { term, index },
-                voters: vec![seat(1, 4)],
+                voters: vec![member_id(1, 4)],
             },
         };
         assert_eq!(
@@ -214,7 +218,7 @@ mod tests {
 
     #[test]
     fn what_ends_early_or_names_too_many_voters_is_malformed() {
-        let voters = (0..=RAFT_VOTERS_MAX as u32).map(|node| seat(node, 1)).collect();
+        let voters = (0..=RAFT_VOTERS_MAX as u32).map(|node| member_id(node, 1)).collect();
         let content = Content::Voters(voters);
         let bytes = Entry { term: 1, content }.to_bytes();
         assert_eq!(Entry::from_bytes(&bytes), None);

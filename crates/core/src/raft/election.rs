@@ -4,7 +4,7 @@
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::message::{Ballot, Effect, Election, Position, Rpc, Seat};
+use crate::raft::message::{Ballot, Effect, Election, MemberId, Position, Rpc};
 use crate::raft::{Raft, Role, agreed};
 
 impl Raft {
@@ -18,8 +18,10 @@ impl Raft {
         self.rest(now);
         // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
-        if self.log.voters().contains(&self.seat) || committed.contains(&self.seat) {
-            self.role = Role::Trying { yes: vec![self.seat] };
+        if self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id) {
+            self.role = Role::Trying {
+                yes: vec![self.member_id],
+            };
             self.ask(Election::PreVote, out);
             self.count_votes(now, out);
         } else if let Role::Following(following) = &mut self.role
@@ -35,7 +37,7 @@ impl Raft {
     pub(super) fn stand(&mut self, now: Time, election: Election) {
         self.ballot = Ballot {
             term: self.ballot.term + 1,
-            vote: Some(self.seat),
+            vote: Some(self.member_id),
         };
         let yes = Vec::new();
         self.role = Role::Standing { yes, election };
@@ -44,14 +46,21 @@ impl Raft {
 
     fn ask(&self, election: Election, out: &mut Vec<Effect>) {
         let last = self.log.last();
-        for voter in self.log.voters().iter().filter(|voter| **voter != self.seat) {
+        for voter in self.log.voters().iter().filter(|voter| **voter != self.member_id) {
             self.send(*voter, Rpc::RequestVote { election, last }, out);
         }
     }
 
-    pub(super) fn on_ask(&mut self, now: Time, from: Seat, election: Election, last: Position, out: &mut Vec<Effect>) {
+    pub(super) fn on_ask(
+        &mut self,
+        now: Time,
+        from: MemberId,
+        election: Election,
+        last: Position,
+        out: &mut Vec<Effect>,
+    ) {
         // Of two that want to lead at the same moment, both know which one goes on. Else each would keep its vote for itself.
-        let is_better = (last, from) > (self.log.last(), self.seat);
+        let is_better = (last, from) > (self.log.last(), self.member_id);
         let is_pre_vote = election == Election::PreVote;
         match self.role {
             Role::Trying { .. } if is_pre_vote && is_better => self.give_up(),
@@ -66,7 +75,8 @@ impl Raft {
         }
         if is_pre_vote {
             self.send(from, Rpc::Vote { election }, out);
-        } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.seat)) {
+        } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.member_id))
+        {
             self.ballot.vote = Some(from);
             self.rest(now);
             if active(Mutant::VoteNotDurable) {
@@ -78,17 +88,17 @@ impl Raft {
     /// The promise of this term is durable: now it may be told.
     pub(super) fn on_ballot_saved(&mut self, now: Time, out: &mut Vec<Effect>) {
         if let Role::Standing { yes, election } = &mut self.role {
-            yes.push(self.seat);
+            yes.push(self.member_id);
             let election = *election;
             self.ask(election, out);
             self.count_votes(now, out);
-        } else if let Some(to) = self.ballot.vote.filter(|vote| *vote != self.seat) {
+        } else if let Some(to) = self.ballot.vote.filter(|vote| *vote != self.member_id) {
             let election = Election::Real;
             self.send(to, Rpc::Vote { election }, out);
         }
     }
 
-    pub(super) fn on_yes(&mut self, now: Time, from: Seat, election: Election, out: &mut Vec<Effect>) {
+    pub(super) fn on_yes(&mut self, now: Time, from: MemberId, election: Election, out: &mut Vec<Effect>) {
         let is_pre_vote = election == Election::PreVote;
         let yes = match &mut self.role {
             Role::Trying { yes } if is_pre_vote => yes,
@@ -103,7 +113,7 @@ impl Raft {
 
     fn count_votes(&mut self, now: Time, out: &mut Vec<Effect>) {
         let voters = self.log.voters();
-        let is_won = |yes: &[Seat]| agreed(voters, |voter| u64::from(yes.contains(&voter))) == 1;
+        let is_won = |yes: &[MemberId]| agreed(voters, |voter| u64::from(yes.contains(&voter))) == 1;
         match &self.role {
             Role::Trying { yes } if is_won(yes) => self.stand(now, Election::Real),
             Role::Standing { yes, .. } if is_won(yes) => self.begin_reign(now, out),
@@ -112,8 +122,8 @@ impl Raft {
     }
 
     /// The leader hands over: no pre-vote is needed, and who is loyal to it votes too.
-    pub(super) fn on_lead(&mut self, now: Time, from: Seat) {
-        if self.leader() == Some(from) && self.log.voters().contains(&self.seat) && self.copying.is_none() {
+    pub(super) fn on_lead(&mut self, now: Time, from: MemberId) {
+        if self.leader() == Some(from) && self.log.voters().contains(&self.member_id) && self.copying.is_none() {
             self.stand(now, Election::HandedOver);
         }
     }

@@ -5,7 +5,7 @@ use std::iter::once;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, Position, Rpc, Seat, Start};
+use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, MemberId, Position, Rpc, Start};
 use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 
 /// What a follower knows of the present reign.
@@ -13,7 +13,7 @@ use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Following {
     /// Whose it is.
-    pub leader: Option<Seat>,
+    pub leader: Option<MemberId>,
     /// Up to here this log is the leader's.
     pub matched: u64,
     /// The last one that was heard.
@@ -40,7 +40,7 @@ impl Append {
 }
 
 impl Raft {
-    pub(super) fn on_append(&mut self, now: Time, from: Seat, append: Append, out: &mut Vec<Effect>) {
+    pub(super) fn on_append(&mut self, now: Time, from: MemberId, append: Append, out: &mut Vec<Effect>) {
         // A term has one leader: any other member that says so is wrong.
         if self.leader().is_some_and(|leader| leader != from) || !append.is_sound(self.ballot.term) {
             return;
@@ -89,7 +89,7 @@ impl Raft {
         }
     }
 
-    fn refuse(&self, leader: Seat, previous: Position, is_start: bool, out: &mut Vec<Effect>) {
+    fn refuse(&self, leader: MemberId, previous: Position, is_start: bool, out: &mut Vec<Effect>) {
         if is_start {
             out.push(Effect::Behind);
             return;
@@ -200,7 +200,7 @@ impl Raft {
     /// them with it.
     #[must_use]
     pub fn trimmable(&self) -> u64 {
-        let is_voter = self.log.voters().contains(&self.seat);
+        let is_voter = self.log.voters().contains(&self.member_id);
         let kept = match &self.role {
             _ if active(Mutant::TrimsWhileCopying) => u64::MAX,
             // Nobody counts on this log.

@@ -8,7 +8,7 @@ use crate::base::limits::{RAFT_APPEND_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::log::Log;
-use crate::raft::message::{Ack, Append, Content, Effect, Entry, Message, Position, Rpc, Seat};
+use crate::raft::message::{Ack, Append, Content, Effect, Entry, MemberId, Message, Position, Rpc};
 use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
 
 /// What a leader knows of its reign.
@@ -34,7 +34,7 @@ pub struct Reign {
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Heir {
-    pub seat: Seat,
+    pub member_id: MemberId,
     pub until: Time,
 }
 
@@ -42,7 +42,7 @@ pub struct Heir {
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Peer {
-    pub seat: Seat,
+    pub member_id: MemberId,
     /// Up to here it has this log on its disk.
     pub matched: u64,
     /// What it is sent next. All before that is under way, or was.
@@ -64,19 +64,22 @@ pub struct Peer {
 }
 
 impl Reign {
-    pub fn peer(&self, seat: Seat) -> Option<&Peer> {
-        self.peers.iter().find(|peer| peer.seat == seat)
+    pub fn peer(&self, member_id: MemberId) -> Option<&Peer> {
+        self.peers.iter().find(|peer| peer.member_id == member_id)
     }
 
     /// Whether a majority of these was heard lately.
-    pub fn hears(&self, voters: &[Seat], within_ms: u64, now: Time) -> bool {
+    pub fn hears(&self, voters: &[MemberId], within_ms: u64, now: Time) -> bool {
         let is_fresh = |at: Time| now < at.plus_ms(within_ms);
-        let is_heard = |seat| self.peer(seat).is_none_or(|peer| peer.heard_at.is_some_and(is_fresh));
-        agreed(voters, |seat| u64::from(is_heard(seat))) == 1
+        let is_heard = |member_id| {
+            self.peer(member_id)
+                .is_none_or(|peer| peer.heard_at.is_some_and(is_fresh))
+        };
+        agreed(voters, |member_id| u64::from(is_heard(member_id))) == 1
     }
 
-    fn peer_mut(&mut self, seat: Seat) -> Option<&mut Peer> {
-        self.peers.iter_mut().find(|peer| peer.seat == seat)
+    fn peer_mut(&mut self, member_id: MemberId) -> Option<&mut Peer> {
+        self.peers.iter_mut().find(|peer| peer.member_id == member_id)
     }
 }
 
@@ -115,19 +118,19 @@ impl Raft {
         let last = self.log.last().index;
         let Role::Leading(reign) = &mut self.role else { return };
         let mut known = std::mem::take(&mut reign.peers);
-        let seats = self
+        let member_ids = self
             .log
             .voters()
             .iter()
             .chain(&self.goal.voters)
             .chain(&self.goal.learners);
-        for seat in seats.filter(|seat| **seat != self.seat) {
-            if reign.peer(*seat).is_some() {
+        for member_id in member_ids.filter(|member_id| **member_id != self.member_id) {
+            if reign.peer(*member_id).is_some() {
                 continue;
             }
-            let at = known.iter().position(|peer| peer.seat == *seat);
+            let at = known.iter().position(|peer| peer.member_id == *member_id);
             reign.peers.push(at.map(|at| known.swap_remove(at)).unwrap_or(Peer {
-                seat: *seat,
+                member_id: *member_id,
                 matched: 0,
                 next: last + 1,
                 answered_bytes: self.log.bytes_upto(last),
@@ -275,8 +278,8 @@ impl Raft {
                     keep_after,
                 };
                 out.push(Effect::Send(Message {
-                    from: self.seat,
-                    to: peer.seat,
+                    from: self.member_id,
+                    to: peer.member_id,
                     term: self.ballot.term,
                     rpc: Rpc::Append(append),
                 }));
@@ -296,15 +299,15 @@ impl Raft {
     }
 
     /// A member says whether it has room. It gets no entries while it has none.
-    pub fn on_room(&mut self, seat: Seat, is_full: bool) {
+    pub fn on_room(&mut self, member_id: MemberId, is_full: bool) {
         if let Role::Leading(reign) = &mut self.role
-            && let Some(peer) = reign.peer_mut(seat)
+            && let Some(peer) = reign.peer_mut(member_id)
         {
             peer.is_full = is_full;
         }
     }
 
-    pub(super) fn on_ack(&mut self, now: Time, from: Seat, ack: Ack, out: &mut Vec<Effect>) {
+    pub(super) fn on_ack(&mut self, now: Time, from: MemberId, ack: Ack, out: &mut Vec<Effect>) {
         let last = self.log.last().index;
         let Role::Leading(reign) = &mut self.role else { return };
         if ack.upto > last || ack.beat > reign.beat {
@@ -326,7 +329,7 @@ impl Raft {
         self.on_progress(now, out);
     }
 
-    pub(super) fn on_refuse(&mut self, now: Time, from: Seat, at: u64, hint: Position, out: &mut Vec<Effect>) {
+    pub(super) fn on_refuse(&mut self, now: Time, from: MemberId, at: u64, hint: Position, out: &mut Vec<Effect>) {
         let common = self.log.common(hint).index;
         let Role::Leading(reign) = &mut self.role else { return };
         let Some(peer) = reign.peer_mut(from) else { return };
@@ -349,14 +352,17 @@ impl Raft {
     /// Something is on a disk, or was heard.
     pub(super) fn on_progress(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &self.role else { return };
-        let matched = |seat| match reign.peer(seat) {
+        let matched = |member_id| match reign.peer(member_id) {
             Some(peer) => peer.matched,
             None if active(Mutant::CountsSelfEarly) => self.log.last().index,
             None => self.log.durable(),
         };
         let mut upto = agreed(self.log.voters(), matched);
         if active(Mutant::LearnerCounts)
-            && let Some(learner) = reign.peers.iter().find(|peer| !self.log.voters().contains(&peer.seat))
+            && let Some(learner) = reign
+                .peers
+                .iter()
+                .find(|peer| !self.log.voters().contains(&peer.member_id))
         {
             upto = upto.max(learner.matched.min(self.log.durable()));
         }
@@ -383,7 +389,7 @@ impl Raft {
 
     fn confirm(&mut self, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &mut self.role else { return };
-        let answered = |seat| reign.peer(seat).map_or(reign.beat, |peer| peer.beat);
+        let answered = |member_id| reign.peer(member_id).map_or(reign.beat, |peer| peer.beat);
         let beat = agreed(self.log.voters(), answered);
         if beat > reign.confirmed {
             reign.confirmed = beat;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::raft::message::{Ballot, Content, Entry, Position, Save, Seat, Start};
+use crate::raft::message::{Ballot, Content, Entry, MemberId, Position, Save, Start};
 
 /// What an entry takes beside its data, in bytes, so that empty ones are bounded too.
 const ENTRY_BYTES: u64 = 64;
@@ -192,12 +192,12 @@ impl Log {
     }
 
     /// Who votes. An entry counts as soon as it is here, and no longer if it is cut off.
-    pub fn voters(&self) -> &[Seat] {
+    pub fn voters(&self) -> &[MemberId] {
         self.voters_at(u64::MAX)
     }
 
     /// Who voted when this entry was the last one.
-    pub fn voters_at(&self, index: u64) -> &[Seat] {
+    pub fn voters_at(&self, index: u64) -> &[MemberId] {
         let change = self.changes.iter().rev().find(|change| **change <= index);
         match change
             .and_then(|change| self.entry(*change))

@@ -7,7 +7,7 @@ use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::leader::{Heir, Reign};
-use crate::raft::message::{Content, Effect, Rpc, Seat};
+use crate::raft::message::{Content, Effect, MemberId, Rpc};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 
 impl Raft {
@@ -36,20 +36,28 @@ impl Raft {
             return;
         }
         // With a member that still lacks something a majority could be one in name only.
-        let joins =
-            |seat: &&Seat| voters.len() < RAFT_VOTERS_MAX && !voters.contains(seat) && self.is_whole(reign, **seat);
+        let joins = |member_id: &&MemberId| {
+            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_whole(reign, **member_id)
+        };
         let larger = wanted.iter().filter(joins).map(|joiner| [voters, &[*joiner]].concat());
-        let leaves = |seat: &&Seat| **seat != self.seat && !wanted.contains(seat);
-        let without = |leaver: &Seat| voters.iter().filter(|seat| *seat != leaver).copied().collect();
+        let leaves = |member_id: &&MemberId| **member_id != self.member_id && !wanted.contains(member_id);
+        let without = |leaver: &MemberId| {
+            voters
+                .iter()
+                .filter(|member_id| *member_id != leaver)
+                .copied()
+                .collect()
+        };
         let smaller = voters.iter().filter(leaves).map(without);
         // Nobody leaves before all others are there, with their records: it may have the only ones beside this member's.
-        let is_there = |seat: &Seat| voters.contains(seat) && self.has_records(reign, *seat);
+        let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(reign, *member_id);
         let may_leave = wanted.iter().all(is_there);
-        // A seat whose node answers as another one has no records, and makes each majority harder. It goes before its successor
+        // A member id whose node answers as another one has no records, and makes each majority harder. It goes before its successor
         // comes, unless writes would then need fewer disks than are wanted.
-        let is_heard = |seat: &Seat| reign.hears(&[*seat], PATIENCE_MS, now);
-        let is_dead = |old: &&Seat| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
-        let is_enough = |rest: &Vec<Seat>| rest.len() / 2 >= wanted.len() / 2;
+        let is_heard = |member_id: &MemberId| reign.hears(&[*member_id], PATIENCE_MS, now);
+        let is_dead =
+            |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
+        let is_enough = |rest: &Vec<MemberId>| rest.len() / 2 >= wanted.len() / 2;
         let purged = voters
             .iter()
             .filter(leaves)
@@ -60,7 +68,7 @@ impl Raft {
         let next = purged
             .chain(larger)
             .chain(smaller.filter(|_| may_leave))
-            .find(|next: &Vec<Seat>| reign.hears(next, PATIENCE_MS, now));
+            .find(|next: &Vec<MemberId>| reign.hears(next, PATIENCE_MS, now));
         if let Some(next) = next {
             self.write(Content::Voters(next), out);
             self.meet();
@@ -68,34 +76,35 @@ impl Raft {
     }
 
     /// Whether a member has said in this reign that none of its records are being copied.
-    fn has_records(&self, reign: &Reign, seat: Seat) -> bool {
-        match reign.peer(seat) {
+    fn has_records(&self, reign: &Reign, member_id: MemberId) -> bool {
+        match reign.peer(member_id) {
             Some(peer) => peer.beat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
-            None => seat == self.seat && self.copying.is_none(),
+            None => member_id == self.member_id && self.copying.is_none(),
         }
     }
 
     /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last entry.
-    fn is_whole(&self, reign: &Reign, seat: Seat) -> bool {
-        let matched = reign.peer(seat).map_or(self.log.durable(), |peer| peer.matched);
-        matched >= self.commit.min(reign.levels[0]) && self.has_records(reign, seat)
+    fn is_whole(&self, reign: &Reign, member_id: MemberId) -> bool {
+        let matched = reign.peer(member_id).map_or(self.log.durable(), |peer| peer.matched);
+        matched >= self.commit.min(reign.levels[0]) && self.has_records(reign, member_id)
     }
 
     /// Lets another lead, as soon as it has the whole log. If it has not taken over after a while, this member goes on.
-    pub fn hand_over(&mut self, now: Time, to: Seat, out: &mut Vec<Effect>) {
-        if to != self.seat
+    pub fn hand_over(&mut self, now: Time, to: MemberId, out: &mut Vec<Effect>) {
+        if to != self.member_id
             && self.log.voters().contains(&to)
             && let Role::Leading(reign) = &mut self.role
         {
             let until = now.plus_ms(PATIENCE_MS);
-            reign.heir = Some(Heir { seat: to, until });
+            reign.heir = Some(Heir { member_id: to, until });
             self.press(out);
         }
     }
 
     /// Hands over if this member does not vote, or is not to any more, or lacks records.
     pub(super) fn abdicate(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let may_stay = self.is_wanted(self.seat) && self.log.voters().contains(&self.seat) && self.copying.is_none();
+        let may_stay =
+            self.is_wanted(self.member_id) && self.log.voters().contains(&self.member_id) && self.copying.is_none();
         if may_stay {
             return;
         }
@@ -105,16 +114,16 @@ impl Raft {
         }
     }
 
-    fn is_wanted(&self, seat: Seat) -> bool {
-        self.goal.voters.is_empty() || self.goal.voters.contains(&seat)
+    fn is_wanted(&self, member_id: MemberId) -> bool {
+        self.goal.voters.is_empty() || self.goal.voters.contains(&member_id)
     }
 
     /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written meanwhile.
-    pub fn heirs(&self, now: Time) -> impl Iterator<Item = Seat> {
-        let can_lead = move |seat: &Seat| {
+    pub fn heirs(&self, now: Time) -> impl Iterator<Item = MemberId> {
+        let can_lead = move |member_id: &MemberId| {
             let Role::Leading(reign) = &self.role else { return false };
-            let is_heard = *seat != self.seat && reign.hears(&[*seat], PATIENCE_MS / 2, now);
-            reign.heir.is_none() && is_heard && self.is_wanted(*seat) && self.is_whole(reign, *seat)
+            let is_heard = *member_id != self.member_id && reign.hears(&[*member_id], PATIENCE_MS / 2, now);
+            reign.heir.is_none() && is_heard && self.is_wanted(*member_id) && self.is_whole(reign, *member_id)
         };
         self.log.voters().iter().copied().filter(can_lead)
     }
@@ -124,23 +133,23 @@ impl Raft {
         let Role::Leading(reign) = &self.role else { return };
         if let Some(heir) = &reign.heir
             && reign
-                .peer(heir.seat)
+                .peer(heir.member_id)
                 .is_some_and(|peer| peer.matched == self.log.last().index)
         {
-            self.send(heir.seat, Rpc::TimeoutNow, out);
+            self.send(heir.member_id, Rpc::TimeoutNow, out);
         }
     }
 
-    /// A node says which seat it has, since it was asked for another one. That one will never answer.
-    pub(super) fn on_other_seat(&mut self, seat: Seat, out: &mut Vec<Effect>) {
+    /// A node says which member id it has, since it was asked for another one. That one will never answer.
+    pub(super) fn on_other_member_id(&mut self, member_id: MemberId, out: &mut Vec<Effect>) {
         let Role::Leading(reign) = &mut self.role else { return };
         let mut old = reign
             .peers
             .iter_mut()
-            .filter(|peer| peer.seat.node == seat.node && peer.seat != seat);
+            .filter(|peer| peer.member_id.node == member_id.node && peer.member_id != member_id);
         if let Some(old) = old.next() {
             old.heard_at = None;
-            out.push(Effect::Replaced(seat));
+            out.push(Effect::Replaced(member_id));
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::base::id::NodeId;
 /// A member of a group: a node, and a number that it drew when it began its copy. A node that has lost its disk, or its
 /// log, draws another one: it is a new member, not one that has forgotten what it promised.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Seat {
+pub struct MemberId {
     /// Where it is.
     pub node: NodeId,
     /// Random, never used twice.
@@ -40,7 +40,7 @@ pub enum Content {
     /// What the group is there for; this module does not look into it.
     Data(Bytes),
     /// Who votes from this entry on. Each reign begins with one.
-    Voters(Vec<Seat>),
+    Voters(Vec<MemberId>),
 }
 
 /// Where a log begins: all up to there is in the records.
@@ -49,7 +49,7 @@ pub struct Start {
     /// The last entry that the log does not have.
     pub at: Position,
     /// Who voted then.
-    pub voters: Vec<Seat>,
+    pub voters: Vec<MemberId>,
 }
 
 /// What a member has promised for a term.
@@ -58,16 +58,16 @@ pub struct Ballot {
     /// The highest term that it knows.
     pub term: u64,
     /// For whom it voted in it.
-    pub vote: Option<Seat>,
+    pub vote: Option<MemberId>,
 }
 
 /// Said by one member to another.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Message {
     /// Who says it. The node has checked that it comes from there.
-    pub from: Seat,
+    pub from: MemberId,
     /// For whom it is.
-    pub to: Seat,
+    pub to: MemberId,
     /// The term of who says it.
     pub term: u64,
     /// What.
@@ -104,8 +104,8 @@ pub enum Rpc {
     Newer,
     /// The leader wants this member to lead.
     TimeoutNow,
-    /// The seat that was spoken to is not here: this one is.
-    OtherSeat,
+    /// The member id that was spoken to is not here: this one is.
+    OtherMemberId,
 }
 
 /// What a vote is wanted for.
@@ -159,11 +159,11 @@ pub enum Effect {
     /// A majority followed this member when it heard this beat: reads that wait for it or for earlier ones are confirmed.
     Confirmed(u64),
     /// Somebody else leads, or nobody. Reads that waited are not confirmed, and entries may be cut off.
-    Leader(Option<Seat>),
+    Leader(Option<MemberId>),
     /// Nobody's log goes on from this member's: its records must be copied (`Raft::copy`). Said again until that has begun.
     Behind,
-    /// The node of another member has this seat now. The old one will never answer. Said again until it is replaced.
-    Replaced(Seat),
+    /// The node of another member has this member id now. The old one will never answer. Said again until it is replaced.
+    Replaced(MemberId),
 }
 
 /// What must be durable at once, all of it or nothing.

@@ -22,12 +22,12 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
 pub use crate::raft::codec::Head;
-pub(crate) use crate::raft::codec::{push_seats, read_seat};
+pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
 use crate::raft::follower::Following;
 use crate::raft::leader::Reign;
 use crate::raft::log::Log;
 pub use crate::raft::message::{
-    Ack, Append, Ballot, Content, Effect, Election, Entry, Message, Position, Rpc, Save, Seat, Start,
+    Ack, Append, Ballot, Content, Effect, Election, Entry, MemberId, Message, Position, Rpc, Save, Start,
 };
 pub use crate::raft::timing::Timing;
 
@@ -66,9 +66,9 @@ pub struct Stored {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Goal {
     /// These are to vote. Each gets the log first, and a vote once it lacks nothing.
-    pub voters: Vec<Seat>,
+    pub voters: Vec<MemberId>,
     /// These are to have the log.
-    pub learners: Vec<Seat>,
+    pub learners: Vec<MemberId>,
 }
 
 /// A read that may be answered once its beat is confirmed and its entry applied.
@@ -84,7 +84,7 @@ pub struct Read {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
     /// This member does not lead. It follows this one.
-    NotLeader(Option<Seat>),
+    NotLeader(Option<MemberId>),
     /// Too much waits to be committed, or another member is about to lead.
     Busy,
 }
@@ -93,7 +93,7 @@ pub enum Refusal {
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Raft {
-    seat: Seat,
+    member_id: MemberId,
     ballot: Ballot,
     log: Log,
     commit: u64,
@@ -118,11 +118,11 @@ enum Role {
     Following(Following),
     /// Asks who would vote for it. These would.
     Trying {
-        yes: Vec<Seat>,
+        yes: Vec<MemberId>,
     },
     /// Asks for votes. These were given.
     Standing {
-        yes: Vec<Seat>,
+        yes: Vec<MemberId>,
         election: Election,
     },
     Leading(Reign),
@@ -137,13 +137,13 @@ struct Asked {
     /// The save that holds the ballot, until it is done.
     ballot_save: Option<u64>,
     commit: u64,
-    leader: Option<Seat>,
+    leader: Option<MemberId>,
 }
 
 impl Raft {
-    /// A member that starts; `None` if its disk has lost entries that it had applied: then it needs a new seat.
+    /// A member that starts; `None` if its disk has lost entries that it had applied: then it needs a new member id.
     #[must_use]
-    pub fn new(seat: Seat, stored: Stored, seed: u64, now: Time) -> Option<Self> {
+    pub fn new(member_id: MemberId, stored: Stored, seed: u64, now: Time) -> Option<Self> {
         let log = Log::new(stored.start, stored.entries);
         let commit = stored.applied.max(log.start().at.index);
         let asked = Asked {
@@ -152,7 +152,7 @@ impl Raft {
             ..Asked::default()
         };
         let mut raft = Self {
-            seat,
+            member_id,
             ballot: stored.ballot,
             log,
             commit,
@@ -167,7 +167,7 @@ impl Raft {
             asked,
         };
         raft.rest(now);
-        if raft.log.voters() == [seat] {
+        if raft.log.voters() == [member_id] {
             // There is nobody to wait for.
             raft.deadline = now;
         }
@@ -177,10 +177,10 @@ impl Raft {
     /// Another member says something.
     pub fn on(&mut self, now: Time, message: Message, out: &mut Vec<Effect>) {
         let Message { from, to, term, rpc } = message;
-        if rpc == Rpc::OtherSeat {
-            self.on_other_seat(from, out);
-        } else if to != self.seat {
-            self.send(from, Rpc::OtherSeat, out);
+        if rpc == Rpc::OtherMemberId {
+            self.on_other_member_id(from, out);
+        } else if to != self.member_id {
+            self.send(from, Rpc::OtherMemberId, out);
         } else if self.minds_term(now, from, term, &rpc, out) {
             match rpc {
                 Rpc::RequestVote { election, last } => self.on_ask(now, from, election, last, out),
@@ -189,14 +189,14 @@ impl Raft {
                 Rpc::Ack(ack) => self.on_ack(now, from, ack, out),
                 Rpc::Refuse { at, hint } => self.on_refuse(now, from, at, hint, out),
                 Rpc::TimeoutNow => self.on_lead(now, from),
-                Rpc::Newer | Rpc::OtherSeat => {}
+                Rpc::Newer | Rpc::OtherMemberId => {}
             }
         }
         self.finish(out);
     }
 
     /// Whether a message is one of the present term, after this member has moved on to a newer one.
-    fn minds_term(&mut self, now: Time, from: Seat, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
+    fn minds_term(&mut self, now: Time, from: MemberId, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
         // A leader that asks for votes in its own term has given up, or has restarted.
         if matches!(rpc, Rpc::RequestVote { election, .. } if *election == Election::PreVote)
             && (self.leader(), self.ballot.term) == (Some(from), term)
@@ -268,12 +268,12 @@ impl Raft {
     pub fn on_broken(&mut self, now: Time, node: NodeId) {
         if let Role::Leading(reign) = &mut self.role {
             // It may return with less than it had acknowledged, if its disk has lied.
-            let there = reign.peers.iter_mut().filter(|peer| peer.seat.node == node);
+            let there = reign.peers.iter_mut().filter(|peer| peer.member_id.node == node);
             there.for_each(|peer| peer.matched = 0);
         }
         if self
             .leader()
-            .is_some_and(|leader| leader.node == node && leader != self.seat)
+            .is_some_and(|leader| leader.node == node && leader != self.member_id)
         {
             self.on_leader_gone(now);
         }
@@ -295,7 +295,7 @@ impl Raft {
     }
 
     /// Another member leads in this term, and does not speak to this one. It is told if that term is over.
-    pub fn on_other_leader(&self, leader: Seat, term: u64, out: &mut Vec<Effect>) {
+    pub fn on_other_leader(&self, leader: MemberId, term: u64, out: &mut Vec<Effect>) {
         if term < self.ballot.term {
             self.send(leader, Rpc::Newer, out);
         }
@@ -310,11 +310,11 @@ impl Raft {
 
     /// Who leads, as far as this member knows.
     #[must_use]
-    pub fn leader(&self) -> Option<Seat> {
+    pub fn leader(&self) -> Option<MemberId> {
         match &self.role {
             Role::Following(following) => following.leader,
             Role::Trying { .. } | Role::Standing { .. } => None,
-            Role::Leading(_) => Some(self.seat),
+            Role::Leading(_) => Some(self.member_id),
         }
     }
 
@@ -332,7 +332,7 @@ impl Raft {
 
     /// Who votes, as far as this member knows.
     #[must_use]
-    pub fn voters(&self) -> &[Seat] {
+    pub fn voters(&self) -> &[MemberId] {
         self.log.voters()
     }
 
@@ -353,9 +353,9 @@ impl Raft {
         self.deadline = now.plus_ms(wait_ms);
     }
 
-    fn send(&self, to: Seat, rpc: Rpc, out: &mut Vec<Effect>) {
+    fn send(&self, to: MemberId, rpc: Rpc, out: &mut Vec<Effect>) {
         out.push(Effect::Send(Message {
-            from: self.seat,
+            from: self.member_id,
             to,
             term: self.ballot.term,
             rpc,
@@ -389,8 +389,8 @@ impl Raft {
 }
 
 /// The greatest value that a majority of the voters reaches.
-fn agreed(voters: &[Seat], value: impl Fn(Seat) -> u64) -> u64 {
-    let mut values: SmallVec<[u64; 8]> = voters.iter().map(|seat| value(*seat)).collect();
+fn agreed(voters: &[MemberId], value: impl Fn(MemberId) -> u64) -> u64 {
+    let mut values: SmallVec<[u64; 8]> = voters.iter().map(|member_id| value(*member_id)).collect();
     values.sort_unstable();
     let minority = values.len().saturating_sub(1) / 2;
     values.get(minority).copied().unwrap_or(0)

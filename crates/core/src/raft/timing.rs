@@ -2,7 +2,7 @@
 //! fixed limit: if all are slow, nobody would be a better leader. None of this bears on what is committed.
 
 use crate::base::time::Time;
-use crate::raft::{Raft, Role, Seat};
+use crate::raft::{MemberId, Raft, Role};
 
 /// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another voter.
 const SLOW_LEADER: (u64, u64) = (80, 4);
@@ -21,7 +21,7 @@ pub struct Timing {
 
 #[derive(Debug)]
 struct Voter {
-    seat: Seat,
+    member_id: MemberId,
     entries: Stopwatch,
     /// A beat is answered without the disk, so this is the time of the network.
     beats: Stopwatch,
@@ -74,9 +74,13 @@ impl Timing {
         }
         let last = raft.last().index;
         let own_ms = self.own.read(raft.log.durable(), last, now);
-        self.voters.retain(|voter| raft.voters().contains(&voter.seat));
-        for peer in reign.peers.iter().filter(|peer| raft.voters().contains(&peer.seat)) {
-            let voter = self.voter_mut(peer.seat);
+        self.voters.retain(|voter| raft.voters().contains(&voter.member_id));
+        for peer in reign
+            .peers
+            .iter()
+            .filter(|peer| raft.voters().contains(&peer.member_id))
+        {
+            let voter = self.voter_mut(peer.member_id);
             voter.entries.read(peer.matched, last, now);
             voter.beats.read(peer.beat, reign.beat, now);
             if let Some((own_ms, its_ms)) = own_ms.zip(voter.entries.usual_ms()) {
@@ -85,11 +89,11 @@ impl Timing {
         }
     }
 
-    fn voter_mut(&mut self, seat: Seat) -> &mut Voter {
-        let at = self.voters.iter().position(|voter| voter.seat == seat);
+    fn voter_mut(&mut self, member_id: MemberId) -> &mut Voter {
+        let at = self.voters.iter().position(|voter| voter.member_id == member_id);
         let at = at.unwrap_or_else(|| {
             self.voters.push(Voter {
-                seat,
+                member_id,
                 entries: Stopwatch::default(),
                 beats: Stopwatch::default(),
                 faster_since: None,
@@ -99,35 +103,35 @@ impl Timing {
         &mut self.voters[at]
     }
 
-    fn voter(&self, seat: Seat) -> Option<&Voter> {
-        self.voters.iter().find(|voter| voter.seat == seat)
+    fn voter(&self, member_id: MemberId) -> Option<&Voter> {
+        self.voters.iter().find(|voter| voter.member_id == member_id)
     }
 
     /// True if the leader has been slow beside this voter for a while.
     #[must_use]
-    pub fn is_much_faster(&self, seat: Seat) -> bool {
-        let since = self.voter(seat).and_then(|voter| voter.faster_since);
+    pub fn is_much_faster(&self, member_id: MemberId) -> bool {
+        let since = self.voter(member_id).and_then(|voter| voter.faster_since);
         since.is_some_and(|since| since.plus_ms(SLOW_FOR_MS) <= self.own.began_at)
     }
 
     /// True if the leader's last save was slow, and it takes another one to know whether that lasts.
     #[must_use]
     pub fn is_in_doubt(&self) -> bool {
-        let is_open = |voter: &Voter| voter.faster_since.is_some() && !self.is_much_faster(voter.seat);
+        let is_open = |voter: &Voter| voter.faster_since.is_some() && !self.is_much_faster(voter.member_id);
         self.own.running.is_none() && self.voters.iter().any(is_open)
     }
 
     /// How long this voter's disk usually takes for an entry, in milliseconds.
     #[must_use]
-    pub fn disk_ms(&self, seat: Seat) -> Option<u64> {
-        let voter = self.voter(seat)?;
+    pub fn disk_ms(&self, member_id: MemberId) -> Option<u64> {
+        let voter = self.voter(member_id)?;
         Some(voter.entries.usual_ms()?.saturating_sub(voter.beats.usual_ms()?))
     }
 
     /// True if this voter was timed, and its disk is not much slower than the leader's.
     #[must_use]
-    pub fn keeps_pace(&self, seat: Seat) -> bool {
-        let times = self.disk_ms(seat).zip(self.own.usual_ms());
+    pub fn keeps_pace(&self, member_id: MemberId) -> bool {
+        let times = self.disk_ms(member_id).zip(self.own.usual_ms());
         times.is_some_and(|(its_ms, own_ms)| !is_slow(its_ms, own_ms, SLOW_VOTER))
     }
 }

@@ -1,6 +1,6 @@
 //! What a member's node may want to know of the log and of the other members.
 
-use crate::raft::message::{Position, Seat};
+use crate::raft::message::{MemberId, Position};
 use crate::raft::{Raft, Role, agreed};
 
 impl Raft {
@@ -24,7 +24,7 @@ impl Raft {
 
     /// The voters, if the last entry that names them is committed.
     #[must_use]
-    pub fn settled_voters(&self) -> Option<&[Seat]> {
+    pub fn settled_voters(&self) -> Option<&[MemberId]> {
         (self.log.changed_at() <= self.commit).then(|| self.log.voters())
     }
 
@@ -74,12 +74,12 @@ impl Raft {
     #[must_use]
     pub fn has_room(&self) -> bool {
         let Role::Leading(reign) = &self.role else { return false };
-        let is_open = |seat| {
+        let is_open = |member_id| {
             reign
-                .peer(seat)
+                .peer(member_id)
                 .is_none_or(|peer| !peer.is_full && peer.matched >= self.commit)
         };
-        agreed(self.log.voters(), |seat| u64::from(is_open(seat))) == 1
+        agreed(self.log.voters(), |member_id| u64::from(is_open(member_id))) == 1
     }
 
     /// At the leader: every member has the log up to here.
@@ -95,9 +95,9 @@ impl Raft {
         let Role::Leading(reign) = &self.role else {
             return self.held;
         };
-        let whole_upto = |seat| {
+        let whole_upto = |member_id| {
             let own = (self.log.durable(), self.copying);
-            let (upto, copying) = reign.peer(seat).map_or(own, |peer| (peer.matched, peer.copying));
+            let (upto, copying) = reign.peer(member_id).map_or(own, |peer| (peer.matched, peer.copying));
             if copying.is_none() { upto } else { 0 }
         };
         agreed(self.log.voters(), whole_upto).min(self.commit)

@@ -398,7 +398,7 @@ mod tests {
 
     #[test]
     fn a_restart_does_not_make_a_forgotten_boot_more_recent() {
-        // This peer missed that the disk was replaced. It named boot 5, and the node gave up the sound seat of that boot.
+        // This peer missed that the disk was replaced. It named boot 5, and the node gave up the sound member id of that boot.
         let known = after(&[(boot(1, &[11], false), false), (boot(5, &[21, 25], false), true)]);
         assert_eq!(highest_before(&known, &boot(6, &[21, 25, 26], false)), 1);
         assert_eq!(highest_before(&known, &boot(6, &[21, 36], false)), 5);

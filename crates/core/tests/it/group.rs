@@ -104,9 +104,9 @@ fn return_without_disk(cluster: &mut Cluster, node: NodeId) {
     cluster.bring_back(node);
 }
 
-/// Its old seat may have promised what it has forgotten, so it must not speak for that one.
+/// Its old member id may have promised what it has forgotten, so it must not speak for that one.
 #[test]
-fn who_has_lost_its_disk_votes_again_as_another_seat() {
+fn who_has_lost_its_disk_votes_again_as_another_member_id() {
     for lost in 0..3 {
         let mut cluster = founded(3);
         let by_id: Vec<NodeId> = cluster.nodes.keys().copied().collect();
@@ -127,9 +127,9 @@ fn who_has_lost_its_disk_votes_again_as_another_seat() {
     }
 }
 
-/// Where the group is a voter short already, the new seat comes before the old one goes. Nobody answers for the old one, this node least of all.
+/// Where the group is a voter short already, the new member id comes before the old one goes. Nobody answers for the old one, this node least of all.
 #[test]
-fn who_has_two_seats_sends_nothing_to_itself() {
+fn who_has_two_member_ids_sends_nothing_to_itself() {
     let mut cluster = founded(5);
     let [node, first, witness] = [0, 1, 2].map(|at| cluster.names[at]);
     cluster.cut(node);

@@ -8,7 +8,7 @@ use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::records;
 use torc_core::model::key::RecordKey;
-use torc_core::raft::{Content, Entry, Seat};
+use torc_core::raft::{Content, Entry, MemberId};
 use torc_redis::Memory;
 use twox_hash::XxHash3_64;
 
@@ -33,10 +33,10 @@ pub struct Members {
     seen: BTreeMap<usize, (u32, MemberView)>,
     /// Hosts whose disks may have lost what they had acknowledged.
     forgetful: Vec<usize>,
-    /// The seats of the voters.
-    seats: Vec<Seat>,
-    /// Seats that were on lost disks.
-    lost: Vec<Seat>,
+    /// The member ids of the voters.
+    member_ids: Vec<MemberId>,
+    /// Member ids that were on lost disks.
+    lost: Vec<MemberId>,
 }
 
 impl Members {
@@ -49,7 +49,7 @@ impl Members {
             leaders: BTreeMap::new(),
             seen: BTreeMap::new(),
             forgetful: Vec::new(),
-            seats: Vec::new(),
+            member_ids: Vec::new(),
             lost: Vec::new(),
         }
     }
@@ -57,7 +57,8 @@ impl Members {
     /// A host has lost its disk, or has an older one.
     pub fn on_loss(&mut self, host: usize, node: NodeId) {
         self.forgetful.push(host);
-        self.lost.extend(self.seats.iter().filter(|seat| seat.node == node));
+        self.lost
+            .extend(self.member_ids.iter().filter(|member_id| member_id.node == node));
     }
 
     /// Judges a host after a step. If its copy has changed, says how it was and how it is.
@@ -152,8 +153,8 @@ impl Members {
         if let Some(voters) = voters_of(&entry) {
             self.voters = (self.log.len() as u64 + 1, voters);
         }
-        if let Content::Voters(seats) = &entry.content {
-            self.seats.clone_from(seats);
+        if let Content::Voters(member_ids) = &entry.content {
+            self.member_ids.clone_from(member_ids);
         }
         self.log.push((entry, sum));
     }
@@ -183,8 +184,8 @@ impl Members {
         if homes != self.voters.1 {
             return Some(format!("the voters are {:?}, the homes {homes:?}", self.voters.1));
         }
-        if let Some(seat) = self.seats.iter().find(|seat| self.lost.contains(seat)) {
-            return Some(format!("{seat:?} was lost, and still votes"));
+        if let Some(member_id) = self.member_ids.iter().find(|member_id| self.lost.contains(member_id)) {
+            return Some(format!("{member_id:?} was lost, and still votes"));
         }
         let is_sound = |copy: MemberView| copy.is_whole && copy.is_voter && copy.committed >= index.max(self.voters.0);
         let is_weak = |host: &usize| {
@@ -201,10 +202,10 @@ impl Members {
 }
 
 fn voters_of(entry: &Entry) -> Option<Vec<NodeId>> {
-    let Content::Voters(seats) = &entry.content else {
+    let Content::Voters(member_ids) = &entry.content else {
         return None;
     };
-    let mut nodes: Vec<NodeId> = seats.iter().map(|seat| seat.node).collect();
+    let mut nodes: Vec<NodeId> = member_ids.iter().map(|member_id| member_id.node).collect();
     nodes.sort_unstable();
     Some(nodes)
 }

@@ -253,16 +253,16 @@ fn the_first_runs_about_a_consistent_bucket_are_clean() {
     (SEEDS_FROM..SEEDS_FROM + 50).for_each(is_clean);
 }
 
-/// A node was wiped, and got a new seat. Then another one came back on an old disk, which remembered only the wiped one. The first node
-/// believed that it had forgotten something, and gave up its sound seat: the majority was lost for good.
+/// A node was wiped, and got a new member id. Then another one came back on an old disk, which remembered only the wiped one. The first node
+/// believed that it had forgotten something, and gave up its sound member id: the majority was lost for good.
 #[test]
-fn a_peer_with_an_old_memory_takes_no_seat() {
+fn a_peer_with_an_old_memory_takes_no_member_id() {
     is_clean(SEEDS_FROM + 51);
 }
 
 /// The same, but the node restarted before it had settled. The peer then named the node's own last boot as the forgotten one.
 #[test]
-fn a_peer_with_an_old_memory_takes_no_seat_after_a_restart() {
+fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
     is_clean(SEEDS_FROM + 11_007);
 }
 

@@ -20,7 +20,7 @@ use crate::consistent::budget::Share;
 use crate::consistent::{records, say};
 use crate::model::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
-use crate::raft::{self, Ballot, Content, Effect, Entry, Head, Raft, Save, Seat, Start, Stored};
+use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
 
 const VERSION: u8 = 2;
@@ -53,7 +53,7 @@ pub struct Lack {
 #[derive(Debug)]
 struct Notes {
     head: Bytes,
-    seated_in: u64,
+    member_since_boot: u64,
     era: u64,
     applied: u64,
     time_ms: u64,
@@ -62,13 +62,13 @@ struct Notes {
 
 structs! {
     Lack { start end next upto is_refill }
-    Notes { head seated_in era applied time_ms lack }
+    Notes { head member_since_boot era applied time_ms lack }
 }
 
 /// What follows when the store has answered.
 #[derive(Clone, Copy, Debug)]
 enum Awaited {
-    Seat,
+    MemberId,
     Save(u64),
     Nothing,
 }
@@ -79,8 +79,8 @@ pub struct Journal {
     pub bucket: BucketId,
     /// The charter under which the log is kept; 0 before there is one.
     pub era: u64,
-    /// No boot with a lower number has used the seat.
-    pub seated_in: u64,
+    /// No boot with a lower number has used the member id.
+    pub member_since_boot: u64,
     pub raft: Raft,
     pub lack: Option<Lack>,
     /// No entry is applied: a page of a copy is under way.
@@ -104,8 +104,8 @@ pub struct Journal {
     applied: u64,
     /// It has.
     stored: u64,
-    /// The disk knows seat and era. Until then the member says nothing.
-    is_seated: bool,
+    /// The disk knows member id and era. Until then the member says nothing.
+    is_member: bool,
     /// The group's time, and the moment at which it was that.
     clock: (u64, Time),
     /// See [`Header::shared`].
@@ -119,17 +119,17 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// An empty log with a new seat.
+    /// An empty log with a new member id.
     pub fn create(bucket: BucketId, era: u64, site: &mut Site) -> Self {
         let head = Head {
-            seat: draw_seat(site),
+            member_id: draw_member_id(site),
             ballot: Ballot::default(),
             committed: 0,
             start: Start::default(),
         };
         let mut journal = Self::of(bucket, head, Vec::new(), site).expect("it has applied nothing");
         journal.era = era;
-        journal.write(Awaited::Seat, &[], site);
+        journal.write(Awaited::MemberId, &[], site);
         journal
     }
 
@@ -138,11 +138,11 @@ impl Journal {
         let (notes, head, entries) = read(log)?;
         let mut journal = Self {
             era: notes.era,
-            seated_in: notes.seated_in.min(site.incarnation),
+            member_since_boot: notes.member_since_boot.min(site.incarnation),
             lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
             applied: notes.applied,
             stored: notes.applied,
-            is_seated: true,
+            is_member: true,
             clock: (notes.time_ms, site.now.time),
             ..Self::of(bucket, head, entries, site)?
         };
@@ -156,7 +156,7 @@ impl Journal {
         Some(Self {
             bucket,
             era: 0,
-            seated_in: site.incarnation,
+            member_since_boot: site.incarnation,
             last: raft.last().index,
             raft,
             lack: None,
@@ -170,7 +170,7 @@ impl Journal {
             head,
             applied: 0,
             stored: 0,
-            is_seated: false,
+            is_member: false,
             clock: (0, site.now.time),
             shared: 0,
             awaited: FastMap::default(),
@@ -180,8 +180,8 @@ impl Journal {
         })
     }
 
-    /// A charter names this seat. Its log goes on with an entry that names the charter's voters.
-    pub fn found(&mut self, era: u64, voters: Vec<Seat>, site: &mut Site) {
+    /// A charter names this member id. Its log goes on with an entry that names the charter's voters.
+    pub fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
         // A rescue takes the records as they are: there are no others.
         (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
@@ -189,9 +189,9 @@ impl Journal {
         self.begin_anew(&[Entry { term, content }], site);
     }
 
-    /// The disk may have forgotten a vote or an entry. Log and records stay, under a seat that has promised nothing.
-    pub fn change_seat(&mut self, site: &mut Site) {
-        (self.head.seat, self.seated_in) = (draw_seat(site), site.incarnation);
+    /// The disk may have forgotten a vote or an entry. Log and records stay, under a member id that has promised nothing.
+    pub fn change_member_id(&mut self, site: &mut Site) {
+        (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
         self.begin_anew(&[], site);
     }
 
@@ -202,27 +202,27 @@ impl Journal {
         self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
         self.raft.unload(unloaded, self.head.start.at.index);
         self.awaited.clear();
-        (self.is_seated, self.shared) = (false, 0);
+        (self.is_member, self.shared) = (false, 0);
         self.tell_lack(site);
-        self.write(Awaited::Seat, more, site);
+        self.write(Awaited::MemberId, more, site);
     }
 
-    pub fn seat(&self) -> Seat {
-        self.head.seat
+    pub fn member_id(&self) -> MemberId {
+        self.head.member_id
     }
 
-    pub fn is_seated(&self) -> bool {
-        self.is_seated
+    pub fn is_member(&self) -> bool {
+        self.is_member
     }
 
     pub fn is_leading(&self) -> bool {
-        self.raft.leader() == Some(self.head.seat)
+        self.raft.leader() == Some(self.head.member_id)
     }
 
     /// True if another node has the records too.
     pub fn has_others(&self) -> bool {
         let voters = self.raft.voters();
-        voters.iter().any(|seat| seat.node != self.seat().node)
+        voters.iter().any(|member_id| member_id.node != self.member_id().node)
     }
 
     pub fn applied(&self) -> u64 {
@@ -286,7 +286,7 @@ impl Journal {
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
-                // This node had that seat before it lost its disk.
+                // This node had that member id before it lost its disk.
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
                     let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
@@ -381,7 +381,7 @@ impl Journal {
 
     /// When `apply_announced` or `go_on` is due.
     pub fn due(&self) -> Time {
-        if !self.is_seated {
+        if !self.is_member {
             Time::NEVER
         } else if self.owes_commit() {
             self.written_at
@@ -397,7 +397,7 @@ impl Journal {
 
     /// Asks the store for that commit.
     pub fn apply_announced(&mut self, site: &mut Site) {
-        if self.is_seated && self.owes_commit() {
+        if self.is_member && self.owes_commit() {
             self.apply(self.head.committed, site);
         }
     }
@@ -469,7 +469,7 @@ impl Journal {
         self.trim();
         let notes = Notes {
             head: self.head.to_bytes(),
-            seated_in: self.seated_in,
+            member_since_boot: self.member_since_boot,
             era: self.era,
             applied: if active(Mutant::MarkerBeforeRecords) {
                 upto
@@ -543,7 +543,7 @@ impl Journal {
             self.stored = upto;
         }
         match awaited {
-            Awaited::Seat => self.is_seated = true,
+            Awaited::MemberId => self.is_member = true,
             Awaited::Save(number) => self.act(site, |raft, now, out| raft.on_saved(now, number, out)),
             Awaited::Nothing => {}
         }
@@ -551,11 +551,11 @@ impl Journal {
     }
 }
 
-/// A leader speaks to seat 0 of a node whose seat it does not know, so no member has that number.
-fn draw_seat(site: &mut Site) -> Seat {
+/// A leader speaks to member id 0 of a node whose member id it does not know, so no member has that number.
+fn draw_member_id(site: &mut Site) -> MemberId {
     let (node, number) = (site.id, site.random.next_u64() | 1);
-    let number = if active(Mutant::SeatReused) { 1 } else { number };
-    Seat { node, number }
+    let number = if active(Mutant::MemberIdReused) { 1 } else { number };
+    MemberId { node, number }
 }
 
 /// True if head and entries are as this release writes them.
@@ -583,5 +583,5 @@ fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
         applied: head.committed,
         copying: None,
     };
-    Raft::new(head.seat, stored, site.random.next_u64(), site.now.time)
+    Raft::new(head.member_id, stored, site.random.next_u64(), site.now.time)
 }

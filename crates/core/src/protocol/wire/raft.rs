@@ -6,7 +6,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::GroupId;
 use crate::base::packed::Packed;
 use crate::protocol::wire::{WireError, counted, lists, v1};
-use crate::raft::{Ack, Append, Election, Entry, Message, Position, Rpc, push_seats, read_seat};
+use crate::raft::{Ack, Append, Election, Entry, Message, Position, Rpc, push_member_ids, read_member_id};
 
 const ASK: u32 = 1;
 const YES: u32 = 2;
@@ -15,15 +15,15 @@ const ACK: u32 = 4;
 const REFUSE: u32 = 5;
 const NEWER: u32 = 6;
 const LEAD: u32 = 7;
-const OTHER_SEAT: u32 = 8;
+const OTHER_MEMBER_ID: u32 = 8;
 
 /// The prost form.
 pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
-    let mut seats = BytesMut::new();
-    push_seats(&[message.from, message.to], &mut seats);
+    let mut member_ids = BytesMut::new();
+    push_member_ids(&[message.from, message.to], &mut member_ids);
     let mut packed = v1::Raft {
         group: group.0,
-        seat_list: seats.freeze(),
+        member_id_list: member_ids.freeze(),
         term: message.term,
         ..v1::Raft::default()
     };
@@ -63,15 +63,15 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
         }
         Rpc::Newer => packed.kind = NEWER,
         Rpc::TimeoutNow => packed.kind = LEAD,
-        Rpc::OtherSeat => packed.kind = OTHER_SEAT,
+        Rpc::OtherMemberId => packed.kind = OTHER_MEMBER_ID,
     }
     packed
 }
 
 /// Reads the prost form.
 pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError> {
-    let mut seats = Cursor::new(&packed.seat_list);
-    let (from, to) = (read_seat(&mut seats)?, read_seat(&mut seats)?);
+    let mut member_ids = Cursor::new(&packed.member_id_list);
+    let (from, to) = (read_member_id(&mut member_ids)?, read_member_id(&mut member_ids)?);
     let position = Position {
         term: counted(packed.position_term)?,
         index: counted(packed.position_index)?,
@@ -105,7 +105,7 @@ pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError>
         },
         NEWER => Rpc::Newer,
         LEAD => Rpc::TimeoutNow,
-        OTHER_SEAT => Rpc::OtherSeat,
+        OTHER_MEMBER_ID => Rpc::OtherMemberId,
         _ => return Err(WireError::Malformed),
     };
     let term = counted(packed.term)?;

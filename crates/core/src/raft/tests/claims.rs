@@ -5,9 +5,9 @@ use bytes::Bytes;
 use crate::base::limits::{RAFT_APPEND_BYTES_MAX, RAFT_IN_FLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX};
 use crate::base::random::Random;
 use crate::raft::tests::traps::settled;
-use crate::raft::tests::world::{World, seat};
+use crate::raft::tests::world::{World, member_id};
 use crate::raft::{
-    Ack, Append, Content, Effect, Election, Entry, Goal, Message, Position, Raft, Refusal, Role, Rpc, Seat, Start,
+    Ack, Append, Content, Effect, Election, Entry, Goal, MemberId, Message, Position, Raft, Refusal, Role, Rpc, Start,
 };
 
 fn any_number(random: &mut Random) -> u64 {
@@ -15,10 +15,10 @@ fn any_number(random: &mut Random) -> u64 {
     [near, near, near, near, u64::MAX - near, 1 << 40][random.below(6) as usize]
 }
 
-fn any_seat(random: &mut Random) -> Seat {
-    let mut seat = seat(random.below(4) as usize);
-    seat.number = random.below(8) / 7;
-    seat
+fn any_member_id(random: &mut Random) -> MemberId {
+    let mut member_id = member_id(random.below(4) as usize);
+    member_id.number = random.below(8) / 7;
+    member_id
 }
 
 fn any_position(random: &mut Random) -> Position {
@@ -30,7 +30,7 @@ fn any_position(random: &mut Random) -> Position {
 
 fn any_entry(random: &mut Random) -> Entry {
     let content = match random.below(4) {
-        0 => Content::Voters((0..random.below(4)).map(|_| any_seat(random)).collect()),
+        0 => Content::Voters((0..random.below(4)).map(|_| any_member_id(random)).collect()),
         _ => Content::Data(Bytes::new()),
     };
     let term = any_number(random);
@@ -62,7 +62,7 @@ fn any_rpc(random: &mut Random) -> Rpc {
         },
         9 => Rpc::Newer,
         10 => Rpc::TimeoutNow,
-        _ => Rpc::OtherSeat,
+        _ => Rpc::OtherMemberId,
     }
 }
 
@@ -76,14 +76,14 @@ fn go_on(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
         2 => drop(raft.read(out)),
         3 => drop(raft.trim(any_number(random)).clone()),
         4 => {
-            let voters = vec![any_seat(random), seat(0)];
-            let learners = vec![any_seat(random)];
+            let voters = vec![any_member_id(random), member_id(0)];
+            let learners = vec![any_member_id(random)];
             raft.change(now, Goal { voters, learners }, out);
         }
-        5 => raft.hand_over(now, any_seat(random), out),
+        5 => raft.hand_over(now, any_member_id(random), out),
         6 if random.chance(1, 8) => {
             let at = any_position(random);
-            let voters = vec![seat(0)];
+            let voters = vec![member_id(0)];
             raft.copy(Start { at, voters }, out);
         }
         _ => raft.on_saved(now, *saves, out),
@@ -106,11 +106,11 @@ fn no_message_ends_a_node() {
         let mut saves = 10;
         for _ in 0..100 {
             let message = Message {
-                from: any_seat(&mut random),
+                from: any_member_id(&mut random),
                 to: if random.chance(1, 20) {
-                    any_seat(&mut random)
+                    any_member_id(&mut random)
                 } else {
-                    raft.seat
+                    raft.member_id
                 },
                 term: raft
                     .ballot
@@ -130,8 +130,8 @@ fn no_message_ends_a_node() {
 fn a_term_from_nowhere_is_not_believed() {
     let mut world = World::new(3, 3);
     let message = Message {
-        from: seat(1),
-        to: seat(0),
+        from: member_id(1),
+        to: member_id(0),
         term: u64::MAX,
         rpc: Rpc::Newer,
     };
@@ -143,8 +143,8 @@ fn a_term_from_nowhere_is_not_believed() {
 fn tell_leader(world: &mut World, nodes: &[usize], rpc: &Rpc) {
     for &node in nodes {
         let message = Message {
-            from: seat(node),
-            to: seat(0),
+            from: member_id(node),
+            to: member_id(0),
             term: 1,
             rpc: rpc.clone(),
         };
@@ -186,8 +186,8 @@ fn a_leader_follows_no_other_of_its_term() {
     let content = Content::Data(Bytes::new());
     append.entries.push(Entry { term: 9, content });
     let message = Message {
-        from: seat(0),
-        to: seat(1),
+        from: member_id(0),
+        to: member_id(1),
         term: 1,
         rpc: Rpc::Append(append),
     };
@@ -201,13 +201,13 @@ fn votes_are_kept_once_and_only_of_voters() {
     world.stand(0);
     world.save(0);
     for number in 0..100 {
-        let node = seat(1).node;
+        let node = member_id(1).node;
         let message = Message {
-            from: Seat {
+            from: MemberId {
                 node,
                 number: number / 50,
             },
-            to: seat(0),
+            to: member_id(0),
             term: 1,
             rpc: Rpc::Vote {
                 election: Election::Real,
@@ -234,7 +234,7 @@ fn a_silent_member_is_sent_no_more_than_it_may_have_under_way() {
     let bytes_of = |entries: usize| (entries * data.len()) as u64;
     assert!(bytes_of(taken.len()) <= RAFT_UNCOMMITTED_BYTES_MAX);
     let entries_of = |message: &Message| match &message.rpc {
-        Rpc::Append(append) if message.to == seat(1) => append.entries.len(),
+        Rpc::Append(append) if message.to == member_id(1) => append.entries.len(),
         _ => 0,
     };
     let sent = world.sent.iter().map(entries_of).sum();
@@ -254,7 +254,7 @@ fn a_silent_member_is_not_sent_what_it_could_not_use() {
     for _ in 0..4 * RAFT_IN_FLIGHT_BYTES_MAX / data.len() as u64 {
         world.propose(0, data.clone()).expect("it leads");
         for message in &world.sent {
-            if let (Rpc::Append(append), true) = (&message.rpc, message.to == seat(1)) {
+            if let (Rpc::Append(append), true) = (&message.rpc, message.to == member_id(1)) {
                 bytes += append.entries.len() * data.len();
             }
         }

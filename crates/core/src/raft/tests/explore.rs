@@ -13,7 +13,7 @@ use crate::base::time::Time;
 use crate::raft::leader::Peer;
 use crate::raft::message::{Append, Message, Rpc};
 use crate::raft::tests::world::World;
-use crate::raft::{Role, Seat};
+use crate::raft::{MemberId, Role};
 
 /// How much may happen.
 #[derive(Clone, Copy, Default)]
@@ -117,8 +117,8 @@ impl State {
             }
             Step::Change(node, other) => {
                 next.left.changes -= 1;
-                let is_member = |seat: &Seat| seat.node.0 as usize != *other;
-                let mut voters: Vec<Seat> = world.hosts[*node]
+                let is_member = |member_id: &MemberId| member_id.node.0 as usize != *other;
+                let mut voters: Vec<MemberId> = world.hosts[*node]
                     .raft
                     .voters()
                     .iter()
@@ -126,7 +126,7 @@ impl State {
                     .filter(is_member)
                     .collect();
                 if voters.len() == world.hosts[*node].raft.voters().len() {
-                    voters.push(world.hosts[*other].seat);
+                    voters.push(world.hosts[*other].member_id);
                 }
                 world.change(*node, &voters);
                 *node

@@ -1,7 +1,7 @@
 //! Members that come and go, and records that are copied: what the group may do meanwhile, and what not.
 
 use crate::raft::tests::traps::{is_append, settled};
-use crate::raft::tests::world::{World, seat};
+use crate::raft::tests::world::{World, member_id};
 use crate::raft::{Ack, Append, Content, Goal, Message, Position, Rpc};
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -9,7 +9,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 #[test]
 fn a_member_that_was_removed_while_it_was_away_ends_no_reign() {
     let mut world = settled();
-    world.change(0, &[seat(0), seat(1)]);
+    world.change(0, &[member_id(0), member_id(1)]);
     world.rpc(&[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
     world.pass_ms(10_000, &[0, 1]);
@@ -22,7 +22,7 @@ fn a_member_that_was_removed_while_it_was_away_ends_no_reign() {
 #[test]
 fn a_member_that_hears_no_leader_ends_no_reign_while_others_hear_it() {
     let mut world = settled();
-    let is_cut = |message: &Message| message.from == seat(0) && message.to == seat(2);
+    let is_cut = |message: &Message| message.from == member_id(0) && message.to == member_id(2);
     world.pass_ms_of(10_000, &ALL, |message| !is_cut(message));
     // Nor does it bring a newer term when it is back.
     world.pass_ms(1_000, &ALL);
@@ -36,7 +36,7 @@ fn a_learner_counts_for_no_majority() {
     world.rpc(&ALL);
     let goal = Goal {
         voters: Vec::new(),
-        learners: vec![seat(3), seat(4)],
+        learners: vec![member_id(3), member_id(4)],
     };
     world.act(0, |raft, now, out| raft.change(now, goal, out));
     world.rpc(&[0, 3, 4]);
@@ -52,7 +52,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
     world.rpc(&[0, 1, 2, 3, 4]);
-    let larger: Vec<_> = (0..5).map(seat).collect();
+    let larger: Vec<_> = (0..5).map(member_id).collect();
     world.change(0, &larger);
     world.talk_of(&[0, 4], |_| true);
     world.pass_ms(300, &[0, 4]);
@@ -60,7 +60,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
     world.talk_of(&[1, 2, 3], |message| !is_append(message));
     assert_eq!(world.leader(), Some(1));
     // Those who are to stay answer its beats, so nothing else holds the change back.
-    world.change(1, &[seat(1), seat(2)]);
+    world.change(1, &[member_id(1), member_id(2)]);
     world.pass_ms(600, &[1, 2]);
     assert_eq!(
         world.hosts[1].raft.voters().len(),
@@ -79,7 +79,7 @@ fn a_member_leads_until_its_removal_is_committed() {
     let mut world = World::new(2, 2);
     world.stand(0);
     world.rpc(&[0, 1]);
-    world.change(0, &[seat(0)]);
+    world.change(0, &[member_id(0)]);
     for message in std::mem::take(&mut world.sent) {
         world.deliver(message);
     }
@@ -87,7 +87,7 @@ fn a_member_leads_until_its_removal_is_committed() {
     world.crash(0);
     world.pass_ms(20_000, &[0, 1]);
     let leader = world.leader().expect("somebody leads");
-    assert_eq!(world.hosts[leader].raft.voters(), [seat(0)]);
+    assert_eq!(world.hosts[leader].raft.voters(), [member_id(0)]);
 }
 
 /// Two voters of which one is lost for good can never agree on anything, not even on replacing it.
@@ -96,19 +96,22 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     let mut world = settled();
     world.wipe(2);
     world.pass_ms(2_000, &[0, 1]);
-    world.change(0, &[seat(0), seat(2)]);
+    world.change(0, &[member_id(0), member_id(2)]);
     world.pass_ms(500, &[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 3, "it was heard, but not lately");
     // A new leader has not heard yet who is there.
     world.stand(0);
     world.rpc(&[0, 1]);
     world.pass_ms(2_000, &ALL);
-    assert_eq!(world.hosts[0].raft.voters(), [seat(0), seat(1), seat(2)]);
-    let new = world.replaced.pop().expect("the node says that it has another seat");
-    assert_eq!(new, world.hosts[2].seat);
-    world.change(0, &[seat(0), new]);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(1), member_id(2)]);
+    let new = world
+        .replaced
+        .pop()
+        .expect("the node says that it has another member id");
+    assert_eq!(new, world.hosts[2].member_id);
+    world.change(0, &[member_id(0), new]);
     world.pass_ms(2_000, &ALL);
-    assert_eq!(world.hosts[0].raft.voters(), [seat(0), new]);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0), new]);
 }
 
 /// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a copy.
@@ -125,7 +128,7 @@ fn copying() -> (World, u64) {
     world.pass_ms(1_000, &ALL);
     assert!(world.hosts[2].is_behind);
     world.propose(0, "in vain").expect("it leads");
-    let is_for_it = |message: &Message| message.to == seat(2) && is_append(message);
+    let is_for_it = |message: &Message| message.to == member_id(2) && is_append(message);
     assert!(!world.sent.iter().any(is_for_it), "it could not use it");
     world.rpc(&[0, 1]);
     let start = world.hosts[0].raft.start_at(9).expect("it was not trimmed");
@@ -144,7 +147,7 @@ pub fn nobody_trims_what_a_copy_needs() {
     assert_eq!(world.hosts[2].raft.commit, 12, "it takes part already");
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
     // Messages from before the copy that come now change nothing.
-    let (from, to, term) = (seat(0), seat(1), 1);
+    let (from, to, term) = (member_id(0), member_id(1), 1);
     let previous = Position { term, index: 12 };
     let ack = Ack {
         upto: 12,
@@ -161,7 +164,7 @@ pub fn nobody_trims_what_a_copy_needs() {
     };
     let rpc = Rpc::Append(append);
     world.deliver(Message { from, to, term, rpc });
-    let (from, to, rpc) = (seat(2), seat(0), Rpc::Ack(ack));
+    let (from, to, rpc) = (member_id(2), member_id(0), Rpc::Ack(ack));
     world.deliver(Message { from, to, term, rpc });
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
     // A new leader must first hear who copies.
@@ -197,18 +200,18 @@ pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
 pub fn who_lacks_records_neither_joins_nor_leads() {
     let (mut world, _) = copying();
     // Node 2 leaves, and is to return before its copy is complete.
-    world.change(0, &[seat(0), seat(1)]);
+    world.change(0, &[member_id(0), member_id(1)]);
     world.pass_ms(500, &ALL);
-    world.change(0, &ALL.map(seat));
+    world.change(0, &ALL.map(member_id));
     world.pass_ms(2_000, &ALL);
-    assert_eq!(world.hosts[0].raft.voters(), [seat(0), seat(1)]);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(1)]);
     world.host(2).raft.on_copied();
     world.pass_ms(500, &ALL);
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     // Nor does it take over while it lacks some.
     let start = world.hosts[0].raft.start_at(9).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start.clone(), out));
-    world.act(0, |raft, now, out| raft.hand_over(now, seat(2), out));
+    world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
     world.pass_ms(2_000, &ALL);
     assert_eq!(world.leaders.len(), 1, "{:?}", world.leaders);
     world.act(0, |raft, _, out| raft.copy(start, out));
@@ -223,7 +226,7 @@ pub fn who_lacks_records_neither_joins_nor_leads() {
 #[test]
 fn no_member_leaves_while_those_who_stay_lack_records() {
     let (mut world, _) = copying();
-    world.change(0, &[seat(0), seat(2)]);
+    world.change(0, &[member_id(0), member_id(2)]);
     world.pass_ms(2_000, &ALL);
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     // A new leader must first hear who copies.
@@ -233,7 +236,7 @@ fn no_member_leaves_while_those_who_stay_lack_records() {
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     world.host(2).raft.on_copied();
     world.pass_ms(500, &ALL);
-    assert_eq!(world.hosts[0].raft.voters(), [seat(0), seat(2)]);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(2)]);
 }
 
 /// In an earlier reign it may have said that it copies.
@@ -242,11 +245,11 @@ fn no_member_leaves_before_those_who_stay_were_heard() {
     let mut world = World::new(4, 4);
     world.stand(0);
     world.rpc(&[0, 1, 3]);
-    world.change(0, &[0, 2, 3].map(seat));
+    world.change(0, &[0, 2, 3].map(member_id));
     world.pass_ms(1_000, &[0, 1, 3]);
     assert_eq!(world.hosts[0].raft.voters().len(), 4);
     world.pass_ms(1_000, &[0, 1, 2, 3]);
-    assert_eq!(world.hosts[0].raft.voters(), [0, 2, 3].map(seat));
+    assert_eq!(world.hosts[0].raft.voters(), [0, 2, 3].map(member_id));
 }
 
 /// If the one that is there left first, the leader would be alone with one that never answers.
@@ -255,9 +258,9 @@ fn of_those_who_leave_the_silent_one_goes_first() {
     let mut world = settled();
     world.stand(0);
     world.rpc(&[0, 1]);
-    world.change(0, &[seat(0)]);
+    world.change(0, &[member_id(0)]);
     world.pass_ms(1_000, &[0, 1]);
-    assert_eq!(world.hosts[0].raft.voters(), [seat(0)]);
+    assert_eq!(world.hosts[0].raft.voters(), [member_id(0)]);
 }
 
 #[test]
@@ -265,7 +268,7 @@ fn a_member_joins_once_the_log_is_on_its_disk() {
     let mut world = World::new(4, 3);
     world.stand(0);
     world.rpc(&ALL);
-    world.change(0, &[0, 1, 2, 3].map(seat));
+    world.change(0, &[0, 1, 2, 3].map(member_id));
     for _ in 0..10 {
         world.read(0);
         let sent = std::mem::take(&mut world.sent);
@@ -282,7 +285,7 @@ pub fn no_change_begins_before_the_last_one_is_committed() {
     let mut world = World::new(3, 3);
     world.stand(0);
     world.rpc(&ALL);
-    world.change(0, &[seat(0)]);
+    world.change(0, &[member_id(0)]);
     world.pass_ms(500, &[0]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
 }
@@ -292,9 +295,9 @@ fn a_member_is_replaced_by_adding_the_other_first() {
     let mut world = World::new(4, 3);
     world.stand(0);
     world.rpc(&ALL);
-    world.change(0, &[0, 1, 3].map(seat));
+    world.change(0, &[0, 1, 3].map(member_id));
     world.pass_ms(1_000, &[0, 1, 2, 3]);
-    assert_eq!(world.hosts[0].raft.voters(), [0, 1, 3].map(seat));
+    assert_eq!(world.hosts[0].raft.voters(), [0, 1, 3].map(member_id));
     let voters = world.truth.iter().filter_map(|(entry, _)| match &entry.content {
         Content::Voters(voters) => Some(voters.len()),
         Content::Data(_) => None,
@@ -302,40 +305,46 @@ fn a_member_is_replaced_by_adding_the_other_first() {
     assert_eq!(voters.collect::<Vec<_>>(), [3, 4, 3]);
 }
 
-/// It was wanted, and lost its disk before it had a vote. Nobody asked for its new seat, so it never joined.
+/// It was wanted, and lost its disk before it had a vote. Nobody asked for its new member id, so it never joined.
 #[test]
 fn a_member_that_loses_its_disk_before_it_joins_is_replaced_too() {
     let mut world = World::new(4, 3);
     world.stand(0);
     world.rpc(&ALL);
-    world.change(0, &[0, 1, 2, 3].map(seat));
+    world.change(0, &[0, 1, 2, 3].map(member_id));
     world.wipe(3);
     world.pass_ms(500, &[0, 1, 2, 3]);
-    assert_eq!(world.replaced.pop(), Some(world.hosts[3].seat));
+    assert_eq!(world.replaced.pop(), Some(world.hosts[3].member_id));
 }
 
-/// The old seat stayed until every other voter had spoken. Beside one dead node it counted for ever, as a second one.
+/// The old member id stayed until every other voter had spoken. Beside one dead node it counted for ever, as a second one.
 #[test]
-fn the_seat_of_a_lost_disk_goes_although_another_voter_is_down() {
+fn the_member_id_of_a_lost_disk_goes_although_another_voter_is_down() {
     let mut world = World::new(5, 5);
     let up = [0, 1, 2, 3];
     world.stand(0);
     world.rpc(&up);
     world.wipe(3);
     world.pass_ms(1_000, &up);
-    let wanted = [seat(0), seat(1), seat(2), seat(4), world.hosts[3].seat];
+    let wanted = [
+        member_id(0),
+        member_id(1),
+        member_id(2),
+        member_id(4),
+        world.hosts[3].member_id,
+    ];
     world.change(0, &wanted);
     world.pass_ms(2_000, &up);
     assert_eq!(world.hosts[0].raft.voters(), wanted);
 }
 
-/// The new seat came first. If its node took yet another one just then, two of four voters were gone for good.
+/// The new member id came first. If its node took yet another one just then, two of four voters were gone for good.
 #[test]
-fn a_node_never_has_two_seats_among_three_copies() {
+fn a_node_never_has_two_member_ids_among_three_copies() {
     let mut world = settled();
     world.wipe(2);
     world.pass_ms(1_000, &ALL);
-    let wanted = [seat(0), seat(1), world.hosts[2].seat];
+    let wanted = [member_id(0), member_id(1), world.hosts[2].member_id];
     world.change(0, &wanted);
     world.pass_ms(2_000, &ALL);
     let log = &world.hosts[0].raft.log;
@@ -352,9 +361,9 @@ fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);
     world.stand(0);
     world.rpc(&ALL);
-    world.change(0, &[1, 2, 3].map(seat));
+    world.change(0, &[1, 2, 3].map(member_id));
     world.rpc(&ALL);
-    world.act(0, |raft, now, out| raft.hand_over(now, seat(1), out));
+    world.act(0, |raft, now, out| raft.hand_over(now, member_id(1), out));
     std::mem::take(&mut world.sent)
         .into_iter()
         .for_each(|message| world.deliver(message));

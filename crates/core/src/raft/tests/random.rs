@@ -6,8 +6,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::base::random::Random;
 use crate::base::time::Time;
-use crate::raft::tests::world::{Disk, World, seat};
-use crate::raft::{Content, Message, Seat};
+use crate::raft::tests::world::{Disk, World, member_id};
+use crate::raft::{Content, MemberId, Message};
 
 const TICK_MS: u64 = 10;
 const STORM_TICKS: u64 = 3_000;
@@ -25,7 +25,7 @@ struct Weather {
     disk_ticks: Vec<u64>,
     /// Records are being copied, until then and at least up to this entry.
     copies: Vec<Option<(Time, u64)>>,
-    goal: Vec<Seat>,
+    goal: Vec<MemberId>,
     /// Until then the goal stays.
     steady_from: Time,
     loss_percent: u64,
@@ -55,7 +55,7 @@ impl Weather {
             down_until: vec![Time(0); count],
             disk_ticks: vec![1; count],
             copies: vec![None; count],
-            goal: (0..voters).map(seat).collect(),
+            goal: (0..voters).map(member_id).collect(),
             steady_from: Time(0),
             loss_percent: [0, 2, 20][random.below(3) as usize],
             is_stormy: true,
@@ -215,12 +215,12 @@ impl Weather {
                 let count = 1 + self.random.below(self.world.hosts.len() as u64) as usize;
                 let first = self.any();
                 let nodes = (0..count).map(|step| (first + step) % self.world.hosts.len());
-                self.goal = nodes.map(|node| self.world.hosts[node].seat).collect();
+                self.goal = nodes.map(|node| self.world.hosts[node].member_id).collect();
             }
             43..70 => self.tell_goal(node),
             70..72 => self
                 .world
-                .act(node, |raft, now, out| raft.hand_over(now, seat(other), out)),
+                .act(node, |raft, now, out| raft.hand_over(now, member_id(other), out)),
             72 if self.bears_loss_of(node) => {
                 self.world.wipe(node);
                 self.copies[node] = None;
@@ -240,17 +240,17 @@ impl Weather {
         for other in 0..self.world.hosts.len() {
             if self.random.chance(1, 2) {
                 let now = self.world.now;
-                self.world.host(other).raft.on_broken(now, seat(node).node);
+                self.world.host(other).raft.on_broken(now, member_id(node).node);
             }
         }
     }
 
     fn tell_goal(&mut self, node: usize) {
-        for seat in std::mem::take(&mut self.world.replaced) {
+        for member_id in std::mem::take(&mut self.world.replaced) {
             self.goal
                 .iter_mut()
-                .filter(|old| old.node == seat.node)
-                .for_each(|old| *old = seat);
+                .filter(|old| old.node == member_id.node)
+                .for_each(|old| *old = member_id);
         }
         let goal = self.goal.clone();
         self.world.change(node, &goal);
@@ -260,16 +260,16 @@ impl Weather {
     /// must have all that is committed, and one of them all records.
     fn bears_loss_of(&self, node: usize) -> bool {
         let hosts = &self.world.hosts;
-        let lost = hosts[node].seat;
+        let lost = hosts[node].member_id;
         let voters = hosts[node].raft.voters().to_vec();
-        let is_settled = |voter: &Seat| {
+        let is_settled = |voter: &MemberId| {
             let host = &hosts[voter.node.0 as usize];
             let is_known = host.raft.log.changed_at() <= host.raft.log.durable().min(host.raft.commit);
             let goal = &host.raft.goal.voters;
             let is_steady = goal.is_empty() || *goal == self.goal;
-            host.seat == *voter && host.raft.voters() == voters && is_known && is_steady
+            host.member_id == *voter && host.raft.voters() == voters && is_known && is_steady
         };
-        let is_goal = self.goal.len() == voters.len() && self.goal.iter().all(|seat| voters.contains(seat));
+        let is_goal = self.goal.len() == voters.len() && self.goal.iter().all(|member_id| voters.contains(member_id));
         if voters.len() < 3 || !is_goal || !voters.contains(&lost) || !voters.iter().all(is_settled) {
             return false;
         }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::time::Time;
-use crate::raft::tests::world::{World, seat};
+use crate::raft::tests::world::{World, member_id};
 use crate::raft::{Message, Refusal, Rpc};
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -80,7 +80,7 @@ fn a_member_that_restarts_before_its_vote_is_durable_has_not_voted() {
     world.stand(0);
     world.save(0);
     let asked = world.sent.pop().expect("it asks both");
-    assert_eq!(asked.to, seat(2));
+    assert_eq!(asked.to, member_id(2));
     world.deliver(asked);
     let early = std::mem::take(&mut world.sent);
     world.crash(2);
@@ -210,7 +210,7 @@ fn a_late_refusal_makes_the_leader_say_nothing_twice() {
 #[test]
 fn a_refusal_acknowledges_nothing() {
     let mut world = settled();
-    let lost = |message: &Message| message.to == seat(2);
+    let lost = |message: &Message| message.to == member_id(2);
     for (data, is_heard) in [("third", true), ("fourth", false), ("fifth", true)] {
         world.propose(0, data).expect("it leads");
         for message in std::mem::take(&mut world.sent) {
@@ -269,13 +269,13 @@ fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
         let ask = world
             .sent
             .iter()
-            .find(|ask| (ask.from, ask.to) == (seat(candidate), seat(voter)));
+            .find(|ask| (ask.from, ask.to) == (member_id(candidate), member_id(voter)));
         world.deliver(ask.expect("it asks all").clone());
     }
     world.rpc(&[0, 1, 2, 3]);
     assert_eq!(world.leader(), None);
     world.pass_ms(400, &[0, 1, 2, 3]);
-    assert_eq!(world.leaders, [(2, seat(2))].into());
+    assert_eq!(world.leaders, [(2, member_id(2))].into());
 }
 
 /// All leaders beat at the same moments: the first one may come before any answer can.
@@ -293,11 +293,11 @@ fn a_leader_gives_the_others_time_to_answer() {
 #[test]
 fn a_leader_hands_over_at_once() {
     let mut world = settled();
-    world.act(0, |raft, now, out| raft.hand_over(now, seat(2), out));
+    world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
     assert_eq!(world.propose(0, "too late"), Err(Refusal::Busy));
     world.rpc(&ALL);
     assert_eq!(world.leader(), Some(2));
-    world.act(2, |raft, now, out| raft.hand_over(now, seat(1), out));
+    world.act(2, |raft, now, out| raft.hand_over(now, member_id(1), out));
     world.pass_ms(2_000, &[0, 2]);
     assert!(world.propose(2, "the heir is away").is_ok());
 }
@@ -318,7 +318,7 @@ fn an_heir_leads_once_it_has_the_whole_log() {
     let mut world = settled();
     world.propose(0, "on its way").expect("it leads");
     let on_its_way = std::mem::take(&mut world.sent);
-    world.act(0, |raft, now, out| raft.hand_over(now, seat(2), out));
+    world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
     assert!(world.sent.is_empty(), "{:?}", world.sent);
     on_its_way.into_iter().for_each(|message| world.deliver(message));
     world.rpc(&ALL);
@@ -330,7 +330,7 @@ fn a_leader_whose_connections_break_is_replaced_in_half_a_second() {
     let mut world = settled();
     let now = world.now;
     for node in [1, 2] {
-        world.host(node).raft.on_broken(now, seat(0).node);
+        world.host(node).raft.on_broken(now, member_id(0).node);
     }
     world.pass_ms(500, &[1, 2]);
     assert!(world.leader().is_some_and(|leader| leader != 0));
@@ -342,7 +342,7 @@ fn what_was_lost_is_sent_once_more() {
     let mut world = settled();
     let sent = Cell::new(0);
     let count = |message: &Message| {
-        if let (Rpc::Append(append), true) = (&message.rpc, message.to == seat(2)) {
+        if let (Rpc::Append(append), true) = (&message.rpc, message.to == member_id(2)) {
             sent.set(sent.get() + append.entries.len());
         }
         true
@@ -353,7 +353,7 @@ fn what_was_lost_is_sent_once_more() {
     let lost = world
         .sent
         .iter()
-        .position(|message| message.to == seat(2))
+        .position(|message| message.to == member_id(2))
         .expect("it is sent all");
     world.sent.remove(lost);
     world.talk_of(&ALL, count);

@@ -8,12 +8,14 @@ use bytes::Bytes;
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
-use crate::raft::{Effect, Election, Entry, Goal, Message, Position, Raft, Read, Refusal, Save, Seat, Start, Stored};
+use crate::raft::{
+    Effect, Election, Entry, Goal, MemberId, Message, Position, Raft, Read, Refusal, Save, Start, Stored,
+};
 
 /// One member with its node's disk.
 #[derive(Clone, Hash)]
 pub struct Host {
-    pub seat: Seat,
+    pub member_id: MemberId,
     pub raft: Raft,
     /// What a crash leaves.
     pub disk: Disk,
@@ -35,15 +37,15 @@ pub struct World {
     pub sent: Vec<Message>,
     /// What is committed, from the first entry on, and in which term.
     pub truth: Vec<(Entry, u64)>,
-    pub leaders: BTreeMap<u64, Seat>,
-    /// Seats that took the place of others.
-    pub replaced: Vec<Seat>,
+    pub leaders: BTreeMap<u64, MemberId>,
+    /// Member ids that took the place of others.
+    pub replaced: Vec<MemberId>,
     pub reads_done: u64,
 }
 
-/// The first seat of a node.
-pub fn seat(node: usize) -> Seat {
-    Seat {
+/// The first member id of a node.
+pub fn member_id(node: usize) -> MemberId {
+    MemberId {
         node: NodeId(node as u32),
         number: 0,
     }
@@ -52,7 +54,7 @@ pub fn seat(node: usize) -> Seat {
 impl World {
     /// `count` nodes, of which the first `voters` found the group.
     pub fn new(count: usize, voters: usize) -> Self {
-        let founders: Vec<Seat> = (0..voters).map(seat).collect();
+        let founders: Vec<MemberId> = (0..voters).map(member_id).collect();
         let mut world = Self::default();
         for node in 0..count {
             let voters = if node < voters { founders.clone() } else { Vec::new() };
@@ -61,7 +63,7 @@ impl World {
                 start: Start { at, voters },
                 ..Disk::default()
             };
-            let host = Host::start(seat(node), disk, node as u64, world.now);
+            let host = Host::start(member_id(node), disk, node as u64, world.now);
             world.hosts.push(Rc::new(host));
         }
         world
@@ -101,12 +103,12 @@ impl World {
             Effect::Leader(leader) => {
                 host.reads.clear();
                 host.is_behind = false;
-                if leader == Some(host.seat) {
+                if leader == Some(host.member_id) {
                     self.check_leader(node);
                 }
             }
             Effect::Behind => host.is_behind = true,
-            Effect::Replaced(seat) => self.replaced.push(seat),
+            Effect::Replaced(member_id) => self.replaced.push(member_id),
         }
     }
 
@@ -114,8 +116,12 @@ impl World {
     fn check_leader(&mut self, node: usize) {
         let host = self.hosts[node].clone();
         let term = host.raft.ballot.term;
-        let before = self.leaders.insert(term, host.seat);
-        assert_eq!(before, None, "{:?} is not the first to lead in term {term}", host.seat);
+        let before = self.leaders.insert(term, host.member_id);
+        assert_eq!(
+            before, None,
+            "{:?} is not the first to lead in term {term}",
+            host.member_id
+        );
         for ((entry, committed_in), index) in self.truth.iter().zip(1..) {
             let is_here = *committed_in >= term
                 || index <= host.raft.log.start().at.index
@@ -167,14 +173,14 @@ impl World {
     pub fn crash(&mut self, node: usize) {
         let host = &self.hosts[node];
         let seed = host.raft.random.clone().next_u64();
-        self.hosts[node] = Rc::new(Host::start(host.seat, host.disk.clone(), seed, self.now));
+        self.hosts[node] = Rc::new(Host::start(host.member_id, host.disk.clone(), seed, self.now));
     }
 
     /// The node's disk is replaced by an empty one.
     pub fn wipe(&mut self, node: usize) {
-        let mut seat = self.hosts[node].seat;
-        seat.number += 1;
-        self.hosts[node] = Rc::new(Host::start(seat, Disk::default(), seat.number, self.now));
+        let mut member_id = self.hosts[node].member_id;
+        member_id.number += 1;
+        self.hosts[node] = Rc::new(Host::start(member_id, Disk::default(), member_id.number, self.now));
     }
 
     /// Delivers a message, if its node is there.
@@ -185,7 +191,7 @@ impl World {
 
     /// These nodes talk until nothing is left to say, and their disks work. What is not wanted is lost.
     pub fn talk_of(&mut self, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
-        let is_here = |seat: Seat| nodes.contains(&(seat.node.0 as usize));
+        let is_here = |member_id: MemberId| nodes.contains(&(member_id.node.0 as usize));
         loop {
             for node in nodes {
                 while !self.hosts[*node].saves.is_empty() {
@@ -251,7 +257,7 @@ impl World {
         }
     }
 
-    pub fn change(&mut self, node: usize, voters: &[Seat]) {
+    pub fn change(&mut self, node: usize, voters: &[MemberId]) {
         let goal = Goal {
             voters: voters.to_vec(),
             learners: Vec::new(),
@@ -261,17 +267,17 @@ impl World {
 
     /// Who leads in the highest term.
     pub fn leader(&self) -> Option<usize> {
-        let leads = |node: &usize| self.hosts[*node].raft.leader() == Some(self.hosts[*node].seat);
+        let leads = |node: &usize| self.hosts[*node].raft.leader() == Some(self.hosts[*node].member_id);
         let term = |node: &usize| self.hosts[*node].raft.ballot.term;
         (0..self.hosts.len()).filter(leads).max_by_key(term)
     }
 }
 
 impl Host {
-    fn start(seat: Seat, disk: Disk, seed: u64, now: Time) -> Self {
+    fn start(member_id: MemberId, disk: Disk, seed: u64, now: Time) -> Self {
         Self {
-            seat,
-            raft: Raft::new(seat, disk.clone(), seed, now).expect("the disk has what was applied"),
+            member_id,
+            raft: Raft::new(member_id, disk.clone(), seed, now).expect("the disk has what was applied"),
             disk,
             saves: VecDeque::new(),
             reads: Vec::new(),

@@ -7,7 +7,7 @@ use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Cluster, Command, Member, Survey, Wish};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
-use torc_core::raft::Seat;
+use torc_core::raft::MemberId;
 
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;
@@ -156,7 +156,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
     let (mut cluster, bucket) = (four_nodes(), BucketId(3));
     let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
     let homes = part.expect("its place").homes.clone();
-    let voters = homes.iter().map(|&node| Seat { node, number: 1 }).collect();
+    let voters = homes.iter().map(|&node| MemberId { node, number: 1 }).collect();
     cluster
         .apply(
             2,

@@ -146,7 +146,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
         Command::Found { bucket, after, voters } => {
             let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
-            let voters = Vec::from_iter(voters.iter().map(|seat| name(&seat.node)));
+            let voters = Vec::from_iter(voters.iter().map(|member_id| name(&member_id.node)));
             let voters = voters.join(", ");
             match after {
                 0 => tracing::info!(entry, bucket, voters, "the group of a consistent bucket is founded"),

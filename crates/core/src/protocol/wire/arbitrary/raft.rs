@@ -6,10 +6,10 @@ use crate::base::id::NodeId;
 use crate::model::causality::arbitrary::bytes;
 use crate::protocol::metadata::ClusterMessage;
 use crate::protocol::wire::arbitrary::counted;
-use crate::raft::{Ack, Append, Content, Election, Entry, Message, Position, Rpc, Seat};
+use crate::raft::{Ack, Append, Content, Election, Entry, MemberId, Message, Position, Rpc};
 
-fn seat() -> impl Strategy<Value = Seat> {
-    any::<(u32, u64)>().prop_map(|(node, number)| Seat {
+fn member_id() -> impl Strategy<Value = MemberId> {
+    any::<(u32, u64)>().prop_map(|(node, number)| MemberId {
         node: NodeId(node),
         number,
     })
@@ -20,7 +20,7 @@ fn position() -> impl Strategy<Value = Position> {
 }
 
 fn entry() -> impl Strategy<Value = Entry> {
-    let voters = prop::collection::vec(seat(), 0..7);
+    let voters = prop::collection::vec(member_id(), 0..7);
     let content = prop_oneof![bytes().prop_map(Content::Data), voters.prop_map(Content::Voters)];
     (any::<u64>(), content).prop_map(|(term, content)| Entry { term, content })
 }
@@ -49,13 +49,13 @@ fn rpc() -> impl Strategy<Value = Rpc> {
         (counted(), position()).prop_map(|(at, hint)| Rpc::Refuse { at, hint }),
         Just(Rpc::Newer),
         Just(Rpc::TimeoutNow),
-        Just(Rpc::OtherSeat),
+        Just(Rpc::OtherMemberId),
     ]
 }
 
 /// Whatever a member may say.
 pub(super) fn message() -> impl Strategy<Value = Message> {
-    (seat(), seat(), counted(), rpc()).prop_map(|(from, to, term, rpc)| Message { from, to, term, rpc })
+    (member_id(), member_id(), counted(), rpc()).prop_map(|(from, to, term, rpc)| Message { from, to, term, rpc })
 }
 
 /// Whatever nodes say of the cluster group's decisions.

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-/// Seats: who says it, and for whom it is.
+/// Member ids: who says it, and for whom it is.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::protocol::wire) struct Raft {
     #[prost(uint64, tag = "1")]
     pub(in crate::protocol::wire) group: u64,
     #[prost(bytes = "bytes", tag = "2")]
-    pub(in crate::protocol::wire) seat_list: Bytes,
+    pub(in crate::protocol::wire) member_id_list: Bytes,
     #[prost(uint64, tag = "3")]
     pub(in crate::protocol::wire) term: u64,
     #[prost(uint32, tag = "4")]
