@@ -194,7 +194,7 @@ pub enum Mutant {
     AckNotDurable,
     /// A leader counts itself before its disk is done.
     CountsSelfEarly,
-    /// An entry of an earlier reign is committed by counting.
+    /// An entry of an earlier term is committed by counting.
     OldTermCounted,
     /// The hint in a refusal counts as acknowledged.
     HintAcknowledges,
@@ -206,7 +206,7 @@ pub enum Mutant {
     LearnerCounts,
     /// Voters change while the last change is not committed.
     TwoChanges,
-    /// Voters change before an entry of the reign is committed.
+    /// Voters change before an entry of the term is committed.
     ChangeBeforeOwnEntry,
     /// The log is trimmed although a copy needs it.
     TrimsWhileCopying,
@@ -222,7 +222,7 @@ pub enum Mutant {
     OldMemoryTakesMemberId,
     /// A call is sent again under a new number.
     RunsAgain,
-    /// A leader does not find the answers of earlier reigns.
+    /// A leader does not find the answers of earlier terms.
     LeaderForgetsAnswers,
     /// A node names its calls alike in every boot.
     CallerReused,
@@ -234,7 +234,7 @@ pub enum Mutant {
     ExpiryUnlogged,
     /// The answer to an earlier call of a slot ends the present one.
     EarlierCallCounts,
-    /// A leader runs jobs before its records show the earlier reigns.
+    /// A leader runs jobs before its records show the earlier terms.
     ServesEarly,
     /// A read waits for no majority.
     ReadUnconfirmed,
@@ -253,7 +253,7 @@ pub enum Mutant {
     /// Ttls end by the leader's calendar.
     ByCalendar,
     /// A new leader sets the group's time by its calendar.
-    CalendarAtReignStart,
+    CalendarAtTermStart,
     /// The head of the log calls records stored that follow it.
     MarkerBeforeRecords,
     /// Entries are trimmed before their records are stored.
@@ -424,7 +424,7 @@ impl Mutant {
         Self::HighestClockWins,
         Self::LogTimeIgnored,
         Self::ByCalendar,
-        Self::CalendarAtReignStart,
+        Self::CalendarAtTermStart,
         Self::MarkerBeforeRecords,
         Self::TrimsUnstored,
         Self::NotEmptied,

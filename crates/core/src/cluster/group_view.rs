@@ -21,7 +21,7 @@ pub struct GroupView {
     pub calls: usize,
     /// At the leader: jobs that wait for an element.
     pub waiters: usize,
-    /// At the leader: entries that it has proposed in this reign.
+    /// At the leader: entries that it has proposed in this term.
     pub proposals: u64,
 }
 

@@ -71,7 +71,7 @@ impl GroupMember {
         if !settings.is_discarding {
             self.transfer.go_on(&mut self.journal, site);
         }
-        self.follow_reign(settings, site);
+        self.follow_leadership(settings, site);
         while let Some(news) = self.journal.news.pop() {
             self.on_news(news, site);
         }
@@ -106,7 +106,7 @@ impl GroupMember {
     }
 
     /// A member serves while it leads and lacks nothing. What an ended service has not answered is asked again.
-    fn follow_reign(&mut self, settings: &Settings, site: &mut Site) {
+    fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
         let term = self.journal.raft.term();
         if term != self.election.0 {
             self.election = (term, site.now.time.plus_ms(ELECTION_MS));

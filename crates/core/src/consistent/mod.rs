@@ -248,7 +248,7 @@ impl Groups {
 
     /// Era and term, if this node leads a bucket and serves it.
     #[must_use]
-    pub fn reign_in(&self, bucket: BucketId) -> Option<(u64, u64)> {
+    pub fn term_led_in(&self, bucket: BucketId) -> Option<(u64, u64)> {
         let member = self.groups.get(&bucket)?.member.as_ref()?;
         Some((member.journal.era, member.service.as_ref()?.term))
     }

@@ -1,4 +1,4 @@
-//! What a leader does with calls, from their arrival to their answers. It lives for one reign.
+//! What a leader does with calls, from their arrival to their answers. It lives for one term.
 //!
 //! Jobs run one at a time on the latest records, committed or not. What a turn's jobs have written becomes one entry. Their
 //! answers leave when that entry is committed. If they wrote nothing, the answers leave when all earlier entries are committed and
@@ -78,7 +78,7 @@ pub struct Service {
     /// The nodes whose calls it has taken.
     pub askers: BTreeSet<NodeId>,
     bucket: BucketId,
-    /// The store must show this entry before any job runs: earlier reigns may have committed all up to it.
+    /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
     first: u64,
     database: Database,
     latest: Latest,
@@ -290,7 +290,7 @@ impl Service {
             (State::Getting(..) | State::Ready(_), _) => None,
         };
         if given.is_none() {
-            // If the record is damaged and others have it, this reign ends before the error is told.
+            // If the record is damaged and others have it, this term ends before the error is told.
             self.database
                 .abort("IOERR the leader could not read a record from its disk; the command has written nothing");
         }

@@ -91,7 +91,7 @@ impl Node {
         let status = Status {
             address: Arc::clone(&clients.presence.status().address),
             is_ready: waits_for.is_none(),
-            leads: group.and_then(|bucket| self.consistent.reign_in(bucket)),
+            leads: group.and_then(|bucket| self.consistent.term_led_in(bucket)),
         };
         clients.presence.set_status(status, &mut self.site);
         clients.presence.go_on(&mut self.site);

@@ -1,5 +1,5 @@
 //! Who leads. A member that has not heard a leader for a while first asks whether it would get votes, so that one that was
-//! merely cut off, or removed, ends no reign when it returns. A member votes once a term, only for a log that has all of
+//! merely cut off, or removed, ends no term when it returns. A member votes once a term, only for a log that has all of
 //! its own, and says so once the vote is on its disk; a candidate asks once its own vote is on its disk.
 
 use crate::base::mutants::{Mutant, active};
@@ -116,7 +116,7 @@ impl Raft {
         let is_won = |yes: &[MemberId]| agreed(voters, |voter| u64::from(yes.contains(&voter))) == 1;
         match &self.role {
             Role::Trying { yes } if is_won(yes) => self.stand(now, Election::Real),
-            Role::Standing { yes, .. } if is_won(yes) => self.begin_reign(now, out),
+            Role::Standing { yes, .. } if is_won(yes) => self.begin_leadership(now, out),
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
         }
     }

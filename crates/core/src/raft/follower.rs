@@ -8,7 +8,7 @@ use crate::base::time::Time;
 use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, MemberId, Position, Rpc, Start};
 use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 
-/// What a follower knows of the present reign.
+/// What a follower knows of the present term.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Following {

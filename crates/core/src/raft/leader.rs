@@ -1,5 +1,5 @@
-//! What a leader does in its reign: it gives the others the log without waiting for answers, steps back where one refuses, and
-//! counts an entry as committed once it is of this reign and on the disks of a majority, its own disk among them only when
+//! What a leader does in its term: it gives the others the log without waiting for answers, steps back where one refuses, and
+//! counts an entry as committed once it is of this term and on the disks of a majority, its own disk among them only when
 //! it is done. Beats show that it is still followed, which is all that a read waits for.
 
 use bytes::Bytes;
@@ -11,11 +11,11 @@ use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, MemberId, Message, Position, Rpc};
 use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
 
-/// What a leader knows of its reign.
+/// What a leader knows of its term.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
-pub struct Reign {
-    /// Its first entry. Before that is committed the leader does not know what the reigns before it have committed.
+pub struct Leadership {
+    /// Its first entry. Before that is committed the leader does not know what the terms before it have committed.
     pub first: u64,
     began_at: Time,
     pub beat: u64,
@@ -59,11 +59,11 @@ pub struct Peer {
     pub beat: u64,
     /// See `Ack::copying`.
     pub copying: Option<u64>,
-    /// `None` if never in this reign.
+    /// `None` if never in this term.
     pub heard_at: Option<Time>,
 }
 
-impl Reign {
+impl Leadership {
     pub fn peer(&self, member_id: MemberId) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.member_id == member_id)
     }
@@ -93,9 +93,9 @@ impl Peer {
 
 impl Raft {
     /// This member has won an election.
-    pub(super) fn begin_reign(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn begin_leadership(&mut self, now: Time, out: &mut Vec<Effect>) {
         let first = self.log.last().index + 1;
-        self.role = Role::Leading(Reign {
+        self.role = Role::Leading(Leadership {
             first,
             began_at: now,
             beat: 0,
@@ -107,7 +107,7 @@ impl Raft {
         });
         self.deadline = next_beat(now);
         self.meet();
-        // The reign's first entry commits what earlier ones have left. It names the voters once more: that tells them to members that
+        // The term's first entry commits what earlier ones have left. It names the voters once more: that tells them to members that
         // began with an empty log, and lets no change begin before it is committed.
         let voters = self.log.voters().to_vec();
         self.write(Content::Voters(voters), out);
@@ -116,8 +116,10 @@ impl Raft {
     /// Knows those who are to have the log.
     pub(super) fn meet(&mut self) {
         let last = self.log.last().index;
-        let Role::Leading(reign) = &mut self.role else { return };
-        let mut known = std::mem::take(&mut reign.peers);
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        let mut known = std::mem::take(&mut leadership.peers);
         let member_ids = self
             .log
             .voters()
@@ -125,22 +127,24 @@ impl Raft {
             .chain(&self.goal.voters)
             .chain(&self.goal.learners);
         for member_id in member_ids.filter(|member_id| **member_id != self.member_id) {
-            if reign.peer(*member_id).is_some() {
+            if leadership.peer(*member_id).is_some() {
                 continue;
             }
             let at = known.iter().position(|peer| peer.member_id == *member_id);
-            reign.peers.push(at.map(|at| known.swap_remove(at)).unwrap_or(Peer {
-                member_id: *member_id,
-                matched: 0,
-                next: last + 1,
-                answered_bytes: self.log.bytes_upto(last),
-                is_probed: false,
-                is_full: false,
-                is_owed: true,
-                beat: 0,
-                copying: None,
-                heard_at: None,
-            }));
+            leadership
+                .peers
+                .push(at.map(|at| known.swap_remove(at)).unwrap_or(Peer {
+                    member_id: *member_id,
+                    matched: 0,
+                    next: last + 1,
+                    answered_bytes: self.log.bytes_upto(last),
+                    is_probed: false,
+                    is_full: false,
+                    is_owed: true,
+                    beat: 0,
+                    copying: None,
+                    heard_at: None,
+                }));
         }
     }
 
@@ -154,7 +158,7 @@ impl Raft {
     /// Adds an entry to the log and answers its index. It is committed if `Effect::Committed` reaches it while this member
     /// leads; otherwise nobody knows yet.
     pub fn propose(&mut self, data: Bytes, out: &mut Vec<Effect>) -> Result<u64, Refusal> {
-        self.reign()?;
+        self.leadership()?;
         if !self.may_propose() {
             return Err(Refusal::Busy);
         }
@@ -167,40 +171,42 @@ impl Raft {
     #[must_use]
     pub fn may_propose(&self) -> bool {
         let waiting = self.log.bytes_between(self.commit, self.log.last().index);
-        self.reign().is_ok_and(|reign| reign.heir.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
+        self.leadership().is_ok_and(|leadership| leadership.heir.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
     /// Asks a majority whether this member still leads, once for all reads that have come by now.
     pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
-        let index = self.reign()?.first.max(self.commit);
+        let index = self.leadership()?.first.max(self.commit);
         self.beat(out);
         self.confirm(out);
-        let beat = self.reign()?.beat;
+        let beat = self.leadership()?.beat;
         Ok(Read { beat, index })
     }
 
-    fn reign(&self) -> Result<&Reign, Refusal> {
+    fn leadership(&self) -> Result<&Leadership, Refusal> {
         match &self.role {
-            Role::Leading(reign) => Ok(reign),
+            Role::Leading(leadership) => Ok(leadership),
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } => Err(Refusal::NotLeader(self.leader())),
         }
     }
 
     pub(super) fn on_beat_time(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &mut self.role else { return };
-        let is_new = reign.confirmed == 0 && now < reign.began_at.plus_ms(ABANDONED_MS);
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        let is_new = leadership.confirmed == 0 && now < leadership.began_at.plus_ms(ABANDONED_MS);
         // After a pause the answers may wait in this node's own sockets.
         let is_late = now >= self.deadline.plus_ms(BEAT_MS);
         let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
-        if !is_new && !reign.hears(self.log.voters(), patience_ms, now) {
+        if !is_new && !leadership.hears(self.log.voters(), patience_ms, now) {
             // Clients are better served by an error, and by whom the others may choose. If these still hear this member, its
             // question tells them to wait no longer.
             self.give_up();
             self.try_to_lead(now, out);
             return;
         }
-        reign.levels = [reign.levels[1], self.commit];
-        reign.heir.take_if(|heir| heir.until <= now);
+        leadership.levels = [leadership.levels[1], self.commit];
+        leadership.heir.take_if(|heir| heir.until <= now);
         self.deadline = next_beat(now);
         self.beat(out);
         self.abdicate(now, out);
@@ -208,9 +214,9 @@ impl Raft {
     }
 
     fn beat(&mut self, out: &mut Vec<Effect>) {
-        if let Role::Leading(reign) = &mut self.role {
-            reign.beat += 1;
-            reign.peers.iter_mut().for_each(|peer| peer.is_owed = true);
+        if let Role::Leading(leadership) = &mut self.role {
+            leadership.beat += 1;
+            leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);
         }
         self.feed(out);
     }
@@ -230,7 +236,7 @@ impl Raft {
     pub fn to_load(&self) -> Option<(u64, u64)> {
         let unloaded = self.log.start().at.index..self.log.unloaded();
         let waits = |peer: &&Peer| unloaded.contains(&(peer.next - 1)) && peer.is_open(&self.log, 1);
-        let after = self.reign().ok()?.peers.iter().find(waits)?.next - 1;
+        let after = self.leadership().ok()?.peers.iter().find(waits)?.next - 1;
         let upto = self.log.batch_end(after, self.batch_bytes_max());
         Some((after, upto.min(unloaded.end)))
     }
@@ -249,8 +255,10 @@ impl Raft {
     fn feed_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
         let (keep_after, batch_bytes_max) = (self.keep_after(), self.batch_bytes_max());
         let start = self.log.start().at;
-        let Role::Leading(reign) = &mut self.role else { return };
-        for peer in &mut reign.peers {
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        for peer in &mut leadership.peers {
             if peer.next <= start.index {
                 // What it needs was trimmed. Its log may still have the entry before the first one that is left.
                 peer.next = start.index + 1;
@@ -274,7 +282,7 @@ impl Raft {
                     is_start: previous == start,
                     entries,
                     commit: self.commit,
-                    beat: reign.beat,
+                    beat: leadership.beat,
                     keep_after,
                 };
                 out.push(Effect::Send(Message {
@@ -287,11 +295,11 @@ impl Raft {
         }
     }
 
-    /// After which entry nothing may be trimmed. As long as no entry of this reign is committed, nobody knows what is needed.
+    /// After which entry nothing may be trimmed. As long as no entry of this term is committed, nobody knows what is needed.
     pub(super) fn keep_after(&self) -> u64 {
         match &self.role {
-            Role::Leading(reign) if reign.first <= self.commit => {
-                let copies = reign.peers.iter().filter_map(|peer| peer.copying);
+            Role::Leading(leadership) if leadership.first <= self.commit => {
+                let copies = leadership.peers.iter().filter_map(|peer| peer.copying);
                 copies.chain(self.copying).fold(self.commit, u64::min)
             }
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => 0,
@@ -300,8 +308,8 @@ impl Raft {
 
     /// A member says whether it has room. It gets no entries while it has none.
     pub fn on_room(&mut self, member_id: MemberId, is_full: bool) {
-        if let Role::Leading(reign) = &mut self.role
-            && let Some(peer) = reign.peer_mut(member_id)
+        if let Role::Leading(leadership) = &mut self.role
+            && let Some(peer) = leadership.peer_mut(member_id)
         {
             peer.is_full = is_full;
         }
@@ -309,11 +317,13 @@ impl Raft {
 
     pub(super) fn on_ack(&mut self, now: Time, from: MemberId, ack: Ack, out: &mut Vec<Effect>) {
         let last = self.log.last().index;
-        let Role::Leading(reign) = &mut self.role else { return };
-        if ack.upto > last || ack.beat > reign.beat {
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        if ack.upto > last || ack.beat > leadership.beat {
             return;
         }
-        let Some(peer) = reign.peer_mut(from) else { return };
+        let Some(peer) = leadership.peer_mut(from) else { return };
         peer.heard_at = Some(now);
         peer.is_probed = false;
         peer.matched = peer.matched.max(ack.upto);
@@ -331,8 +341,10 @@ impl Raft {
 
     pub(super) fn on_refuse(&mut self, now: Time, from: MemberId, at: u64, hint: Position, out: &mut Vec<Effect>) {
         let common = self.log.common(hint).index;
-        let Role::Leading(reign) = &mut self.role else { return };
-        let Some(peer) = reign.peer_mut(from) else { return };
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        let Some(peer) = leadership.peer_mut(from) else { return };
         peer.heard_at = Some(now);
         // It may answer what was said before the last step back, or before something was acknowledged.
         let is_late = at <= peer.matched || at >= peer.next || (peer.is_probed && at + 1 != peer.next);
@@ -351,23 +363,23 @@ impl Raft {
 
     /// Something is on a disk, or was heard.
     pub(super) fn on_progress(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &self.role else { return };
-        let matched = |member_id| match reign.peer(member_id) {
+        let Role::Leading(leadership) = &self.role else { return };
+        let matched = |member_id| match leadership.peer(member_id) {
             Some(peer) => peer.matched,
             None if active(Mutant::CountsSelfEarly) => self.log.last().index,
             None => self.log.durable(),
         };
         let mut upto = agreed(self.log.voters(), matched);
         if active(Mutant::LearnerCounts)
-            && let Some(learner) = reign
+            && let Some(learner) = leadership
                 .peers
                 .iter()
                 .find(|peer| !self.log.voters().contains(&peer.member_id))
         {
             upto = upto.max(learner.matched.min(self.log.durable()));
         }
-        // Of an earlier reign a majority may have an entry, and the next leader still lack it. Of this reign it can't.
-        if upto > self.commit && (upto >= reign.first || active(Mutant::OldTermCounted)) {
+        // Of an earlier term a majority may have an entry, and the next leader still lack it. Of this term it can't.
+        if upto > self.commit && (upto >= leadership.first || active(Mutant::OldTermCounted)) {
             self.commit = upto;
         }
         self.announce();
@@ -379,20 +391,24 @@ impl Raft {
 
     /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for the next beat.
     fn announce(&mut self) {
-        let Role::Leading(reign) = &mut self.role else { return };
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
         let committed_bytes = self.log.bytes_upto(self.commit);
-        if committed_bytes > reign.announced_bytes + self.window_bytes / 2 {
-            reign.announced_bytes = committed_bytes;
-            reign.peers.iter_mut().for_each(|peer| peer.is_owed = true);
+        if committed_bytes > leadership.announced_bytes + self.window_bytes / 2 {
+            leadership.announced_bytes = committed_bytes;
+            leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);
         }
     }
 
     fn confirm(&mut self, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &mut self.role else { return };
-        let answered = |member_id| reign.peer(member_id).map_or(reign.beat, |peer| peer.beat);
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        let answered = |member_id| leadership.peer(member_id).map_or(leadership.beat, |peer| peer.beat);
         let beat = agreed(self.log.voters(), answered);
-        if beat > reign.confirmed {
-            reign.confirmed = beat;
+        if beat > leadership.confirmed {
+            leadership.confirmed = beat;
             out.push(Effect::Confirmed(beat));
         }
     }

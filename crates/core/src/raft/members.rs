@@ -1,12 +1,12 @@
 //! Who is in the group. Voters change one at a time, so that any majority before a change and any after it have a member in
-//! common; and only while the last entry that named them is committed, which the first entry of each reign is
+//! common; and only while the last entry that named them is committed, which the first entry of each term is
 //! one of: without it two leaders could each know a change of which the other does not (Ongaro 2015). A leader never removes
 //! itself. It hands over, and the next one does.
 
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::raft::leader::{Heir, Reign};
+use crate::raft::leader::{Heir, Leadership};
 use crate::raft::message::{Content, Effect, MemberId, Rpc};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 
@@ -21,13 +21,13 @@ impl Raft {
 
     /// Takes the next step to the goal, if the last one is done.
     pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &self.role else { return };
+        let Role::Leading(leadership) = &self.role else { return };
         // An heir that has been told to lead would lack the entry, and lose its election.
-        if reign.heir.is_some() {
+        if leadership.heir.is_some() {
             return;
         }
         let (voters, wanted) = (self.log.voters(), &self.goal.voters);
-        let hurry = if self.commit < reign.first {
+        let hurry = if self.commit < leadership.first {
             Mutant::ChangeBeforeOwnEntry
         } else {
             Mutant::TwoChanges
@@ -37,7 +37,7 @@ impl Raft {
         }
         // With a member that still lacks something a majority could be one in name only.
         let joins = |member_id: &&MemberId| {
-            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_whole(reign, **member_id)
+            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_whole(leadership, **member_id)
         };
         let larger = wanted.iter().filter(joins).map(|joiner| [voters, &[*joiner]].concat());
         let leaves = |member_id: &&MemberId| **member_id != self.member_id && !wanted.contains(member_id);
@@ -50,11 +50,11 @@ impl Raft {
         };
         let smaller = voters.iter().filter(leaves).map(without);
         // Nobody leaves before all others are there, with their records: it may have the only ones beside this member's.
-        let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(reign, *member_id);
+        let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
         // A member id whose node answers as another one has no records, and makes each majority harder. It goes before its successor
         // comes, unless writes would then need fewer disks than are wanted.
-        let is_heard = |member_id: &MemberId| reign.hears(&[*member_id], PATIENCE_MS, now);
+        let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], PATIENCE_MS, now);
         let is_dead =
             |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
         let is_enough = |rest: &Vec<MemberId>| rest.len() / 2 >= wanted.len() / 2;
@@ -68,35 +68,37 @@ impl Raft {
         let next = purged
             .chain(larger)
             .chain(smaller.filter(|_| may_leave))
-            .find(|next: &Vec<MemberId>| reign.hears(next, PATIENCE_MS, now));
+            .find(|next: &Vec<MemberId>| leadership.hears(next, PATIENCE_MS, now));
         if let Some(next) = next {
             self.write(Content::Voters(next), out);
             self.meet();
         }
     }
 
-    /// Whether a member has said in this reign that none of its records are being copied.
-    fn has_records(&self, reign: &Reign, member_id: MemberId) -> bool {
-        match reign.peer(member_id) {
+    /// Whether a member has said in this term that none of its records are being copied.
+    fn has_records(&self, leadership: &Leadership, member_id: MemberId) -> bool {
+        match leadership.peer(member_id) {
             Some(peer) => peer.beat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
             None => member_id == self.member_id && self.copying.is_none(),
         }
     }
 
     /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last entry.
-    fn is_whole(&self, reign: &Reign, member_id: MemberId) -> bool {
-        let matched = reign.peer(member_id).map_or(self.log.durable(), |peer| peer.matched);
-        matched >= self.commit.min(reign.levels[0]) && self.has_records(reign, member_id)
+    fn is_whole(&self, leadership: &Leadership, member_id: MemberId) -> bool {
+        let matched = leadership
+            .peer(member_id)
+            .map_or(self.log.durable(), |peer| peer.matched);
+        matched >= self.commit.min(leadership.levels[0]) && self.has_records(leadership, member_id)
     }
 
     /// Lets another lead, as soon as it has the whole log. If it has not taken over after a while, this member goes on.
     pub fn hand_over(&mut self, now: Time, to: MemberId, out: &mut Vec<Effect>) {
         if to != self.member_id
             && self.log.voters().contains(&to)
-            && let Role::Leading(reign) = &mut self.role
+            && let Role::Leading(leadership) = &mut self.role
         {
             let until = now.plus_ms(PATIENCE_MS);
-            reign.heir = Some(Heir { member_id: to, until });
+            leadership.heir = Some(Heir { member_id: to, until });
             self.press(out);
         }
     }
@@ -121,18 +123,20 @@ impl Raft {
     /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written meanwhile.
     pub fn heirs(&self, now: Time) -> impl Iterator<Item = MemberId> {
         let can_lead = move |member_id: &MemberId| {
-            let Role::Leading(reign) = &self.role else { return false };
-            let is_heard = *member_id != self.member_id && reign.hears(&[*member_id], PATIENCE_MS / 2, now);
-            reign.heir.is_none() && is_heard && self.is_wanted(*member_id) && self.is_whole(reign, *member_id)
+            let Role::Leading(leadership) = &self.role else {
+                return false;
+            };
+            let is_heard = *member_id != self.member_id && leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
+            leadership.heir.is_none() && is_heard && self.is_wanted(*member_id) && self.is_whole(leadership, *member_id)
         };
         self.log.voters().iter().copied().filter(can_lead)
     }
 
     /// Tells the heir to take over, if it has the whole log.
     pub(super) fn press(&mut self, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &self.role else { return };
-        if let Some(heir) = &reign.heir
-            && reign
+        let Role::Leading(leadership) = &self.role else { return };
+        if let Some(heir) = &leadership.heir
+            && leadership
                 .peer(heir.member_id)
                 .is_some_and(|peer| peer.matched == self.log.last().index)
         {
@@ -142,8 +146,10 @@ impl Raft {
 
     /// A node says which member id it has, since it was asked for another one. That one will never answer.
     pub(super) fn on_other_member_id(&mut self, member_id: MemberId, out: &mut Vec<Effect>) {
-        let Role::Leading(reign) = &mut self.role else { return };
-        let mut old = reign
+        let Role::Leading(leadership) = &mut self.role else {
+            return;
+        };
+        let mut old = leadership
             .peers
             .iter_mut()
             .filter(|peer| peer.member_id.node == member_id.node && peer.member_id != member_id);

@@ -19,7 +19,7 @@ pub struct MemberId {
 /// the log that may lead.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Position {
-    /// The reign in which the entry was written.
+    /// The term in which the entry was written.
     pub term: u64,
     /// Its number, from 1; 0 is before all entries.
     pub index: u64,
@@ -28,7 +28,7 @@ pub struct Position {
 /// One entry of the log.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Entry {
-    /// The reign in which it was written.
+    /// The term in which it was written.
     pub term: u64,
     /// What it says.
     pub content: Content,
@@ -39,7 +39,7 @@ pub struct Entry {
 pub enum Content {
     /// What the group is there for; this module does not look into it.
     Data(Bytes),
-    /// Who votes from this entry on. Each reign begins with one.
+    /// Who votes from this entry on. Each term begins with one.
     Voters(Vec<MemberId>),
 }
 

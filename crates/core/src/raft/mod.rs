@@ -24,7 +24,7 @@ use crate::base::time::Time;
 pub use crate::raft::codec::Head;
 pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
 use crate::raft::follower::Following;
-use crate::raft::leader::Reign;
+use crate::raft::leader::Leadership;
 use crate::raft::log::Log;
 pub use crate::raft::message::{
     Ack, Append, Ballot, Content, Effect, Election, Entry, MemberId, Message, Position, Rpc, Save, Start,
@@ -125,7 +125,7 @@ enum Role {
         yes: Vec<MemberId>,
         election: Election,
     },
-    Leading(Reign),
+    Leading(Leadership),
 }
 
 /// What the node was asked for or told already.
@@ -203,7 +203,7 @@ impl Raft {
         {
             self.on_leader_gone(now);
         }
-        // A member that was removed or cut off asks in vain, and its term ends nobody's reign.
+        // A member that was removed or cut off asks in vain, and its term ends nobody's term.
         let is_unasked = matches!(rpc, Rpc::RequestVote { election, .. } if *election != Election::HandedOver);
         if is_unasked && self.is_loyal(now) || term > self.ballot.term.saturating_add(LEAP_MAX) {
             return false;
@@ -266,9 +266,9 @@ impl Raft {
 
     /// The connection to a node broke.
     pub fn on_broken(&mut self, now: Time, node: NodeId) {
-        if let Role::Leading(reign) = &mut self.role {
+        if let Role::Leading(leadership) = &mut self.role {
             // It may return with less than it had acknowledged, if its disk has lied.
-            let there = reign.peers.iter_mut().filter(|peer| peer.member_id.node == node);
+            let there = leadership.peers.iter_mut().filter(|peer| peer.member_id.node == node);
             there.for_each(|peer| peer.matched = 0);
         }
         if self

@@ -11,7 +11,7 @@ const SLOW_VOTER: (u64, u64) = (40, 2);
 /// A leader that is slow for a shorter time has had a hiccup, in milliseconds.
 const SLOW_FOR_MS: u64 = 2_000;
 
-/// See the module. It begins anew with each reign.
+/// See the module. It begins anew with each term.
 #[derive(Debug, Default)]
 pub struct Timing {
     term: u64,
@@ -65,7 +65,7 @@ fn is_slow(ms: u64, other_ms: u64, (least_ms, factor): (u64, u64)) -> bool {
 impl Timing {
     /// To be called after each step of the member.
     pub fn observe(&mut self, raft: &Raft, now: Time) {
-        let Role::Leading(reign) = &raft.role else { return };
+        let Role::Leading(leadership) = &raft.role else { return };
         if self.term != raft.term() {
             *self = Self {
                 term: raft.term(),
@@ -75,14 +75,14 @@ impl Timing {
         let last = raft.last().index;
         let own_ms = self.own.read(raft.log.durable(), last, now);
         self.voters.retain(|voter| raft.voters().contains(&voter.member_id));
-        for peer in reign
+        for peer in leadership
             .peers
             .iter()
             .filter(|peer| raft.voters().contains(&peer.member_id))
         {
             let voter = self.voter_mut(peer.member_id);
             voter.entries.read(peer.matched, last, now);
-            voter.beats.read(peer.beat, reign.beat, now);
+            voter.beats.read(peer.beat, leadership.beat, now);
             if let Some((own_ms, its_ms)) = own_ms.zip(voter.entries.usual_ms()) {
                 voter.faster_since = is_slow(own_ms, its_ms, SLOW_LEADER).then(|| voter.faster_since.unwrap_or(now));
             }

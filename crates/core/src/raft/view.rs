@@ -73,9 +73,11 @@ impl Raft {
     /// At the leader: an entry would be committed, since a majority has room for it.
     #[must_use]
     pub fn has_room(&self) -> bool {
-        let Role::Leading(reign) = &self.role else { return false };
+        let Role::Leading(leadership) = &self.role else {
+            return false;
+        };
         let is_open = |member_id| {
-            reign
+            leadership
                 .peer(member_id)
                 .is_none_or(|peer| !peer.is_full && peer.matched >= self.commit)
         };
@@ -85,19 +87,29 @@ impl Raft {
     /// At the leader: every member has the log up to here.
     #[must_use]
     pub fn shared(&self) -> Option<u64> {
-        let Role::Leading(reign) = &self.role else { return None };
-        Some(reign.peers.iter().map(|peer| peer.matched).fold(self.commit, u64::min))
+        let Role::Leading(leadership) = &self.role else {
+            return None;
+        };
+        Some(
+            leadership
+                .peers
+                .iter()
+                .map(|peer| peer.matched)
+                .fold(self.commit, u64::min),
+        )
     }
 
     /// A majority has the log up to here, not counting members that lack records. So no copy needs these entries to be kept.
     #[must_use]
     pub fn held(&self) -> u64 {
-        let Role::Leading(reign) = &self.role else {
+        let Role::Leading(leadership) = &self.role else {
             return self.held;
         };
         let whole_upto = |member_id| {
             let own = (self.log.durable(), self.copying);
-            let (upto, copying) = reign.peer(member_id).map_or(own, |peer| (peer.matched, peer.copying));
+            let (upto, copying) = leadership
+                .peer(member_id)
+                .map_or(own, |peer| (peer.matched, peer.copying));
             if copying.is_none() { upto } else { 0 }
         };
         agreed(self.log.voters(), whole_upto).min(self.commit)

@@ -75,8 +75,11 @@ impl Run {
     }
 
     fn leader(&self) -> Option<usize> {
-        let reign = |host| Some((view(host, &self.world)?.copy.filter(|copy| copy.is_leading)?.term, host));
-        (0..self.world.hosts.len()).filter_map(reign).max().map(|reign| reign.1)
+        let leadership = |host| Some((view(host, &self.world)?.copy.filter(|copy| copy.is_leading)?.term, host));
+        (0..self.world.hosts.len())
+            .filter_map(leadership)
+            .max()
+            .map(|leadership| leadership.1)
     }
 
     fn strike(&mut self, host: usize) {

@@ -26,7 +26,7 @@ impl Journal {
     /// True if a follower wants no further entries for now.
     pub(super) fn is_crowded(&self) -> bool {
         let held = self.held();
-        // Only the end of the copy shortens the log. That may take the entries that its pages show, and a reign's first one.
+        // Only the end of the copy shortens the log. That may take the entries that its pages show, and a term's first one.
         let last = self.raft.last();
         let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
         let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);

@@ -292,7 +292,7 @@ impl Journal {
                     let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
                     say(&[to], self.bucket, message, site);
                 }
-                Effect::Leader(_) if active(Mutant::CalendarAtReignStart) && self.is_leading() => {
+                Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
                     self.clock = (site.now.wall.0, site.now.time)
                 }
                 Effect::Committed(_) | Effect::Leader(_) => {}

@@ -188,9 +188,9 @@ impl State {
         match (&message.rpc, &raft.role) {
             (Rpc::RequestVote { .. }, _) => raft.ballot.vote.is_none(),
             (Rpc::Vote { .. }, Role::Standing { yes, .. }) => !yes.contains(&message.from),
-            (Rpc::Ack(ack), Role::Leading(reign)) => {
+            (Rpc::Ack(ack), Role::Leading(leadership)) => {
                 let is_news = |peer: &Peer| ack.upto > peer.matched || ack.beat > peer.beat || peer.is_probed;
-                reign.peer(message.from).is_some_and(is_news)
+                leadership.peer(message.from).is_some_and(is_news)
             }
             (Rpc::Refuse { .. }, Role::Leading(_)) => !self.is_overtaken(message),
             (Rpc::Append(append), Role::Following(following)) => {

@@ -7,7 +7,7 @@ use crate::raft::{Ack, Append, Content, Goal, Message, Position, Rpc};
 const ALL: [usize; 3] = [0, 1, 2];
 
 #[test]
-fn a_member_that_was_removed_while_it_was_away_ends_no_reign() {
+fn a_member_that_was_removed_while_it_was_away_ends_no_leadership() {
     let mut world = settled();
     world.change(0, &[member_id(0), member_id(1)]);
     world.rpc(&[0, 1]);
@@ -20,7 +20,7 @@ fn a_member_that_was_removed_while_it_was_away_ends_no_reign() {
 
 /// One link is cut one way. The member asks for votes, and its log is as good as the others'.
 #[test]
-fn a_member_that_hears_no_leader_ends_no_reign_while_others_hear_it() {
+fn a_member_that_hears_no_leader_ends_no_leadership_while_others_hear_it() {
     let mut world = settled();
     let is_cut = |message: &Message| message.from == member_id(0) && message.to == member_id(2);
     world.pass_ms_of(10_000, &ALL, |message| !is_cut(message));
@@ -48,7 +48,7 @@ fn a_learner_counts_for_no_majority() {
 
 /// Found in 2015 by the author of Raft: two leaders change the members, and neither knows of the other's change.
 #[test]
-pub fn a_leader_changes_no_members_before_an_entry_of_its_reign_is_committed() {
+pub fn a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
     world.rpc(&[0, 1, 2, 3, 4]);
@@ -239,7 +239,7 @@ fn no_member_leaves_while_those_who_stay_lack_records() {
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(2)]);
 }
 
-/// In an earlier reign it may have said that it copies.
+/// In an earlier term it may have said that it copies.
 #[test]
 fn no_member_leaves_before_those_who_stay_were_heard() {
     let mut world = World::new(4, 4);
@@ -355,7 +355,7 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
 
-/// The entry for the newcomer left the heir's log short. It ended the reign and lost its election, and the others waited 1.5 s.
+/// The entry for the newcomer left the heir's log short. It ended the term and lost its election, and the others waited 1.5 s.
 #[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);

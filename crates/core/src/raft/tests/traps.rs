@@ -29,9 +29,9 @@ pub fn is_append(message: &Message) -> bool {
     matches!(message.rpc, Rpc::Append(_))
 }
 
-/// Figure 8 of the paper: an entry of an old reign is on a majority, and is cut off nevertheless.
+/// Figure 8 of the paper: an entry of an old term is on a majority, and is cut off nevertheless.
 #[test]
-pub fn an_entry_of_an_old_reign_is_not_committed_by_counting() {
+pub fn an_entry_of_an_old_leadership_is_not_committed_by_counting() {
     let mut world = World::new(5, 5);
     world.stand(0);
     world.rpc(&[0, 1, 2, 3, 4]);
@@ -152,7 +152,7 @@ fn a_leader_that_was_cut_off_answers_no_read() {
 
 /// It does not know yet what the last leader has told its clients.
 #[test]
-fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_reign() {
+fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_leadership() {
     let mut world = settled();
     world
         .propose(0, "committed, and only the leader knows")
