@@ -238,8 +238,8 @@ pub enum Mutant {
     ServesEarly,
     /// A read waits for no majority.
     ReadUnconfirmed,
-    /// A beat from before a read confirms it.
-    EarlierBeatConfirms,
+    /// A heartbeat from before a read confirms it.
+    EarlierHeartbeatConfirms,
     /// A read is answered before what it shows is committed.
     UncommittedShown,
     /// A leader forgets what it has written before the store shows it.
@@ -417,7 +417,7 @@ impl Mutant {
         Self::EarlierCallCounts,
         Self::ServesEarly,
         Self::ReadUnconfirmed,
-        Self::EarlierBeatConfirms,
+        Self::EarlierHeartbeatConfirms,
         Self::UncommittedShown,
         Self::LatestForgottenEarly,
         Self::WaitEndsEarly,

@@ -9,10 +9,10 @@ use crate::base::id::{BucketId, NodeId};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::group::BucketGroup;
-use crate::raft::BEAT_MS;
+use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
-/// A node hands over so many groups in one beat: each costs all its members a few syncs.
+/// A node hands over so many groups in one heartbeat: each costs all its members a few syncs.
 const STEP_GROUPS_MAX: usize = 4;
 
 /// See the module.
@@ -44,7 +44,7 @@ impl Balance {
         if now < self.next_at {
             return Vec::new();
         }
-        self.next_at = now.plus_ms(BEAT_MS);
+        self.next_at = now.plus_ms(HEARTBEAT_MS);
         let members = groups.values().filter_map(|group| group.member.as_ref());
         let leading = members.filter(|member| member.journal.is_leading());
         let surplus = leading.clone().count().saturating_sub(self.share);

@@ -21,7 +21,7 @@ use crate::model::outcome::Answered;
 use crate::model::storage::{GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
-use crate::raft::BEAT_MS;
+use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
 /// How often a node looks after a group for which calls wait, in milliseconds.
@@ -291,11 +291,11 @@ impl BucketGroup {
         if let Some(clearing) = &mut self.clearing {
             clearing.go_on(site);
         }
-        let beat_us = BEAT_MS * 1_000;
+        let heartbeat_us = HEARTBEAT_MS * 1_000;
         self.look_at = if self.is_clear() {
             Time::NEVER
         } else {
-            Time((now.0 / beat_us + 1) * beat_us)
+            Time((now.0 / heartbeat_us + 1) * heartbeat_us)
         };
     }
 

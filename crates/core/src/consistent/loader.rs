@@ -4,7 +4,7 @@ use crate::base::id::{GroupId, Token};
 use crate::base::time::Time;
 use crate::consistent::journal::Journal;
 use crate::model::storage::{StoreOp, StoreReply};
-use crate::raft::{BEAT_MS, Entry};
+use crate::raft::{Entry, HEARTBEAT_MS};
 use crate::site::Site;
 
 /// See the module.
@@ -43,7 +43,7 @@ impl Loader {
         if !journal.act(site, |raft, _, out| raft.on_loaded(after, &entries, out)) {
             // If the entry can't be read at all, it is trimmed as soon as it may be, and the member copies the records.
             journal.unreadable = journal.unreadable.max(after + 1);
-            self.next_at = site.now.time.plus_ms(BEAT_MS);
+            self.next_at = site.now.time.plus_ms(HEARTBEAT_MS);
         }
     }
 }

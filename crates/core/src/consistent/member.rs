@@ -139,7 +139,7 @@ impl GroupMember {
 
     fn on_news(&mut self, news: Effect, site: &mut Site) {
         match (news, &mut self.service, self.journal.raft.leader()) {
-            (Effect::Confirmed(beat), Some(service), _) => service.confirmed = service.confirmed.max(beat),
+            (Effect::Confirmed(heartbeat), Some(service), _) => service.confirmed = service.confirmed.max(heartbeat),
             (Effect::Replaced(member_id), ..) if self.member_ids.get(&member_id.node) != Some(&member_id) => {
                 self.member_ids.insert(member_id.node, member_id);
                 self.choose_members(site);

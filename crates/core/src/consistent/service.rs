@@ -2,7 +2,7 @@
 //!
 //! Jobs run one at a time on the latest records, committed or not. What a turn's jobs have written becomes one entry. Their
 //! answers leave when that entry is committed. If they wrote nothing, the answers leave when all earlier entries are committed and
-//! a majority has answered a new beat. Either way a majority followed this leader after the jobs had run.
+//! a majority has answered a new heartbeat. Either way a majority followed this leader after the jobs had run.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -44,8 +44,8 @@ pub struct Round {
     bytes: usize,
     /// They wait for this entry to be committed.
     index: u64,
-    /// And for this beat to be confirmed.
-    beat: u64,
+    /// And for this heartbeat to be confirmed.
+    heartbeat: u64,
 }
 
 /// The job that runs.
@@ -69,7 +69,7 @@ enum State {
 pub struct Service {
     pub term: u64,
     pub queue: Queue,
-    /// The last beat that a majority has answered.
+    /// The last heartbeat that a majority has answered.
     pub confirmed: u64,
     /// It is time to look for expired keys and the like.
     pub is_untidy: bool,
@@ -349,16 +349,19 @@ impl Service {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
             }
         } else {
-            round.beat = journal.act(site, |raft, _, out| raft.read(out)).expect("it leads").beat;
+            round.heartbeat = journal
+                .act(site, |raft, _, out| raft.read(out))
+                .expect("it leads")
+                .heartbeat;
         }
         // Tidying goes before clients again once some of them have had their turn.
         self.has_tidied &= round.answers.is_empty();
         round.index = journal.raft.last().index;
         if active(Mutant::ReadUnconfirmed) {
-            round.beat = 0;
-        } else if active(Mutant::EarlierBeatConfirms) {
-            round.beat = round.beat.saturating_sub(1);
-        } else if active(Mutant::UncommittedShown) && round.beat > 0 {
+            round.heartbeat = 0;
+        } else if active(Mutant::EarlierHeartbeatConfirms) {
+            round.heartbeat = round.heartbeat.saturating_sub(1);
+        } else if active(Mutant::UncommittedShown) && round.heartbeat > 0 {
             return self.rounds.push_front(Round { index: 0, ..round });
         }
         self.rounds.push_back(round);
@@ -384,7 +387,7 @@ impl Service {
 
     /// The next round whose answers may leave.
     pub fn take_round(&mut self, journal: &Journal) -> Option<Round> {
-        let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.beat <= self.confirmed;
+        let is_over = |round: &mut Round| round.index <= journal.raft.committed() && round.heartbeat <= self.confirmed;
         let round = self.rounds.pop_front_if(is_over)?;
         round.answers.iter().for_each(|answer| self.queue.close(answer.1));
         Some(round)

@@ -17,13 +17,13 @@ pub struct Following {
     /// Up to here this log is the leader's.
     pub matched: u64,
     /// The last one that was heard.
-    pub beat: u64,
+    pub heartbeat: u64,
     /// See `Append::keep_after`.
     keep_after: u64,
 }
 
 impl Append {
-    /// Makes it a beat that asks for the end of its entries. A member without room for them refuses that, and gets them again.
+    /// Makes it a heartbeat that asks for the end of its entries. A member without room for them refuses that, and gets them again.
     pub fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
@@ -52,8 +52,8 @@ impl Raft {
         self.loyal_until = now.plus_ms(PATIENCE_MS);
         self.rest(now);
         following.leader = Some(from);
-        if append.beat >= following.beat {
-            following.beat = append.beat;
+        if append.heartbeat >= following.heartbeat {
+            following.heartbeat = append.heartbeat;
             following.keep_after = append.keep_after;
         }
         let previous = append.previous;
@@ -114,7 +114,7 @@ impl Raft {
             };
             let ack = Ack {
                 upto: following.matched.max(self.commit).min(durable),
-                beat: following.beat,
+                heartbeat: following.heartbeat,
                 copying: self.copying,
             };
             self.send(leader, Rpc::Ack(ack), out);

@@ -9,7 +9,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::log::Log;
 use crate::raft::message::{Ack, Append, Content, Effect, Entry, MemberId, Message, Position, Rpc};
-use crate::raft::{ABANDONED_MS, BEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
+use crate::raft::{ABANDONED_MS, HEARTBEAT_MS, PATIENCE_MS, Raft, Read, Refusal, Role, agreed};
 
 /// What a leader knows of its term.
 #[derive(Debug)]
@@ -18,8 +18,8 @@ pub struct Leadership {
     /// Its first entry. Before that is committed the leader does not know what the terms before it have committed.
     pub first: u64,
     began_at: Time,
-    pub beat: u64,
-    /// The last beat that a majority has answered.
+    pub heartbeat: u64,
+    /// The last heartbeat that a majority has answered.
     confirmed: u64,
     /// What was committed at the last two timed beats, the earlier first.
     pub levels: [u64; 2],
@@ -56,7 +56,7 @@ pub struct Peer {
     /// It is to hear something now, even if there are no entries for it.
     is_owed: bool,
     /// The last one that it has answered.
-    pub beat: u64,
+    pub heartbeat: u64,
     /// See `Ack::copying`.
     pub copying: Option<u64>,
     /// `None` if never in this term.
@@ -98,14 +98,14 @@ impl Raft {
         self.role = Role::Leading(Leadership {
             first,
             began_at: now,
-            beat: 0,
+            heartbeat: 0,
             confirmed: 0,
             levels: [first; 2],
             announced_bytes: 0,
             peers: Vec::new(),
             heir: None,
         });
-        self.deadline = next_beat(now);
+        self.deadline = next_heartbeat(now);
         self.meet();
         // The term's first entry commits what earlier ones have left. It names the voters once more: that tells them to members that
         // began with an empty log, and lets no change begin before it is committed.
@@ -141,7 +141,7 @@ impl Raft {
                     is_probed: false,
                     is_full: false,
                     is_owed: true,
-                    beat: 0,
+                    heartbeat: 0,
                     copying: None,
                     heard_at: None,
                 }));
@@ -177,10 +177,10 @@ impl Raft {
     /// Asks a majority whether this member still leads, once for all reads that have come by now.
     pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
         let index = self.leadership()?.first.max(self.commit);
-        self.beat(out);
+        self.heartbeat(out);
         self.confirm(out);
-        let beat = self.leadership()?.beat;
-        Ok(Read { beat, index })
+        let heartbeat = self.leadership()?.heartbeat;
+        Ok(Read { heartbeat, index })
     }
 
     fn leadership(&self) -> Result<&Leadership, Refusal> {
@@ -190,13 +190,13 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_beat_time(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn on_heartbeat_time(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
         let is_new = leadership.confirmed == 0 && now < leadership.began_at.plus_ms(ABANDONED_MS);
         // After a pause the answers may wait in this node's own sockets.
-        let is_late = now >= self.deadline.plus_ms(BEAT_MS);
+        let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
         let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
         if !is_new && !leadership.hears(self.log.voters(), patience_ms, now) {
             // Clients are better served by an error, and by whom the others may choose. If these still hear this member, its
@@ -207,15 +207,15 @@ impl Raft {
         }
         leadership.levels = [leadership.levels[1], self.commit];
         leadership.heir.take_if(|heir| heir.until <= now);
-        self.deadline = next_beat(now);
-        self.beat(out);
+        self.deadline = next_heartbeat(now);
+        self.heartbeat(out);
         self.abdicate(now, out);
         self.on_progress(now, out);
     }
 
-    fn beat(&mut self, out: &mut Vec<Effect>) {
+    fn heartbeat(&mut self, out: &mut Vec<Effect>) {
         if let Role::Leading(leadership) = &mut self.role {
-            leadership.beat += 1;
+            leadership.heartbeat += 1;
             leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);
         }
         self.feed(out);
@@ -282,7 +282,7 @@ impl Raft {
                     is_start: previous == start,
                     entries,
                     commit: self.commit,
-                    beat: leadership.beat,
+                    heartbeat: leadership.heartbeat,
                     keep_after,
                 };
                 out.push(Effect::Send(Message {
@@ -320,7 +320,7 @@ impl Raft {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
-        if ack.upto > last || ack.beat > leadership.beat {
+        if ack.upto > last || ack.heartbeat > leadership.heartbeat {
             return;
         }
         let Some(peer) = leadership.peer_mut(from) else { return };
@@ -330,12 +330,12 @@ impl Raft {
         peer.next = peer.next.max(peer.matched + 1);
         peer.answered_bytes = peer.answered_bytes.max(self.log.bytes_upto(ack.upto));
         // An answer that was overtaken may be older than the copy that the last one spoke of.
-        if ack.beat > peer.beat {
+        if ack.heartbeat > peer.heartbeat {
             peer.copying = ack.copying;
-        } else if ack.beat == peer.beat {
+        } else if ack.heartbeat == peer.heartbeat {
             peer.copying = peer.copying.or(ack.copying);
         }
-        peer.beat = peer.beat.max(ack.beat);
+        peer.heartbeat = peer.heartbeat.max(ack.heartbeat);
         self.on_progress(now, out);
     }
 
@@ -389,7 +389,7 @@ impl Raft {
         self.feed(out);
     }
 
-    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for the next beat.
+    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for the next heartbeat.
     fn announce(&mut self) {
         let Role::Leading(leadership) = &mut self.role else {
             return;
@@ -405,17 +405,21 @@ impl Raft {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
-        let answered = |member_id| leadership.peer(member_id).map_or(leadership.beat, |peer| peer.beat);
-        let beat = agreed(self.log.voters(), answered);
-        if beat > leadership.confirmed {
-            leadership.confirmed = beat;
-            out.push(Effect::Confirmed(beat));
+        let answered = |member_id| {
+            leadership
+                .peer(member_id)
+                .map_or(leadership.heartbeat, |peer| peer.heartbeat)
+        };
+        let heartbeat = agreed(self.log.voters(), answered);
+        if heartbeat > leadership.confirmed {
+            leadership.confirmed = heartbeat;
+            out.push(Effect::Confirmed(heartbeat));
         }
     }
 }
 
-/// The next of the moments at which all leaders beat.
-fn next_beat(now: Time) -> Time {
-    let beat_us = BEAT_MS * 1_000;
-    Time((now.0 / beat_us + 1) * beat_us)
+/// The next of the moments at which all leaders heartbeat.
+fn next_heartbeat(now: Time) -> Time {
+    let heartbeat_us = HEARTBEAT_MS * 1_000;
+    Time((now.0 / heartbeat_us + 1) * heartbeat_us)
 }

@@ -78,7 +78,7 @@ impl Raft {
     /// Whether a member has said in this term that none of its records are being copied.
     fn has_records(&self, leadership: &Leadership, member_id: MemberId) -> bool {
         match leadership.peer(member_id) {
-            Some(peer) => peer.beat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
+            Some(peer) => peer.heartbeat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
             None => member_id == self.member_id && self.copying.is_none(),
         }
     }

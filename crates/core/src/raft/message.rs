@@ -119,7 +119,7 @@ pub enum Election {
     HandedOver,
 }
 
-/// Entries, or none: then it is a beat, which says that the leader is there and asks whether the log is.
+/// Entries, or none: then it is a heartbeat, which says that the leader is there and asks whether the log is.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Append {
     /// What stands before the entries in the leader's log.
@@ -130,8 +130,8 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// All up to here is committed.
     pub commit: u64,
-    /// The leader's last beat. Term and number name it for ever, since no member leads in one term twice.
-    pub beat: u64,
+    /// The leader's last heartbeat. Term and number name it for ever, since no member leads in one term twice.
+    pub heartbeat: u64,
     /// What follows this entry may be needed by members whose records are being copied: nobody may trim it.
     pub keep_after: u64,
 }
@@ -141,8 +141,8 @@ pub struct Append {
 pub struct Ack {
     /// The log is the leader's, and durable, up to here.
     pub upto: u64,
-    /// The last beat that was heard.
-    pub beat: u64,
+    /// The last heartbeat that was heard.
+    pub heartbeat: u64,
     /// The records are still being copied, and the log is needed from here on.
     pub copying: Option<u64>,
 }
@@ -156,7 +156,7 @@ pub enum Effect {
     Send(Message),
     /// All entries up to here are committed (`Raft::entry`). They may be stored, but not durably before the entries are.
     Committed(u64),
-    /// A majority followed this member when it heard this beat: reads that wait for it or for earlier ones are confirmed.
+    /// A majority followed this member when it heard this heartbeat: reads that wait for it or for earlier ones are confirmed.
     Confirmed(u64),
     /// Somebody else leads, or nobody. Reads that waited are not confirmed, and entries may be cut off.
     Leader(Option<MemberId>),

@@ -33,7 +33,7 @@ pub use crate::raft::timing::Timing;
 
 /// How often a leader says that it is there, in milliseconds. All groups of a node do so at the same moments, so that their
 /// beats can travel together.
-pub const BEAT_MS: u64 = 250;
+pub const HEARTBEAT_MS: u64 = 250;
 /// A member that has not heard a leader for this long, in milliseconds, would vote for another: six beats. A leader that has not
 /// heard a majority for as long gives up.
 const PATIENCE_MS: u64 = 1_500;
@@ -71,11 +71,11 @@ pub struct Goal {
     pub learners: Vec<MemberId>,
 }
 
-/// A read that may be answered once its beat is confirmed and its entry applied.
+/// A read that may be answered once its heartbeat is confirmed and its entry applied.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Read {
     /// See `Effect::Confirmed`.
-    pub beat: u64,
+    pub heartbeat: u64,
     /// The last entry that it must show.
     pub index: u64,
 }
@@ -244,7 +244,7 @@ impl Raft {
             return;
         }
         match self.role {
-            Role::Leading(_) => self.on_beat_time(now, out),
+            Role::Leading(_) => self.on_heartbeat_time(now, out),
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } => self.try_to_lead(now, out),
         }
         self.finish(out);

@@ -23,8 +23,8 @@ pub struct Timing {
 struct Voter {
     member_id: MemberId,
     entries: Stopwatch,
-    /// A beat is answered without the disk, so this is the time of the network.
-    beats: Stopwatch,
+    /// A heartbeat is answered without the disk, so this is the time of the network.
+    heartbeats: Stopwatch,
     /// Beside this voter, all of the leader's saves were slow since then.
     faster_since: Option<Time>,
 }
@@ -82,7 +82,7 @@ impl Timing {
         {
             let voter = self.voter_mut(peer.member_id);
             voter.entries.read(peer.matched, last, now);
-            voter.beats.read(peer.beat, leadership.beat, now);
+            voter.heartbeats.read(peer.heartbeat, leadership.heartbeat, now);
             if let Some((own_ms, its_ms)) = own_ms.zip(voter.entries.usual_ms()) {
                 voter.faster_since = is_slow(own_ms, its_ms, SLOW_LEADER).then(|| voter.faster_since.unwrap_or(now));
             }
@@ -95,7 +95,7 @@ impl Timing {
             self.voters.push(Voter {
                 member_id,
                 entries: Stopwatch::default(),
-                beats: Stopwatch::default(),
+                heartbeats: Stopwatch::default(),
                 faster_since: None,
             });
             self.voters.len() - 1
@@ -125,7 +125,7 @@ impl Timing {
     #[must_use]
     pub fn disk_ms(&self, member_id: MemberId) -> Option<u64> {
         let voter = self.voter(member_id)?;
-        Some(voter.entries.usual_ms()?.saturating_sub(voter.beats.usual_ms()?))
+        Some(voter.entries.usual_ms()?.saturating_sub(voter.heartbeats.usual_ms()?))
     }
 
     /// True if this voter was timed, and its disk is not much slower than the leader's.

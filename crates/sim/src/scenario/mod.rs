@@ -113,7 +113,7 @@ pub struct LoadPlan {
     /// Longest pause between two operations, in microseconds.
     pub think_us_max: u64,
     /// Clients begin at multiples of this many microseconds: often at one instant.
-    pub beat_us: u64,
+    pub heartbeat_us: u64,
     /// Puts with a request id, in percent.
     pub request_ids: u64,
     /// Operations that ask for `strict`, in percent.
@@ -260,7 +260,7 @@ impl Scenario {
                 clients: chance.between(2, 6) as usize,
                 keys: chance.between(1, 5) as usize,
                 think_us_max: chance.pick(&[20_000, 200_000, 1_000_000]),
-                beat_us: chance.pick(&[1, 1_000, 20_000, 50_000]),
+                heartbeat_us: chance.pick(&[1, 1_000, 20_000, 50_000]),
                 // What a request may be repeated for is kept for ten minutes.
                 request_ids: chance.pick(&[0, 20, 60]) * u64::from(reaping.is_none()),
                 strict: chance.pick(&[0, 40, 100]),

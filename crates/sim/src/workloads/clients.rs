@@ -299,7 +299,7 @@ impl Clients {
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us_max = world.scenario.load.think_us_max;
         let think_us = self.chance.log_between(0, think_us_max);
-        let at = (world.now_us + think_us + 1).next_multiple_of(world.scenario.load.beat_us);
+        let at = (world.now_us + think_us + 1).next_multiple_of(world.scenario.load.heartbeat_us);
         self.wait(client, at, world);
     }
 

@@ -46,14 +46,14 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
             set_position(&mut packed, append.previous);
             packed.is_start = append.is_start;
             packed.index = append.commit;
-            packed.beat = append.beat;
+            packed.heartbeat = append.heartbeat;
             packed.needed_after = Some(append.keep_after);
             packed.entry_list = push_entries(&append.entries);
         }
         Rpc::Ack(ack) => {
             packed.kind = ACK;
             packed.index = ack.upto;
-            packed.beat = ack.beat;
+            packed.heartbeat = ack.heartbeat;
             packed.needed_after = ack.copying;
         }
         Rpc::Refuse { at, hint } => {
@@ -76,7 +76,7 @@ pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError>
         term: counted(packed.position_term)?,
         index: counted(packed.position_index)?,
     };
-    let (index, beat) = (counted(packed.index)?, counted(packed.beat)?);
+    let (index, heartbeat) = (counted(packed.index)?, counted(packed.heartbeat)?);
     let needed_after = packed.needed_after.map(counted).transpose()?;
     let rpc = match packed.kind {
         ASK => Rpc::RequestVote {
@@ -91,12 +91,12 @@ pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError>
             is_start: packed.is_start,
             entries: entries(&packed.entry_list)?,
             commit: index,
-            beat,
+            heartbeat,
             keep_after: needed_after.ok_or(WireError::Malformed)?,
         }),
         ACK => Rpc::Ack(Ack {
             upto: index,
-            beat,
+            heartbeat,
             copying: needed_after,
         }),
         REFUSE => Rpc::Refuse {

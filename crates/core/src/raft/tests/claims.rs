@@ -48,12 +48,12 @@ fn any_rpc(random: &mut Random) -> Rpc {
             is_start: random.chance(1, 4),
             entries: (0..random.below(4)).map(|_| any_entry(random)).collect(),
             commit: any_number(random),
-            beat: any_number(random),
+            heartbeat: any_number(random),
             keep_after: any_number(random),
         }),
         7 => Rpc::Ack(Ack {
             upto: any_number(random),
-            beat: any_number(random),
+            heartbeat: any_number(random),
             copying: random.chance(1, 4).then(|| any_number(random)),
         }),
         8 => Rpc::Refuse {
@@ -157,12 +157,19 @@ fn a_leader_believes_no_answer_to_what_it_has_not_said() {
     let mut world = settled();
     let ack = Ack {
         upto: 2,
-        beat: 0,
+        heartbeat: 0,
         copying: None,
     };
     tell_leader(&mut world, &[1, 2], &Rpc::Ack(Ack { upto: 1 << 40, ..ack }));
     assert_eq!(world.hosts[0].raft.commit, 2);
-    tell_leader(&mut world, &[1], &Rpc::Ack(Ack { beat: 1 << 40, ..ack }));
+    tell_leader(
+        &mut world,
+        &[1],
+        &Rpc::Ack(Ack {
+            heartbeat: 1 << 40,
+            ..ack
+        }),
+    );
     world.read(0);
     assert_eq!(world.reads_done, 0);
 }
@@ -175,7 +182,7 @@ fn a_leader_follows_no_other_of_its_term() {
         is_start: false,
         entries: Vec::new(),
         commit: 0,
-        beat: 0,
+        heartbeat: 0,
         keep_after: 0,
     };
     tell_leader(&mut world, &[1, 2], &Rpc::Append(append.clone()));

@@ -189,13 +189,13 @@ impl State {
             (Rpc::RequestVote { .. }, _) => raft.ballot.vote.is_none(),
             (Rpc::Vote { .. }, Role::Standing { yes, .. }) => !yes.contains(&message.from),
             (Rpc::Ack(ack), Role::Leading(leadership)) => {
-                let is_news = |peer: &Peer| ack.upto > peer.matched || ack.beat > peer.beat || peer.is_probed;
+                let is_news = |peer: &Peer| ack.upto > peer.matched || ack.heartbeat > peer.heartbeat || peer.is_probed;
                 leadership.peer(message.from).is_some_and(is_news)
             }
             (Rpc::Refuse { .. }, Role::Leading(_)) => !self.is_overtaken(message),
             (Rpc::Append(append), Role::Following(following)) => {
                 let upto = append.previous.index + append.entries.len() as u64;
-                let is_new_leader = following.leader.is_none() || append.beat > following.beat;
+                let is_new_leader = following.leader.is_none() || append.heartbeat > following.heartbeat;
                 // After a crash it would be news again.
                 self.left.crashes > 0 || is_new_leader || upto > following.matched || append.commit > raft.commit
             }

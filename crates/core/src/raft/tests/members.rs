@@ -151,7 +151,7 @@ pub fn nobody_trims_what_a_copy_needs() {
     let previous = Position { term, index: 12 };
     let ack = Ack {
         upto: 12,
-        beat: 1,
+        heartbeat: 1,
         copying: None,
     };
     let append = Append {
@@ -159,7 +159,7 @@ pub fn nobody_trims_what_a_copy_needs() {
         is_start: false,
         entries: Vec::new(),
         commit: 12,
-        beat: 1,
+        heartbeat: 1,
         keep_after: 12,
     };
     let rpc = Rpc::Append(append);

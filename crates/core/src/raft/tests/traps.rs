@@ -51,7 +51,7 @@ pub fn an_entry_of_an_old_leadership_is_not_committed_by_counting() {
         _ => false,
     };
     world.talk_of(&[0, 1, 2], |message| !is_new(message));
-    // A beat shows who lacks what.
+    // A heartbeat shows who lacks what.
     world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
     world.talk_of(&[0, 1, 2], |message| !is_new(message));
     assert_eq!(world.leader(), Some(0));
@@ -131,12 +131,12 @@ fn a_leader_that_was_cut_off_answers_no_read() {
     world.read(0);
     world.rpc(&ALL);
     assert_eq!(world.reads_done, 1);
-    // The answer to an earlier beat says nothing about what has happened since.
+    // The answer to an earlier heartbeat says nothing about what has happened since.
     world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
     world.talk_of(&ALL, is_append);
     world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
-    let beats = std::mem::take(&mut world.sent);
-    beats.into_iter().for_each(|message| world.deliver(message));
+    let heartbeats = std::mem::take(&mut world.sent);
+    heartbeats.into_iter().for_each(|message| world.deliver(message));
     let old_answers = std::mem::take(&mut world.sent);
     world.stand(1);
     world.rpc(&[1, 2]);
@@ -278,7 +278,7 @@ fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
     assert_eq!(world.leaders, [(2, member_id(2))].into());
 }
 
-/// All leaders beat at the same moments: the first one may come before any answer can.
+/// All leaders heartbeat at the same moments: the first one may come before any answer can.
 #[test]
 fn a_leader_gives_the_others_time_to_answer() {
     let mut world = World::new(3, 3);

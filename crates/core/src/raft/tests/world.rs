@@ -89,8 +89,11 @@ impl World {
             Effect::Save(save) => host.saves.push_back(save),
             Effect::Send(message) => self.sent.push(message),
             Effect::Committed(upto) => self.check_committed(node, upto),
-            Effect::Confirmed(beat) => {
-                let confirmed: Vec<(Read, u64)> = host.reads.extract_if(.., |(read, _)| read.beat <= beat).collect();
+            Effect::Confirmed(heartbeat) => {
+                let confirmed: Vec<(Read, u64)> = host
+                    .reads
+                    .extract_if(.., |(read, _)| read.heartbeat <= heartbeat)
+                    .collect();
                 for (read, before) in confirmed {
                     assert!(
                         read.index >= before,

@@ -32,18 +32,18 @@ fn rpc() -> impl Strategy<Value = Rpc> {
         (election(), position()).prop_map(|(election, last)| Rpc::RequestVote { election, last }),
         election().prop_map(|election| Rpc::Vote { election }),
         (position(), any::<bool>(), entries, [counted(), counted(), counted()]).prop_map(
-            |(previous, is_start, entries, [commit, beat, keep_after])| Rpc::Append(Append {
+            |(previous, is_start, entries, [commit, heartbeat, keep_after])| Rpc::Append(Append {
                 previous,
                 is_start,
                 entries,
                 commit,
-                beat,
+                heartbeat,
                 keep_after,
             })
         ),
-        (counted(), counted(), prop::option::of(counted())).prop_map(|(upto, beat, copying)| Rpc::Ack(Ack {
+        (counted(), counted(), prop::option::of(counted())).prop_map(|(upto, heartbeat, copying)| Rpc::Ack(Ack {
             upto,
-            beat,
+            heartbeat,
             copying
         })),
         (counted(), position()).prop_map(|(at, hint)| Rpc::Refuse { at, hint }),

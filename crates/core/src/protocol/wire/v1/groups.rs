@@ -24,7 +24,7 @@ pub(in crate::protocol::wire) struct Raft {
     #[prost(uint64, tag = "9")]
     pub(in crate::protocol::wire) index: u64,
     #[prost(uint64, tag = "10")]
-    pub(in crate::protocol::wire) beat: u64,
+    pub(in crate::protocol::wire) heartbeat: u64,
     #[prost(uint64, optional, tag = "11")]
     pub(in crate::protocol::wire) needed_after: Option<u64>,
     #[prost(bytes = "bytes", tag = "12")]
