@@ -265,7 +265,7 @@ pub enum Mutant {
     /// Entries are applied while a page is under way, and not again over it.
     AppliesDuringPull,
     /// A copy is whole before it has applied the entries that its pages show.
-    WholeAfterPages,
+    CaughtUpAfterPages,
     /// A page shows fewer entries than its asker has applied.
     OldPageGiven,
     /// The answer to an earlier pull is taken.
@@ -430,7 +430,7 @@ impl Mutant {
         Self::NotEmptied,
         Self::LackNotDurable,
         Self::AppliesDuringPull,
-        Self::WholeAfterPages,
+        Self::CaughtUpAfterPages,
         Self::OldPageGiven,
         Self::LatePageTaken,
         Self::GivesWhatItLacks,

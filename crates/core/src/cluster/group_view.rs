@@ -39,7 +39,7 @@ impl GroupView {
     /// True if this node has all records and a vote.
     #[must_use]
     pub fn is_sound_here(&self) -> bool {
-        self.copy.is_some_and(|copy| copy.is_whole && copy.is_voter)
+        self.copy.is_some_and(|copy| copy.is_caught_up && copy.is_voter)
     }
 }
 
@@ -59,7 +59,7 @@ pub struct MemberView {
     /// The records show all up to this one.
     pub stored: u64,
     /// It lacks no records.
-    pub is_whole: bool,
+    pub is_caught_up: bool,
     /// Its member id has a vote.
     pub is_voter: bool,
     /// It leads.

@@ -25,7 +25,7 @@ pub struct Rescue {
     /// Its last entry. Later ones are lost.
     pub last: u64,
     /// False if it lacks records, too.
-    pub is_whole: bool,
+    pub is_caught_up: bool,
 }
 
 /// Why a group is not rescued.
@@ -145,7 +145,7 @@ impl Census {
         {
             return Err(NoRescue::Unheard(*node));
         }
-        let is_whole = |status: &Status| status.start.is_some() && status.last.index > 0;
+        let is_caught_up = |status: &Status| status.start.is_some() && status.last.index > 0;
         let longest = all
             .iter()
             .max_by_key(|(_, status)| status.last)
@@ -154,14 +154,14 @@ impl Census {
         let is_recent = |status: &Status| status.last.index >= longest.1.trimmed;
         let worth = |status: &Status| {
             let has_records = status.last.index > 0 && !status.is_refilling;
-            (has_records, is_recent(status), is_whole(status), status.last)
+            (has_records, is_recent(status), is_caught_up(status), status.last)
         };
         let (member_id, best) = all.iter().max_by_key(|one| worth(one.1)).unwrap_or(longest);
         let left = all
             .iter()
             .filter(|(member_id, _)| longest.1.voters.contains(member_id))
             .count();
-        if left > longest.1.voters.len() / 2 && is_whole(best) && is_recent(best) {
+        if left > longest.1.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
         let (after, voters) = (charter.era, vec![*member_id]);
@@ -169,7 +169,7 @@ impl Census {
             command: cluster::Command::Found { bucket, after, voters },
             survivor: member_id.node,
             last: best.last.index,
-            is_whole: is_whole(best),
+            is_caught_up: is_caught_up(best),
         })
     }
 }

@@ -297,11 +297,11 @@ impl GroupMember {
     /// True if a move need not wait for this member, which has this role in it.
     pub fn has_done_its_share(&self, role: Role) -> bool {
         let (raft, member_id) = (&self.journal.raft, self.journal.member_id());
-        let is_whole = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
+        let is_caught_up = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,
-            Role::Newcomer => is_whole,
-            Role::Joining => is_whole && raft.settled_voters().is_some_and(|voters| voters.contains(&member_id)),
+            Role::Newcomer => is_caught_up,
+            Role::Joining => is_caught_up && raft.settled_voters().is_some_and(|voters| voters.contains(&member_id)),
             Role::Former => false,
             Role::Home | Role::Leaving | Role::Nobody => true,
         }

@@ -73,7 +73,7 @@ impl SnapshotTransfer {
         let Some(lack) = &journal.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
-                if journal.stored() >= lack.upto || active(Mutant::WholeAfterPages) {
+                if journal.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
                     journal.end_lack(site);
                 }
             }

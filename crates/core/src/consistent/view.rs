@@ -57,7 +57,7 @@ fn copy_of(GroupMember { journal, .. }: &GroupMember) -> MemberView {
         committed: journal.raft.committed(),
         applied: journal.touched(),
         stored: journal.stored(),
-        is_whole: journal.lack.is_none(),
+        is_caught_up: journal.lack.is_none(),
         is_voter: journal.raft.voters().contains(&journal.member_id()),
         is_leading: journal.is_leading(),
         log_bytes: journal.raft.bytes(),

@@ -37,7 +37,7 @@ impl Raft {
         }
         // With a member that still lacks something a majority could be one in name only.
         let joins = |member_id: &&MemberId| {
-            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_whole(leadership, **member_id)
+            voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id) && self.is_caught_up(leadership, **member_id)
         };
         let larger = wanted.iter().filter(joins).map(|joiner| [voters, &[*joiner]].concat());
         let leaves = |member_id: &&MemberId| **member_id != self.member_id && !wanted.contains(member_id);
@@ -84,7 +84,7 @@ impl Raft {
     }
 
     /// Whether a member has its records, and keeps up with the log. Under steady writes a slower one never has the last entry.
-    fn is_whole(&self, leadership: &Leadership, member_id: MemberId) -> bool {
+    fn is_caught_up(&self, leadership: &Leadership, member_id: MemberId) -> bool {
         let matched = leadership
             .peer(member_id)
             .map_or(self.log.durable(), |peer| peer.matched);
@@ -127,7 +127,10 @@ impl Raft {
                 return false;
             };
             let is_heard = *member_id != self.member_id && leadership.hears(&[*member_id], PATIENCE_MS / 2, now);
-            leadership.heir.is_none() && is_heard && self.is_wanted(*member_id) && self.is_whole(leadership, *member_id)
+            leadership.heir.is_none()
+                && is_heard
+                && self.is_wanted(*member_id)
+                && self.is_caught_up(leadership, *member_id)
         };
         self.log.voters().iter().copied().filter(can_lead)
     }

@@ -105,7 +105,9 @@ impl Cluster {
     }
 
     fn until_equal(&mut self, a: NodeId, b: NodeId) {
-        self.run_until(|cluster| cluster.copy(a).is_whole && cluster.disks[&a].records == cluster.disks[&b].records);
+        self.run_until(|cluster| {
+            cluster.copy(a).is_caught_up && cluster.disks[&a].records == cluster.disks[&b].records
+        });
     }
 }
 
@@ -159,7 +161,7 @@ fn a_member_that_has_missed_too_much_copies_the_records_and_keeps_no_deleted_one
         cluster.call(leader, line).expect("a majority is there");
     }
     cluster.mend();
-    cluster.run_until(|cluster| !cluster.copy(away).is_whole);
+    cluster.run_until(|cluster| !cluster.copy(away).is_caught_up);
     assert_eq!(cluster.call(away, "INCR b"), Ok(Reply::Integer(5)));
     cluster.until_equal(away, leader);
 }
@@ -327,7 +329,7 @@ fn a_rescue_prefers_a_damaged_copy_to_one_that_is_still_being_filled() {
     let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
     cluster.damage_a(good);
     cluster.bring_back(behind);
-    cluster.run_until(|cluster| !cluster.copy(good).is_whole && !cluster.copy(behind).is_whole);
+    cluster.run_until(|cluster| !cluster.copy(good).is_caught_up && !cluster.copy(behind).is_caught_up);
     assert_eq!(cluster.rescue(behind), good);
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));
 }
@@ -338,7 +340,7 @@ fn a_rescue_prefers_a_damaged_copy_to_a_whole_one_that_is_far_behind() {
     let (mut cluster, [good, behind]) = Cluster::with_one_good_copy();
     cluster.damage_a(good);
     cluster.begin(good, call("GET a"));
-    cluster.run_until(|cluster| !cluster.copy(good).is_whole);
+    cluster.run_until(|cluster| !cluster.copy(good).is_caught_up);
     cluster.bring_back(behind);
     assert_eq!(cluster.rescue(behind), good);
     assert_eq!(cluster.call(behind, "GET b"), Ok(Reply::bulk("4")));

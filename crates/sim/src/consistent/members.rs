@@ -85,7 +85,7 @@ impl Members {
         if before == Some(copy) {
             return Ok(None);
         }
-        let standing = |copy: MemberView| (copy.term, copy.is_leading, copy.is_voter, copy.is_whole);
+        let standing = |copy: MemberView| (copy.term, copy.is_leading, copy.is_voter, copy.is_caught_up);
         if before.map(standing) != Some(standing(copy)) {
             world
                 .trace
@@ -100,7 +100,7 @@ impl Members {
         for index in before.map_or(0, |before| before.committed) + 1..=copy.committed {
             self.check_entry(host, index, &voters, world)?;
         }
-        let settled = |copy: MemberView| (copy.is_whole && copy.stored == copy.applied).then_some(copy.stored);
+        let settled = |copy: MemberView| (copy.is_caught_up && copy.stored == copy.applied).then_some(copy.stored);
         if settled(copy).is_some() && settled(copy) != before.and_then(settled) {
             self.check_records(host, copy.stored, world)?;
         }
@@ -187,7 +187,8 @@ impl Members {
         if let Some(member_id) = self.member_ids.iter().find(|member_id| self.lost.contains(member_id)) {
             return Some(format!("{member_id:?} was lost, and still votes"));
         }
-        let is_sound = |copy: MemberView| copy.is_whole && copy.is_voter && copy.committed >= index.max(self.voters.0);
+        let is_sound =
+            |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters.0);
         let is_weak = |host: &usize| {
             let view = view(*host, world).filter(|view| view.voters.len() == homes.len());
             world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)

@@ -20,8 +20,8 @@ const MOMENTS: [Moment; 8] = [
     |before, after| after.term > before.term,
     |before, after| after.applied > before.applied,
     |before, after| after.is_voter != before.is_voter,
-    |before, after| after.is_whole != before.is_whole,
-    |_, after| !after.is_whole,
+    |before, after| after.is_caught_up != before.is_caught_up,
+    |_, after| !after.is_caught_up,
 ];
 
 impl Run {

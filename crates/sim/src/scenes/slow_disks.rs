@@ -132,7 +132,7 @@ pub fn a_follower_is_slow(seed: u64) {
     }
     set.world.heal(slow);
     let committed = copy(&set, leader).expect("it is a member").committed;
-    set.until(|set| copy(set, slow).is_some_and(|copy| copy.is_whole && copy.stored >= committed));
+    set.until(|set| copy(set, slow).is_some_and(|copy| copy.is_caught_up && copy.stored >= committed));
 }
 
 fn small_set(seed: u64, nodes: usize, n: u8, conflict: Conflict) -> Set {

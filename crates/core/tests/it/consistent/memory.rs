@@ -51,8 +51,8 @@ impl Cluster {
 
     fn until_all_equal(&mut self, a: NodeId, b: NodeId) {
         self.run_until(|cluster| {
-            let is_whole = cluster.nodes[&a].groups().iter().all(|group| group.is_sound_here());
-            is_whole && cluster.disks[&a].records == cluster.disks[&b].records
+            let is_caught_up = cluster.nodes[&a].groups().iter().all(|group| group.is_sound_here());
+            is_caught_up && cluster.disks[&a].records == cluster.disks[&b].records
         });
     }
 }
@@ -131,11 +131,11 @@ fn writing_beside_a_copy() -> (Cluster, [NodeId; 3]) {
     let disk = cluster.disks.get_mut(&copying).expect("a disk");
     disk.unreadable = disk.records.keys().cloned().collect();
     cluster.bring_back(copying);
-    cluster.run_until(|cluster| !cluster.copy(copying).is_whole);
+    cluster.run_until(|cluster| !cluster.copy(copying).is_caught_up);
     let requests = cluster.flood(leader, &[STRONG], 200, HELD_MAX + PAGE);
     assert_eq!(cluster.done_of(requests), 200);
     assert_eq!(cluster.call(leader, "INCR a"), Ok(Reply::Integer(2)));
-    assert!(!cluster.copy(copying).is_whole);
+    assert!(!cluster.copy(copying).is_caught_up);
     for node in [leader, copying] {
         assert!(cluster.copy(node).log_bytes < 2 * BYTES, "{:?}", cluster.copy(node));
     }

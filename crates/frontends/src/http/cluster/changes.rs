@@ -258,7 +258,7 @@ impl RescueView {
 
     /// Adds a bucket. How it goes on is known only once the lost members are removed.
     pub fn add(&mut self, bucket: &str, rescue: Option<&Rescue>, cluster: &Cluster) {
-        let from = match rescue.map(|rescue| (name_of(cluster, rescue.survivor), rescue.last, rescue.is_whole)) {
+        let from = match rescue.map(|rescue| (name_of(cluster, rescue.survivor), rescue.last, rescue.is_caught_up)) {
             None => "the best copy that is left, if there is one".into(),
             Some((_, 0, _)) => "NO DATA, because no copy is left".into(),
             Some((name, _, false)) => format!("the INCOMPLETE copy of {name}, which may lack any key or part of one"),

@@ -67,7 +67,7 @@ impl BucketGroupView {
             homes: names_of(cluster, &group.homes),
             missing: names_of(cluster, &missing),
             copy: group.copy.map(|copy| CopyRow {
-                whole: copy.is_whole,
+                whole: copy.is_caught_up,
                 voter: copy.is_voter,
                 term: copy.term,
                 last: copy.last,

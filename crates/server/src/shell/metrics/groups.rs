@@ -12,7 +12,7 @@ const GAUGES: [(&str, &str, Measure); 9] = [
     ("torc_raft_has_leader", "1 if this node reaches a leader", |group, _, _| group.leader.is_some().into()),
     ("torc_raft_voters", "Voters of the group", |group, _, _| group.voters.len() as u64),
     ("torc_raft_voters_missing", "Voters that this node can't reach", missing),
-    ("torc_raft_whole", "1 if this node's copy lacks no records", |_, copy, _| copy.is_whole.into()),
+    ("torc_raft_whole", "1 if this node's copy lacks no records", |_, copy, _| copy.is_caught_up.into()),
     ("torc_raft_term", "The term, which rises with each election", |_, copy, _| copy.term),
     ("torc_raft_committed_index", "The last entry that is known to be committed", |_, copy, _| copy.committed),
     ("torc_raft_stored_index", "The last entry that this node's records show", |_, copy, _| copy.stored),
