@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use torc_core::base::id::Token;
-use torc_core::model::storage::{BootState, CleanMarker, DiskRoom, StoreHealth, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, CleanMarker, DiskSpace, StoreHealth, StoreOp, StoreReply};
 use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::old::Identity;
@@ -24,7 +24,7 @@ pub struct NewStore {
 
 enum News {
     Answer(Token, StoreReply),
-    NoRoom,
+    NoSpace,
 }
 
 struct Mailbox(Sender<News>);
@@ -38,8 +38,8 @@ impl Completions for Mailbox {
     }
 
     fn health(&self, health: StoreHealth) {
-        if health.room == DiskRoom::Gone {
-            let _ = self.0.send(News::NoRoom);
+        if health.space == DiskSpace::Gone {
+            let _ = self.0.send(News::NoSpace);
         }
     }
 }

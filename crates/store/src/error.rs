@@ -47,7 +47,7 @@ impl OpenError {
 }
 
 /// True if the system refused space or a file handle: it may give them later.
-pub(crate) fn is_for_want_of_room(error: &io::Error) -> bool {
+pub(crate) fn is_for_want_of_space(error: &io::Error) -> bool {
     let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     // EMFILE and ENFILE have no kind.
     is_full || matches!(error.raw_os_error(), Some(23 | 24))

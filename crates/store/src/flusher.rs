@@ -1,5 +1,5 @@
 //! Two threads that carry what the log holds into tables. One writes a table of every segment that is full; one merges tables.
-//! What fails is tried again: until it succeeds the log holds everything. While room is short, the merger gets it back sooner.
+//! What fails is tried again: until it succeeds the log holds everything. While space is short, the merger gets it back sooner.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::read_errors::is_of_medium;
 use crate::scrub::Scrubber;
 use crate::shared::{Shared, lock};
 use crate::unflushed::Part;
-use crate::watch::room_for_merges;
+use crate::watch::space_for_merges;
 
 /// Background work gets a third of the processor time of other threads. With less, flushes would fall behind and hold up commits.
 const NICENESS: i32 = 5;
@@ -111,11 +111,11 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
     {
         let mut failure = merge_due(shared).err();
         let begun = Instant::now();
-        if shared.is_room_short.load(Relaxed) && begun >= reclaim_at && !shared.queue.is_closed() {
+        if shared.is_space_short.load(Relaxed) && begun >= reclaim_at && !shared.queue.is_closed() {
             failure = failure.or(reclaim(shared).err());
             reclaim_at = Instant::now() + (4 * begun.elapsed()).clamp(RECLAIM_PAUSE_MIN, RECLAIM_PAUSE_MAX);
         }
-        if failure.is_none() && !shared.is_room_short.load(Relaxed) {
+        if failure.is_none() && !shared.is_space_short.load(Relaxed) {
             failure = collector.go_on(shared).err();
         }
         let kind = failure.as_ref().map(io::Error::kind);
@@ -137,7 +137,7 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
 fn merge_due(shared: &Shared) -> io::Result<()> {
     while !shared.queue.is_closed() {
         shared.tables.fit_indexes();
-        shared.tables.fit_into(room_for_merges(shared));
+        shared.tables.fit_into(space_for_merges(shared));
         if !shared.tables.merge()? {
             break;
         }
@@ -149,14 +149,14 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
 /// Without writes no segment gets full and no merge is due. So a store that refuses writes must not wait for either.
 fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
-    let room = room_for_merges(shared);
+    let space = space_for_merges(shared);
     if let [only] = lock(&shared.unflushed).parts.make_contiguous()
         && only.names.bytes > 0
-        && room > 0
+        && space > 0
     {
         shared.queue.end_segment(only.segment.number);
     }
-    let is_merged = shared.tables.reclaim(room)?;
+    let is_merged = shared.tables.reclaim(space)?;
     lock(&shared.stats).merges += u64::from(is_merged);
     Ok(())
 }

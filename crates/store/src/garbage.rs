@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::shared::{Shared, lock};
 use crate::tables::{Garbage, Kind, TOMBSTONE_BYTES};
-use crate::watch::room_for_merges;
+use crate::watch::space_for_merges;
 
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
 /// Where look-ups wait for the disk, the period is so many times what a look takes.
@@ -24,7 +24,7 @@ const UNSETTLED_MAX: Duration = Duration::from_secs(60);
 /// After a compaction comes a pause of so many times its length, and no shorter than `PAUSE_MIN`.
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
-/// The factor after one that has found no room, or has given way to commits.
+/// The factor after one that has found no space, or has given way to commits.
 const IN_VAIN_PAUSE_FACTOR: u32 = 100;
 /// When a delete of so many names has ended, the log is flushed however large the tables are. That drops the tombstones of names that
 /// no table holds.
@@ -154,7 +154,7 @@ fn compact(shared: &Shared) -> io::Result<bool> {
             .iter()
             .any(|part| part.segment.number <= number && part.names.bytes > 0)
     };
-    // Garbage that finds no room is looked at again and again, and a new segment costs a copy of the groups' logs.
+    // Garbage that finds no space is looked at again and again, and a new segment costs a copy of the groups' logs.
     if is_unflushed() {
         shared.queue.end_segment(number);
     }
@@ -166,7 +166,7 @@ fn compact(shared: &Shared) -> io::Result<bool> {
     for kind in Kind::ALL {
         let is_worth = garbage(shared, kind, InLog::default()).is_worth_a_merge();
         if is_worth && !shared.queue.is_closed() {
-            let is_merged = shared.tables.compact(kind, room_for_merges(shared))?;
+            let is_merged = shared.tables.compact(kind, space_for_merges(shared))?;
             lock(&shared.stats).merges += u64::from(is_merged);
             is_done &= is_merged;
         }

@@ -3,7 +3,7 @@
 //! 1. **Log.** Every commit is written here first: `log/`. Beside records it holds facts (`meta`) and the logs of `groups`.
 //! 2. **Names** say where in the log a record is: `names`, `unflushed`.
 //! 3. **Tables** hold the records in order: `tables/`. Reads look at names first, then at tables: `loads`, `scan`, `readers`.
-//! 4. **Flush.** A full segment of the log becomes a table, and tables are merged: `flusher`, `garbage`. `watch` keeps room.
+//! 4. **Flush.** A full segment of the log becomes a table, and tables are merged: `flusher`, `garbage`. `watch` keeps space.
 //! 5. **Recovery.** A start: `directory`, `log/recovery`, `boot`. Damage: `scrub`, `disk`, `read_errors`, `prober`, `tables/damage`, `salvage`.
 //! 6. `store` joins the parts, with the `cache` and the `memory` buckets.
 

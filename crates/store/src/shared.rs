@@ -36,8 +36,8 @@ pub(crate) struct Shared {
     pub batch_since: Mutex<Option<Instant>>,
     /// By the scans of requests, since garbage was last compacted away.
     pub tombstones_passed: AtomicU64,
-    /// The disk has too little room for all writes.
-    pub is_room_short: AtomicBool,
+    /// The disk has too little space for all writes.
+    pub is_space_short: AtomicBool,
     /// Set by the writer, until the store is reopened.
     pub out_of_service: AtomicBool,
 }
@@ -59,7 +59,7 @@ impl Shared {
             stats: Mutex::default(),
             batch_since: Mutex::default(),
             tombstones_passed: AtomicU64::new(0),
-            is_room_short: AtomicBool::new(false),
+            is_space_short: AtomicBool::new(false),
             out_of_service: AtomicBool::new(false),
         }
     }

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 
 use crate::options::{Budget, StoreOptions};
 use crate::shared::{Shared, lock};
@@ -29,7 +29,7 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
             slow_until = Instant::now() + SLOW_FOR;
         }
         let now = StoreHealth {
-            room: room_now(shared, options, told.room),
+            space: space_now(shared, options, told.space),
             slow: Instant::now() < slow_until || shared.is_out_of_service(),
             is_damaged: !lock(&shared.tables.spoiled).is_empty(),
         };
@@ -41,12 +41,12 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
     }
 }
 
-fn room_now(shared: &Shared, options: &StoreOptions, before: DiskRoom) -> DiskRoom {
+fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> DiskSpace {
     if shared.tables.are_full() || lock(&shared.batch_since).is_some_and(|since| since.elapsed() > WAIT_MAX) {
-        if before != DiskRoom::Gone {
+        if before != DiskSpace::Gone {
             tracing::error!("nothing can be written for now: earlier errors in this log say why");
         }
-        return DiskRoom::Gone;
+        return DiskSpace::Gone;
     }
     let kept = options.free_space_bytes_min;
     let pretended = lock(&shared.faults).free_bytes;
@@ -54,15 +54,15 @@ fn room_now(shared: &Shared, options: &StoreOptions, before: DiskRoom) -> DiskRo
         .map(|free| (free, 0))
         .or_else(|| free_and_needed(shared, kept));
     let mut stats = lock(&shared.stats);
-    let mut now = DiskRoom::Enough;
+    let mut now = DiskSpace::Enough;
     if let Some((free, needed)) = look {
         (stats.free_bytes, stats.free_bytes_min) = (free, needed + kept);
-        now = room(free, needed, kept, before);
+        now = space(free, needed, kept, before);
     }
-    shared.is_room_short.store(now != DiskRoom::Enough, Relaxed);
+    shared.is_space_short.store(now != DiskSpace::Enough, Relaxed);
     let memory_is_full = stats.memory_bytes > Budget::split(options.memory_bytes_max).record_cache;
     match now {
-        DiskRoom::Enough if memory_is_full => DiskRoom::Scarce,
+        DiskSpace::Enough if memory_is_full => DiskSpace::Scarce,
         now => now,
     }
 }
@@ -72,7 +72,7 @@ fn free_and_needed(shared: &Shared, kept: u64) -> Option<(u64, u64)> {
     loop {
         let free = shared.tables.free_bytes()?;
         let needed = needed_by_log(shared) + shared.tables.merge_bytes_max();
-        if room(free, needed, kept, DiskRoom::Scarce) == DiskRoom::Enough {
+        if space(free, needed, kept, DiskSpace::Scarce) == DiskSpace::Enough {
             return Some((free, needed));
         }
         // A merge that is under way has taken a part of it already.
@@ -90,12 +90,12 @@ fn needed_by_log(shared: &Shared) -> u64 {
 }
 
 /// What merges may fill now, in bytes.
-pub(crate) fn room_for_merges(shared: &Shared) -> u64 {
+pub(crate) fn space_for_merges(shared: &Shared) -> u64 {
     let free = shared.tables.free_bytes().unwrap_or(u64::MAX);
     free.saturating_sub(needed_by_log(shared))
 }
 
-/// What there is room for, if before there was room for `before`. A merge that finds no space can't free any, and then nothing does:
+/// What there is space for, if before there was space for `before`. A merge that finds no space can't free any, and then nothing does:
 /// so what flushes and merges may need is taken off first, whatever the settings are.
 ///
 /// ```text
@@ -103,15 +103,15 @@ pub(crate) fn room_for_merges(shared: &Shared) -> u64 {
 /// free space       │ nothing is written                       │ deletes and repair │ all writes│
 ///                  └──────────────────────────────────────────┴────────────────────┴───────────┘
 /// ```
-fn room(free: u64, needed: u64, kept: u64, before: DiskRoom) -> DiskRoom {
+fn space(free: u64, needed: u64, kept: u64, before: DiskSpace) -> DiskSpace {
     // A little more than the watermark ends it, so that the store does not flap.
-    let margin = if before == DiskRoom::Enough { 0 } else { kept / 16 };
+    let margin = if before == DiskSpace::Enough { 0 } else { kept / 16 };
     if free < needed {
-        DiskRoom::Gone
+        DiskSpace::Gone
     } else if free < needed + kept + margin {
-        DiskRoom::Scarce
+        DiskSpace::Scarce
     } else {
-        DiskRoom::Enough
+        DiskSpace::Enough
     }
 }
 
@@ -123,31 +123,31 @@ mod tests {
 
     #[test]
     fn values_are_refused_before_deletes_and_these_before_the_engine_lacks_space() {
-        let room = |free, before| room(free, 1_000, 160, before);
-        assert_eq!(room(1_160, DiskRoom::Enough), DiskRoom::Enough);
-        assert_eq!(room(1_159, DiskRoom::Enough), DiskRoom::Scarce);
-        assert_eq!(room(1_169, DiskRoom::Scarce), DiskRoom::Scarce, "it does not flap");
-        assert_eq!(room(1_170, DiskRoom::Scarce), DiskRoom::Enough);
-        assert_eq!(room(1_000, DiskRoom::Scarce), DiskRoom::Scarce);
-        assert_eq!(room(999, DiskRoom::Scarce), DiskRoom::Gone);
+        let space = |free, before| space(free, 1_000, 160, before);
+        assert_eq!(space(1_160, DiskSpace::Enough), DiskSpace::Enough);
+        assert_eq!(space(1_159, DiskSpace::Enough), DiskSpace::Scarce);
+        assert_eq!(space(1_169, DiskSpace::Scarce), DiskSpace::Scarce, "it does not flap");
+        assert_eq!(space(1_170, DiskSpace::Scarce), DiskSpace::Enough);
+        assert_eq!(space(1_000, DiskSpace::Scarce), DiskSpace::Scarce);
+        assert_eq!(space(999, DiskSpace::Scarce), DiskSpace::Gone);
     }
 
     /// Merges had failed for days. Then commits waited, without end, and nobody was told why.
     #[test]
-    fn there_is_no_room_while_nothing_can_be_written() {
+    fn there_is_no_space_while_nothing_can_be_written() {
         let (_dir, shared, _writer) = new_log();
         lock(&shared.faults).free_bytes = Some(1 << 40);
-        let room = |before| room_now(&shared, &StoreOptions::default(), before);
+        let space = |before| space_now(&shared, &StoreOptions::default(), before);
         for _ in 0..UNMERGED_RUNS_MAX {
-            assert_eq!(room(DiskRoom::Enough), DiskRoom::Enough);
+            assert_eq!(space(DiskSpace::Enough), DiskSpace::Enough);
             let item = Ok(("name".into(), Some("1".into())));
             shared.tables.flush(std::iter::once(item)).expect("flushed");
         }
-        assert_eq!(room(DiskRoom::Enough), DiskRoom::Gone);
+        assert_eq!(space(DiskSpace::Enough), DiskSpace::Gone);
         while shared.tables.merge().expect("merged") {}
-        assert_eq!(room(DiskRoom::Gone), DiskRoom::Enough);
+        assert_eq!(space(DiskSpace::Gone), DiskSpace::Enough);
         // No table could be written, either.
         *lock(&shared.batch_since) = Instant::now().checked_sub(2 * WAIT_MAX);
-        assert_eq!(room(DiskRoom::Enough), DiskRoom::Gone);
+        assert_eq!(space(DiskSpace::Enough), DiskSpace::Gone);
     }
 }

@@ -67,7 +67,7 @@ pub fn is_merely_slow(command: &Command, site: &Site) -> bool {
 /// True if this node may stamp what the command writes, be its syncs slow or not.
 #[must_use]
 pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
-    let has_room = site.health.room.takes(Space::of_write(command.frees_space()));
+    let has_room = site.health.space.takes(Space::of_write(command.frees_space()));
     has_room
         && !site.out_of_service
         && !site.is_unsettled

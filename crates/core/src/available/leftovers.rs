@@ -16,7 +16,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec::record_hash;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskRoom, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 
 /// Records of a page.
@@ -82,7 +82,7 @@ impl Leftovers {
             return;
         }
         self.removing.take_if(|key| !is_busy_with(key));
-        let is_stuck = site.out_of_service || site.health.room == DiskRoom::Gone;
+        let is_stuck = site.out_of_service || site.health.space == DiskSpace::Gone;
         if is_stuck || self.removing.is_some() {
             self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
             return;

@@ -1,6 +1,6 @@
 //! The memory that all groups of a node share. What would exceed it waits where it is: entries at the leader, jobs at their callers.
 //!
-//! Each limit is applied in the same way ([`Room`]). A group may grow until half of it is taken. The other half is for groups that
+//! Each limit is applied in the same way ([`MemoryBudget`]). A group may grow until half of it is taken. The other half is for groups that
 //! hold next to nothing, so a few busy or stuck groups don't stop the rest. One entry, job or page may reach beyond a limit.
 
 use torc_redis::limits::JobLimits;
@@ -113,24 +113,24 @@ pub struct Share {
 
 impl Share {
     /// For the entries of a follower. Undecided ones don't count here, or two leaders could each wait for the other's answer.
-    pub fn for_entries(&self) -> Room {
-        Room::new(self.budget.backlog, self.others.unstored)
+    pub fn for_entries(&self) -> MemoryBudget {
+        MemoryBudget::new(self.budget.backlog, self.others.unstored)
     }
 
     /// For the writes of a leader.
-    pub fn for_writes(&self) -> Room {
-        Room {
+    pub fn for_writes(&self) -> MemoryBudget {
+        MemoryBudget {
             must_yield: self.must_yield,
-            ..Room::new(self.budget.backlog, self.others.unstored + self.others.undecided)
+            ..MemoryBudget::new(self.budget.backlog, self.others.unstored + self.others.undecided)
         }
     }
 
-    pub fn for_pages(&self) -> Room {
-        Room::new(self.budget.backlog / 2, self.others.pages)
+    pub fn for_pages(&self) -> MemoryBudget {
+        MemoryBudget::new(self.budget.backlog / 2, self.others.pages)
     }
 
-    pub fn for_jobs(&self) -> Room {
-        Room::new(self.budget.jobs, self.others.queued)
+    pub fn for_jobs(&self) -> MemoryBudget {
+        MemoryBudget::new(self.budget.jobs, self.others.queued)
     }
 
     /// Bytes that this group may keep for members that lag: what the others leave, and an equal share in any case.
@@ -157,13 +157,13 @@ impl Share {
 
 /// One limit, and what the other groups have taken of it.
 #[derive(Clone, Copy, Debug)]
-pub struct Room {
+pub struct MemoryBudget {
     bytes_max: u64,
     others: u64,
     must_yield: bool,
 }
 
-impl Room {
+impl MemoryBudget {
     fn new(bytes_max: u64, others: u64) -> Self {
         Self {
             bytes_max,
@@ -194,10 +194,10 @@ mod tests {
 
     #[test]
     fn a_busy_group_leaves_half_of_a_limit_to_those_that_hold_little() {
-        assert!(Room::new(6_400, 0).admits(3_200));
-        assert!(!Room::new(6_400, 0).admits(3_201));
-        assert!(Room::new(6_400, 6_000).admits(100));
-        assert!(!Room::new(6_400, 6_000).admits(101));
-        assert!(!Room::new(6_400, 6_401).admits(0));
+        assert!(MemoryBudget::new(6_400, 0).admits(3_200));
+        assert!(!MemoryBudget::new(6_400, 0).admits(3_201));
+        assert!(MemoryBudget::new(6_400, 6_000).admits(100));
+        assert!(!MemoryBudget::new(6_400, 6_000).admits(101));
+        assert!(!MemoryBudget::new(6_400, 6_401).admits(0));
     }
 }

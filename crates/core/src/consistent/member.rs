@@ -19,7 +19,7 @@ use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::consistent::succession::Succession;
 use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
-use crate::model::storage::{DiskRoom, StoreReply};
+use crate::model::storage::{DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::raft::{self, Effect, Goal, MemberId};
 use crate::site::Site;
@@ -65,7 +65,7 @@ impl GroupMember {
             return;
         }
         self.succession.is_leaving = settings.is_leaving;
-        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.room == DiskRoom::Enough;
+        self.journal.is_fit = !settings.is_leaving && !site.health.slow && site.health.space == DiskSpace::Enough;
         self.journal.keep_to_share(site);
         self.loader.go_on(&self.journal, site);
         if !settings.is_discarding {

@@ -19,7 +19,7 @@ use crate::consistent::latest::Latest;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskRoom, StoreError, StoreReply};
+use crate::model::storage::{DiskSpace, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::site::Site;
 
@@ -231,7 +231,7 @@ impl Service {
             value_bytes_max: bucket.value_bytes_max,
             limits: journal.share.budget.job_limits(site.places.ring().cluster()),
             default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
-            is_full: site.health.room != DiskRoom::Enough,
+            is_full: site.health.space != DiskSpace::Enough,
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
         };
         match &task {

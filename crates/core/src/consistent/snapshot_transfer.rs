@@ -15,7 +15,7 @@ use crate::base::time::Time;
 use crate::consistent::journal::Journal;
 use crate::consistent::{records, say};
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskRoom, ScanPage, StoreReply};
+use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::site::Site;
@@ -120,7 +120,7 @@ impl SnapshotTransfer {
         }
         let voters = journal.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
-        let can_go_on = !sources.is_empty() && site.health.room != DiskRoom::Gone;
+        let can_go_on = !sources.is_empty() && site.health.space != DiskSpace::Gone;
         let Some(lack) = journal.lack.as_ref().filter(|_| can_go_on) else {
             return self.retry(journal, site);
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::consistent::journal::Journal;
-use crate::model::storage::DiskRoom;
+use crate::model::storage::DiskSpace;
 use crate::raft::{MemberId, Timing};
 use crate::site::Site;
 
@@ -50,7 +50,7 @@ impl Succession {
         if !journal.is_leading() {
             return;
         }
-        let is_merely_slow = !self.is_leaving && site.health.slow && site.health.room == DiskRoom::Enough;
+        let is_merely_slow = !self.is_leaving && site.health.slow && site.health.space == DiskSpace::Enough;
         let is_better = |member_id: &MemberId| {
             let is_no_help = is_merely_slow && self.timing.disk_ms(*member_id) >= Some(NEARLY_SLOW_MS);
             (!journal.is_fit && !is_no_help) || self.timing.is_much_faster(*member_id)

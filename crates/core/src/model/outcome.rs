@@ -259,7 +259,7 @@ pub enum Cause {
         retry_after_ms: u32,
     },
     /// Clients hold as much memory as they may, and the answer is long.
-    NoRoom,
+    NoSpace,
     /// Too few replicas can answer, and that is known.
     NotEnoughReplicas {
         /// Answers needed.

@@ -307,7 +307,7 @@ pub struct ScanPage {
 
 /// What the store has room for. The core does the refusing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum DiskRoom {
+pub enum DiskSpace {
     /// Everything.
     #[default]
     Enough,
@@ -317,7 +317,7 @@ pub enum DiskRoom {
     Gone,
 }
 
-impl DiskRoom {
+impl DiskSpace {
     /// True if a write that asks for this is taken.
     #[must_use]
     pub fn takes(self, space: Space) -> bool {
@@ -333,7 +333,7 @@ impl DiskRoom {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StoreHealth {
     /// What it has room for.
-    pub room: DiskRoom,
+    pub space: DiskSpace,
     /// Syncs take longer than their limit: this node does not stamp while others can.
     pub slow: bool,
     /// It has met a damaged file, of which the next scrub will tell.

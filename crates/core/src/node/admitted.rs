@@ -25,18 +25,18 @@ impl Node {
 
     /// Changes how many bytes reads may have on their way to this node. Holds from the next step on.
     pub fn set_room(&mut self, bytes_max: usize) {
-        self.site.room.set_bytes_max(bytes_max);
+        self.site.memory_budget.set_bytes_max(bytes_max);
     }
 
     /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the only one.
     pub fn set_room_spent(&mut self, is_spent: bool) {
-        self.site.room.is_spent = is_spent;
+        self.site.memory_budget.is_spent = is_spent;
     }
 
     /// What they have taken of it.
     #[must_use]
     pub fn room_taken(&self) -> usize {
-        self.site.room.taken()
+        self.site.memory_budget.taken()
     }
 
     /// Hands a request back if it may begin now; keeps it if it has to wait.

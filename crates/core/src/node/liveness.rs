@@ -8,7 +8,7 @@ use crate::gossip::Output;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::{Load, Usage};
 use crate::gossip::message::GossipMessage;
-use crate::model::storage::{DiskRoom, StoreHealth};
+use crate::model::storage::{DiskSpace, StoreHealth};
 use crate::protocol::effect::{Effect, Notice};
 use crate::protocol::message::Message;
 use crate::site::event::Event;
@@ -134,7 +134,7 @@ impl Node {
     pub(super) fn load(&self) -> Load {
         Load {
             operations: self.operations.len() as u32,
-            full: self.site.health.room != DiskRoom::Enough,
+            full: self.site.health.space != DiskSpace::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {
                 is_ready: usage.is_ready && !self.is_leaving,

@@ -10,7 +10,7 @@ use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
-use crate::model::storage::DiskRoom;
+use crate::model::storage::DiskSpace;
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, WriteResult};
 use crate::recovery::boot::DiskFinding;
@@ -286,7 +286,7 @@ impl Node {
         match (is_in_place, can_run) {
             (false, _) => Some(Refusal::NotHome),
             (true, true) => None,
-            (true, false) if site.health.room != DiskRoom::Enough => Some(Refusal::DiskFull),
+            (true, false) if site.health.space != DiskSpace::Enough => Some(Refusal::DiskFull),
             (true, false) => Some(Refusal::CannotStamp),
         }
     }

@@ -499,7 +499,7 @@ impl Node {
         if operation.on(event, &mut self.site) == Progress::Done {
             self.operations.remove(id);
         }
-        if let Some(next) = self.site.room.next() {
+        if let Some(next) = self.site.memory_budget.next() {
             self.site.notify(next, Event::Look);
         }
     }

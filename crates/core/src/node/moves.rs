@@ -11,7 +11,7 @@ use crate::base::time::Time;
 use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Command, Part, Step};
-use crate::model::storage::{DiskRoom, Holding};
+use crate::model::storage::{DiskSpace, Holding};
 use crate::recovery::moves::{BEAT_MS, inherits, next_step};
 use crate::recovery::rebuild::Aim;
 use crate::site::background::YIELD_FACTOR;
@@ -220,7 +220,7 @@ impl Node {
 
     fn has_done_its_share(&self, place: Place) -> bool {
         let is_done = match self.role(place) {
-            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.room == DiskRoom::Enough,
+            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.space == DiskSpace::Enough,
             Role::Joining => self.site.holdings.is_complete(place),
             Role::Home if self.inherits(place) => {
                 self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)

@@ -243,7 +243,7 @@ impl Node {
 
     /// Changes how long an answer of a home may be for which no room was taken: for tests.
     pub fn set_short_answer_bytes(&mut self, bytes_max: usize) {
-        self.site.room.short_bytes_max = bytes_max;
+        self.site.memory_budget.short_bytes_max = bytes_max;
     }
 
     /// The last context above its bound that a put met, if that was lately.

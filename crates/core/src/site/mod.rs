@@ -15,9 +15,9 @@ pub(crate) mod holdings;
 pub mod key_locks;
 pub(crate) mod life;
 pub(crate) mod local;
+pub(crate) mod memory_budget;
 pub mod merkle;
 pub(crate) mod peers;
-pub(crate) mod room;
 pub(crate) mod silence;
 pub(crate) mod stats;
 
@@ -55,9 +55,9 @@ use crate::site::holdings::Holdings;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::life::Stamper;
 use crate::site::local::{Local, Origin, RunsAt};
+use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
 use crate::site::peers::Peers;
-use crate::site::room::Room;
 use crate::site::stats::Stats;
 
 /// Writes of one operation are numbered from 1 to at most this.
@@ -108,7 +108,7 @@ pub struct Site {
     /// How each peer answers reads.
     pub circuits: Circuits,
     /// For what homes answer.
-    pub room: Room,
+    pub memory_budget: MemoryBudget,
     /// What unfinished work holds.
     pub backlog: Backlog,
     /// As the shell last said; slow also while writes wait long for their turn.
@@ -181,7 +181,7 @@ impl Site {
             deadlines: Deadlines::default(),
             looks: Deadlines::default(),
             circuits,
-            room: Room::default(),
+            memory_budget: MemoryBudget::default(),
             backlog: Backlog::default(),
             health: StoreHealth::default(),
             out_of_service: false,

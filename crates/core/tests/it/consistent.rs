@@ -10,7 +10,7 @@ use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::NoRescue;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
@@ -385,11 +385,11 @@ fn the_groups_of_a_node_share_the_memory_for_entries_that_a_member_lacks() {
 fn reads_go_on_while_no_follower_has_room_for_an_entry() {
     let (mut cluster, [leader, a, b]) = Cluster::counting();
     for node in [a, b] {
-        let room = DiskRoom::Gone;
+        let room = DiskSpace::Gone;
         cluster.step(
             node,
             Input::StoreHealth(StoreHealth {
-                room,
+                space: room,
                 ..StoreHealth::default()
             }),
         );

@@ -3,7 +3,7 @@
 use torc_core::model::command::{Options, PutContext};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, DEFAULT, delete, get, put};
@@ -12,7 +12,7 @@ use crate::stories::values;
 fn fill(cluster: &mut Cluster) {
     for node in cluster.names.clone() {
         let full = StoreHealth {
-            room: DiskRoom::Scarce,
+            space: DiskSpace::Scarce,
             ..StoreHealth::default()
         };
         cluster.step(node, Input::StoreHealth(full));

@@ -7,7 +7,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::command::{Options, PutContext};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::{PaceChange, Work};
 
@@ -185,13 +185,13 @@ fn a_newcomer_copies_nothing_while_it_is_paused_or_its_disk_is_full() {
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.control(takes, Work::Transfers, PAUSE);
     cluster.decide(goal(&[takes, a, b]));
-    for room in [DiskRoom::Scarce, DiskRoom::Enough] {
+    for room in [DiskSpace::Scarce, DiskSpace::Enough] {
         cluster.run_for_ms(2_000);
         assert_eq!((stage(&cluster), held(&cluster, takes)), (None, 0));
         cluster.step(
             takes,
             Input::StoreHealth(StoreHealth {
-                room,
+                space: room,
                 ..StoreHealth::default()
             }),
         );

@@ -7,7 +7,7 @@ use torc_core::model::command::{Command, Options, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_core::site::admission::AdmissionLimits;
@@ -16,7 +16,7 @@ use torc_core::site::circuit::CircuitView;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 
 const SLOW: StoreHealth = StoreHealth {
-    room: DiskRoom::Enough,
+    space: DiskSpace::Enough,
     slow: true,
     is_damaged: false,
 };

@@ -6,7 +6,7 @@ use torc_core::model::causality::ClientContext;
 use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
 
 use crate::asked_runs::keys_alike;
@@ -191,7 +191,7 @@ fn where_all_homes_are_full_nobody_stands_in() {
     let (homes, others) = cluster.preference_list(DEFAULT, "k");
     for &home in &homes {
         let full = StoreHealth {
-            room: DiskRoom::Scarce,
+            space: DiskSpace::Scarce,
             ..StoreHealth::default()
         };
         cluster.step(home, Input::StoreHealth(full));

@@ -329,7 +329,7 @@ impl From<Failure> for Problem {
                     format!("too many requests are in flight; try again after {retry_after_ms} ms"),
                 )
             },
-            Cause::NoRoom => Self {
+            Cause::NoSpace => Self {
                 retry_after_ms: Some(NO_ROOM_RETRY_AFTER_MS),
                 ..Self::new(Code::Busy, NO_ROOM)
             },

@@ -66,7 +66,7 @@ pub fn of_failure(failure: &Failure) -> Cow<'static, str> {
         Cause::WrongMode(_) => "WRONGMODE",
         Cause::TooManySiblings { .. } => "TOOMANYSIBLINGS",
         Cause::ValueTooLarge { .. } | Cause::KeyTooLarge { .. } | Cause::ResultTooLarge { .. } => "TOOLARGE",
-        Cause::Busy { .. } | Cause::NoRoom => "BUSY",
+        Cause::Busy { .. } | Cause::NoSpace => "BUSY",
         // It passes, as the lack of replicas does: clients that try again later must know it by its prefix.
         Cause::NotEnoughReplicas { .. } | Cause::Deadline { .. } | Cause::Unavailable(_) => "NOREPLICAS",
         Cause::DiskFull => "DISKFULL",
@@ -96,7 +96,7 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::Busy { retry_after_ms } => {
             format!("too many requests are in flight; try again after {retry_after_ms} ms").into()
         }
-        Cause::NoRoom => NO_ROOM.into(),
+        Cause::NoSpace => NO_ROOM.into(),
         Cause::NotEnoughReplicas { needed, answered: 0, n } => format!(
             "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy"
         )

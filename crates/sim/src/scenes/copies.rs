@@ -4,7 +4,7 @@ use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
-use torc_core::model::storage::DiskRoom;
+use torc_core::model::storage::DiskSpace;
 use torc_core::protocol::work::Work;
 
 use crate::scenes::set::{A, B, GIVER, Set, TAKER, goal, id};
@@ -105,7 +105,7 @@ pub fn the_giver_alone_has_a_write_and_is_away(seed: u64) {
 pub fn the_disk_of_the_taker_fills(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);
     set.put(GIVER, "v", All, &[]);
-    set.world.hosts[TAKER].disk.room = DiskRoom::Scarce;
+    set.world.hosts[TAKER].disk.space = DiskSpace::Scarce;
     set.world.tell_health(TAKER);
     set.decide(goal(&[TAKER], &[]));
     set.pass_ms(3_000);
@@ -174,7 +174,7 @@ pub fn the_taker_is_ready_and_loses_its_disk(seed: u64) {
     set.world.add(TAKER);
     set.until(|set| set.world.hosts[TAKER].node.is_some());
     // So its new copy takes a while.
-    set.world.hosts[TAKER].disk.room = DiskRoom::Gone;
+    set.world.hosts[TAKER].disk.space = DiskSpace::Gone;
     set.world.tell_health(TAKER);
     set.pass_ms(5_000);
     set.world.heal(TAKER);

@@ -17,7 +17,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, CleanMarker, DiskRoom, HintMemory, Holding, LogChange, Meta, Spoiled, StoreError, StoreOp, StoreReply,
+    AtHand, CleanMarker, DiskSpace, HintMemory, Holding, LogChange, Meta, Spoiled, StoreError, StoreOp, StoreReply,
     Write,
 };
 
@@ -99,8 +99,8 @@ pub struct Disk {
     is_busy: bool,
     /// How syncs go.
     pub mode: SyncMode,
-    /// What it has room for.
-    pub room: DiskRoom,
+    /// What it has space for.
+    pub space: DiskSpace,
     /// The system gives it no space: commits wait.
     pub is_full: bool,
     /// A sync failed.
@@ -135,7 +135,7 @@ impl Default for Disk {
             waiting_bytes: 0,
             is_busy: false,
             mode: SyncMode::Honest,
-            room: DiskRoom::Enough,
+            space: DiskSpace::Enough,
             is_full: false,
             is_out_of_service: false,
             failing_reads: 0,

@@ -5,7 +5,7 @@
 //! another's lives: that a life has ended is told by peers that remember it),
 //! and the last disk that knows the newest ring is not wiped.
 
-use torc_core::model::storage::{DiskRoom, StoreError};
+use torc_core::model::storage::{DiskSpace, StoreError};
 
 use crate::chance::Chance;
 use crate::history::History;
@@ -23,7 +23,7 @@ const REST_FACTOR: u64 = 100;
 /// Decides when a whole data centre is cut off.
 const PLACES_STREAM: u64 = 20;
 /// Decides how full a full disk is.
-const ROOMS_STREAM: u64 = 21;
+const SPACES_STREAM: u64 = 21;
 /// How many of a hundred full disks take nothing at all.
 const GONE_PERCENT: u64 = 30;
 
@@ -47,7 +47,7 @@ pub struct Faults {
     /// Decides when a whole data centre is cut off.
     places_chance: Chance,
     /// Decides how full a full disk is.
-    rooms_chance: Chance,
+    spaces_chance: Chance,
     ongoing: Vec<Option<Ongoing>>,
     until_us: u64,
 }
@@ -63,7 +63,7 @@ impl Faults {
         }
         Self {
             places_chance: Chance::new(world.scenario.seed, PLACES_STREAM),
-            rooms_chance: Chance::new(world.scenario.seed, ROOMS_STREAM),
+            spaces_chance: Chance::new(world.scenario.seed, SPACES_STREAM),
             chance,
             ongoing: Vec::new(),
             until_us,
@@ -111,7 +111,7 @@ impl Faults {
             Some(Ongoing::Slow(host)) => world.network.slow_down(host, 0),
             Some(Ongoing::Reads(host)) => world.hosts[host].disk.failing_reads = 0,
             Some(Ongoing::Full(host)) => {
-                world.hosts[host].disk.room = DiskRoom::Enough;
+                world.hosts[host].disk.space = DiskSpace::Enough;
                 world.hosts[host].disk.is_full = false;
                 world.tell_health(host);
             }
@@ -191,13 +191,13 @@ impl Faults {
             }
             FaultKind::FailingReads => self.fail_reads(host, world),
             FaultKind::DiskFull => {
-                world.hosts[host].disk.room = if self.rooms_chance.percent(GONE_PERCENT) {
-                    DiskRoom::Gone
+                world.hosts[host].disk.space = if self.spaces_chance.percent(GONE_PERCENT) {
+                    DiskSpace::Gone
                 } else {
-                    DiskRoom::Scarce
+                    DiskSpace::Scarce
                 };
                 let disk = &mut world.hosts[host].disk;
-                disk.is_full = disk.room == DiskRoom::Gone && self.rooms_chance.percent(50);
+                disk.is_full = disk.space == DiskSpace::Gone && self.spaces_chance.percent(50);
                 world.tell_health(host);
                 self.last(Ongoing::Full(host), 8_000_000, world);
             }

@@ -2,7 +2,7 @@
 
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{BootState, DiskRoom, Spoiled, StoreError, StoreHealth, StoreReply};
+use torc_core::model::storage::{BootState, DiskSpace, Spoiled, StoreError, StoreHealth, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
@@ -296,7 +296,7 @@ impl World {
         self.resume(host);
         let this = &mut self.hosts[host];
         (this.hears_late_us, this.clock.offset_ms) = (0, 0);
-        (this.disk.mode, this.disk.room) = (SyncMode::Honest, DiskRoom::Enough);
+        (this.disk.mode, this.disk.space) = (SyncMode::Honest, DiskSpace::Enough);
         (this.disk.is_full, this.disk.failing_reads) = (false, 0);
         if this.disk.is_out_of_service {
             self.kill(host, Death::Process, 50_000);
@@ -308,7 +308,7 @@ impl World {
     pub fn tell_health(&mut self, host: usize) {
         let disk = &self.hosts[host].disk;
         let health = StoreHealth {
-            room: disk.room,
+            space: disk.space,
             slow: matches!(disk.mode, SyncMode::Slow(_)),
             ..StoreHealth::default()
         };

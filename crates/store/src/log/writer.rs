@@ -13,7 +13,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 
 use super::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
 use super::{SEGMENT_BYTES, Segment};
-use crate::error::is_for_want_of_room;
+use crate::error::is_for_want_of_space;
 use crate::groups::is_of_group;
 use crate::names::Names;
 use crate::options::FsyncFault;
@@ -26,7 +26,7 @@ const SLOW_BATCH: Duration = Duration::from_millis(50);
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// How often the system is asked again for what it refused.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
-/// So often a write is tried that fails for another reason than want of room.
+/// So often a write is tried that fails for another reason than want of space.
 const TRIES_MAX: u32 = 30;
 /// With so many sealed segments the writer waits: reads would have to look into too many.
 const SEALED_MAX: usize = 3;
@@ -55,7 +55,7 @@ pub(crate) struct Writer {
     unmarked_since: Option<Instant>,
     /// Heads of batches that are held back while a fault makes syncs lie.
     held_back: Vec<(Position, [u8; BATCH_HEAD_BYTES])>,
-    /// The store is open: it waits while there is no room. A start fails instead.
+    /// The store is open: it waits while there is no space. A start fails instead.
     may_wait: bool,
 }
 
@@ -261,7 +261,7 @@ impl Writer {
             tries += 1;
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
             match attempt(self) {
-                Err(error) if may_wait && (is_for_want_of_room(&error) || tries < TRIES_MAX) => {
+                Err(error) if may_wait && (is_for_want_of_space(&error) || tries < TRIES_MAX) => {
                     if tries == 1 {
                         tracing::error!(%error, "the log can't be written for now: commits wait");
                     }
@@ -323,7 +323,7 @@ mod tests {
         let full = File::options().read(true).write(true).open("/dev/full");
         writer.segment = Arc::new(Segment::new(1, full.expect("as on every Linux")));
         let error = writer.write_now(|batch| batch.remove(b"a")).expect_err("no space");
-        assert!(is_for_want_of_room(&error), "{error}");
+        assert!(is_for_want_of_space(&error), "{error}");
     }
 
     /// Commits twice with a pause. Gives since when the writer was busy after the pause, and the place of the second commit.
@@ -351,7 +351,7 @@ mod tests {
         assert!(place.at.offset() < 1_000, "many batches in a moment: {place:?}");
     }
 
-    /// There was no file handle for the next segment. Every commit waited, and nobody was told that there was no room.
+    /// There was no file handle for the next segment. Every commit waited, and nobody was told that there was no space.
     #[test]
     fn a_wait_for_the_next_segment_is_seen() {
         let (dir, shared, writer) = new_log();

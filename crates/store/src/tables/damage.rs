@@ -22,7 +22,7 @@ use crate::shared::lock;
 
 /// What is written anew for a damaged file in one table, which must stay one: `lsm-tree` begins another at 64 MiB.
 const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
-/// What is written anew in all. It needs room on the disk and in the manifest, and flushes wait meanwhile.
+/// What is written anew in all. It needs space on the disk and in the manifest, and flushes wait meanwhile.
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
@@ -60,7 +60,7 @@ impl Tables {
         given_up.map_err(|_| StoreError::Unreadable)
     }
 
-    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut room: usize) -> io::Result<()> {
+    pub(super) fn give_up(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
         let records = &self.records;
         // A merge that is under way would hold it up, and could carry what is to go into a table that stays.
         records.brake.must_stop.store(true, Relaxed);
@@ -70,12 +70,12 @@ impl Tables {
         let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
         let mut saved = Bytes::new();
         let items = std::iter::from_fn(|| {
-            if room == 0 {
+            if space == 0 {
                 let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved))?;
                 return Some(name.map(|name| (name, None)));
             }
             let item = all.next()?.and_then(|name| self.rescue(name));
-            Some(item.inspect(|item| (saved, room) = (item.0.clone(), room.saturating_sub(weight(item)))))
+            Some(item.inspect(|item| (saved, space) = (item.0.clone(), space.saturating_sub(weight(item)))))
         });
         let mut items = items.peekable();
         // No record has this name. A table that reaches up to it does not lie between the two, and stays.

@@ -11,8 +11,8 @@ use lsm_tree::compaction::PullDown;
 use lsm_tree::{AbstractTree, InternalValue, Table, TableId};
 
 use super::error::{guard, guarded};
-use super::room::{FILE_BYTES, index_of, rest_fits};
 use super::runs::Current;
+use super::space::{FILE_BYTES, index_of, rest_fits};
 use super::{BLOCK_BYTES, Kind, NEWEST, Tables, Tree, merge_by, values};
 use crate::shared::lock;
 
@@ -78,16 +78,16 @@ impl Tables {
         stored_bytes(&self.tree_of(name).read(), 0, name)
     }
 
-    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `room`, or if commits came
+    /// Merges all tables into the last level, where tombstones go too. False if they don't fit into half of `space`, or if commits came
     /// to wait for it.
-    pub fn compact(&self, kind: Kind, room: u64) -> io::Result<bool> {
+    pub fn compact(&self, kind: Kind, space: u64) -> io::Result<bool> {
         let tree = self.tree(kind);
         let mut values_before = None;
         // One merge finds the garbage in files of values. The next ones remove it, a part at a time.
         loop {
-            let room = self.fit_into(room) / 2;
+            let space = self.fit_into(space) / 2;
             tree.brake.may_wait.store(true, Relaxed);
-            let merged = merge_wholly(tree, room);
+            let merged = merge_wholly(tree, space);
             tree.brake.may_wait.store(false, Relaxed);
             if !merged? {
                 return Ok(false);
@@ -109,10 +109,10 @@ impl Tables {
     }
 }
 
-fn merge_wholly(tree: &Tree, room: u64) -> io::Result<bool> {
+fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
     // Not the list of tables itself: the merge would wait for it to be let go.
     let index = tree.read().tree.clone();
-    let fits = index_of(&index).disk_space() <= room || guard(|| rest_fits(&index, room))?;
+    let fits = index_of(&index).disk_space() <= space || guard(|| rest_fits(&index, space))?;
     drop(index);
     Ok(fits && merge_by(tree, |tree| tree.major_compact(FILE_BYTES, NEWEST))?)
 }

@@ -7,8 +7,8 @@ mod error;
 mod files;
 mod garbage;
 mod links;
-mod room;
 mod runs;
+mod space;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -205,7 +205,7 @@ impl Tables {
         are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
-    /// True if there is no room for more tables before some are merged.
+    /// True if there is no space for more tables before some are merged.
     pub fn are_full(&self) -> bool {
         self.records.read().unmerged >= UNMERGED_RUNS_MAX
     }

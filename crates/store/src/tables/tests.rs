@@ -1,4 +1,4 @@
-//! Tables in directories of their own: damage, faults of the system, room on the disk.
+//! Tables in directories of their own: damage, faults of the system, space on the disk.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -90,7 +90,7 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
 }
 
 #[test]
-fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_replaced_leaves_it() {
+fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_replaced_leaves_it() {
     // Long ones lie outside the tables, each compressed by itself, and go once a quarter of their file is old.
     for (length, percent_max) in [(1_000, 60), (5_000, 90)] {
         let (_dir, tables) = new(&[]);
@@ -113,15 +113,15 @@ fn what_is_written_again_and_again_takes_little_room_on_the_disk_and_what_it_rep
 
 /// Large values were deleted. Their bytes counted as what a merge would write, so a half-full node refused all writes for good.
 #[test]
-fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room() {
+fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_space() {
     let (_dir, tables) = new(&[]);
     (0..8).for_each(|round| tables.flush(documents(round, 5_000)).expect("flushed"));
     let reserve = tables.merge_bytes_max();
     assert!(tables.merge().expect("merged"));
     assert!(tables.merge_bytes_max() <= reserve);
     let before = tables.disk_bytes();
-    for (room, are_moved) in [(reserve, false), (1 << 30, true)] {
-        tables.fit_into(room);
+    for (space, are_moved) in [(reserve, false), (1 << 30, true)] {
+        tables.fit_into(space);
         assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
         assert_eq!(tables.disk_bytes() < before * 9 / 10, are_moved);
     }
@@ -131,11 +131,11 @@ fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_room(
 fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_again() {
     let (_dir, tables) = new(&[]);
     (0..2).for_each(|_| tables.flush(documents(0, 1_000)).expect("flushed"));
-    let (names, room) = (documents(0, 1_000).count(), tables.disk_bytes() / 4);
+    let (names, space) = (documents(0, 1_000).count(), tables.disk_bytes() / 4);
     for (removed, left) in [(0, 2 * names), (names - 1, 1)] {
         let removals = documents(0, 1_000).take(removed).map(|item| Ok((item?.0, None)));
         tables.flush(removals).expect("flushed");
-        assert_eq!([(); 2].map(|()| tables.reclaim(room).expect("merged")), [true, false]);
+        assert_eq!([(); 2].map(|()| tables.reclaim(space).expect("merged")), [true, false]);
         assert_eq!(tables.records.read().tree.approximate_len(), left);
     }
 }
@@ -186,7 +186,7 @@ fn a_stop_is_not_forgotten_when_the_tree_is_opened_anew() {
     assert!(!merge(&tables.records, PullDown(0, 6)).expect("stopped"));
 }
 
-/// Room got short, so the tree was opened anew. That deleted a replaced table which a scan had yet to read.
+/// Space got short, so the tree was opened anew. That deleted a replaced table which a scan had yet to read.
 #[test]
 fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
     let (_dir, tables) = new(&["a 1"]);
@@ -277,7 +277,7 @@ fn no_merge_saves_what_is_to_be_given_up() {
     }
     flush(&tables, "b 2, c, y 2");
     std::thread::scope(|scope| {
-        // There is room to save one record.
+        // There is space to save one record.
         let given_up = scope.spawn(|| tables.give_up(&"b".into(), &"y".into(), 2));
         while !given_up.is_finished() && !merge(&tables.records, PullDown(5, 6)).expect("merged") {}
         given_up.join().expect("no panic").expect("given up");
@@ -315,7 +315,7 @@ fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_record
     drop(tables);
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
     assert!(tables.merge().expect("merged"));
-    assert_eq!(flush(&tables), [true; 2], "there is room again");
+    assert_eq!(flush(&tables), [true; 2], "there is space again");
 }
 
 /// One sector could not be read, no merge succeeded, and after a while every commit waited for ever. When the disk had another sector in
@@ -508,7 +508,7 @@ fn only_what_is_proven_is_damage() {
 /// Flushes and merges run out of file handles or space at each step. The old data stay, the next try succeeds, and no half-written
 /// file is left.
 #[test]
-fn without_file_handles_or_room_nothing_is_lost() {
+fn without_file_handles_or_space_nothing_is_lost() {
     let test = std::env::current_exe().expect("this test");
     let arguments = "--exact tables::tests::lacks_handles_and_room --ignored";
     let limited = format!("trap '' XFSZ; ulimit -n 512; exec {} {arguments}", test.display());
@@ -518,7 +518,7 @@ fn without_file_handles_or_room_nothing_is_lost() {
 
 #[test]
 #[ignore = "a process of its own, started by `without_file_handles_or_room_nothing_is_lost`"]
-fn lacks_handles_and_room() {
+fn lacks_handles_and_space() {
     let (dir, tables) = new(&[]);
     let long = "long".repeat(2_000);
     let limit_files = |current| setrlimit(Resource::Fsize, Rlimit { current, maximum: None }).expect("may be set");

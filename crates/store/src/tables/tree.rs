@@ -24,10 +24,10 @@ use super::error::{damaged, guard};
 use super::files::numbers_in;
 use super::garbage::Survey;
 use super::links::Links;
-use super::room::Reclaimed;
 use super::runs::Current;
+use super::space::Reclaimed;
 use super::{NEWEST, RUNS_MAX};
-use crate::error::is_for_want_of_room;
+use crate::error::is_for_want_of_space;
 use crate::read_errors::ReadErrors;
 use crate::shared::lock;
 
@@ -167,7 +167,7 @@ impl Tree {
             let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
             if self.must_reopen.load(Relaxed) {
                 match self.reopen() {
-                    Err(error) if is_for_want_of_room(&error) => return Err(error),
+                    Err(error) if is_for_want_of_space(&error) => return Err(error),
                     // A damaged table keeps the tree from opening. The tree in memory will do, if it matches the manifest.
                     Err(error) if !self.is_newest() => return Err(error),
                     Err(_) | Ok(()) => {}

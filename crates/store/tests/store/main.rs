@@ -8,5 +8,5 @@ mod log;
 mod model;
 mod opening;
 mod records;
-mod room;
 mod scrub;
+mod space;

@@ -17,7 +17,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::Origin;
-use crate::site::room::Share;
+use crate::site::memory_budget::Share;
 
 /// Items that run at a time: enough for a disk to sync many at once, and about a millisecond's work for each node that takes part.
 /// Whatever others ask meanwhile waits behind them, at each node that it passes.
@@ -166,8 +166,8 @@ impl Batching {
     /// What was read is kept until all is done.
     fn keep(&mut self, outcome: Outcome, site: &Site) -> Outcome {
         let bytes = outcome.found_bytes();
-        let has_no_room = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoRoom);
-        if has_no_room || (bytes > 0 && self.no_more_reads == Some(Cause::NoRoom)) {
+        let has_no_room = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSpace);
+        if has_no_room || (bytes > 0 && self.no_more_reads == Some(Cause::NoSpace)) {
             return self.give_room_back();
         }
         if bytes == 0 {
@@ -180,7 +180,7 @@ impl Batching {
             self.no_more_reads = Some(cause.clone());
             return Outcome::Failed(Failure::refused(cause));
         }
-        let more = site.room.hold(bytes);
+        let more = site.memory_budget.hold(bytes);
         match &mut self.share {
             Some(share) => share.join(more),
             none => *none = Some(more),
@@ -191,8 +191,8 @@ impl Batching {
     /// One read has found no room: the others of this batch give theirs back. If all batches kept what they have and waited for
     /// more, none would ever be done.
     fn give_room_back(&mut self) -> Outcome {
-        let refused = || Outcome::Failed(Failure::refused(Cause::NoRoom));
-        self.no_more_reads = Some(Cause::NoRoom);
+        let refused = || Outcome::Failed(Failure::refused(Cause::NoSpace));
+        self.no_more_reads = Some(Cause::NoSpace);
         self.share = None;
         let found = self
             .outcomes

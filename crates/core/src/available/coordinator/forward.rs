@@ -22,7 +22,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome};
 use crate::model::quorum::Home;
-use crate::model::storage::DiskRoom;
+use crate::model::storage::DiskSpace;
 use crate::protocol::message::{self, Message, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -75,7 +75,7 @@ impl Forwarding {
         let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.homes.epoch);
         let needed = plan.map_or(1, |plan| needed(&command, &plan, site));
         let n = homes.len() as u8;
-        let refusal = if site.health.room != DiskRoom::Enough {
+        let refusal = if site.health.space != DiskSpace::Enough {
             Refusal::DiskFull
         } else {
             Refusal::CannotStamp

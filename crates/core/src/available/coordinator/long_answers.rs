@@ -7,7 +7,7 @@ use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
 use crate::site::Site;
 use crate::site::local::Origin;
-use crate::site::room::{Share, Turn};
+use crate::site::memory_budget::{Share, Turn};
 
 /// See the module.
 #[derive(Debug)]
@@ -25,10 +25,10 @@ impl LongAnswers {
     /// that are named how long they are.
     #[must_use]
     pub fn expected(want: &mut ReadWant, homes: usize, site: &Site) -> Self {
-        let short = site.room.short_bytes_max;
+        let short = site.memory_budget.short_bytes_max;
         let expected = want.bytes_max();
         let share = if expected > short {
-            site.room.take(expected * (homes + 1))
+            site.memory_budget.take(expected * (homes + 1))
         } else {
             None
         };
@@ -45,7 +45,7 @@ impl LongAnswers {
             Origin::Client(_) | Origin::Forwarder(..) | Origin::Nobody => meta.id,
         };
         let until = site.now.time.plus_ms(ROOM_WAIT_MS_MAX);
-        *self = Self::Awaited(bytes, until, Time(0), site.room.wait((command, meta.id)));
+        *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));
     }
 
     /// Takes room for what is awaited, so often as it comes: from each home, and for the client. How much each home may send then.
@@ -54,7 +54,7 @@ impl LongAnswers {
             return None;
         };
         let (bytes, until) = (*bytes, *until);
-        let share = site.room.take_in_turn(turn, bytes.saturating_mul(copies));
+        let share = site.memory_budget.take_in_turn(turn, bytes.saturating_mul(copies));
         let found = share.is_some().then_some(bytes);
         if found.is_none() && site.now.time < until {
             if site.now.time >= *look_at {
@@ -64,7 +64,7 @@ impl LongAnswers {
             return None;
         }
         site.stats.without_room += u64::from(found.is_none());
-        *self = share.map_or(Self::GivenUp(Cause::NoRoom), |share| Self::Welcome(Some(share)));
+        *self = share.map_or(Self::GivenUp(Cause::NoSpace), |share| Self::Welcome(Some(share)));
         found
     }
 

@@ -283,7 +283,7 @@ impl Hints {
         let bytes: usize = records.iter().map(|(key, record)| weight(key, record)).sum();
         let result = if site.out_of_service {
             Some(WriteResult::Failed)
-        } else if !site.health.room.takes(space) {
+        } else if !site.health.space.takes(space) {
             Some(WriteResult::DiskFull)
         } else if (self.bytes + bytes) as u64 > self.limits.bytes_max {
             site.stats.hints_refused += 1;

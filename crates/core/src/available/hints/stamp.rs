@@ -120,7 +120,7 @@ fn reason_not_to_stamp(put: &PutToStamp, site: &Site) -> Option<WriteResult> {
         Some(WriteResult::Failed)
     } else if !site
         .health
-        .room
+        .space
         .takes(Space::of_write(matches!(put.payload, Payload::Tombstone)))
     {
         Some(WriteResult::DiskFull)

@@ -205,7 +205,7 @@ impl Replica {
             return self.drop_stray(purpose, changes, site);
         }
         let is_closed = site.out_of_service || is_cleared_out(purpose, changes, site);
-        if is_closed || !site.health.room.takes(job.space) {
+        if is_closed || !site.health.space.takes(job.space) {
             let full = !is_closed;
             let result = if full {
                 WriteResult::DiskFull

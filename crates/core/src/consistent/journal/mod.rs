@@ -18,7 +18,7 @@ use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
 use crate::consistent::budget::Share;
 use crate::consistent::{records, say};
-use crate::model::storage::{DiskRoom, GroupLog, LogChange, StoreOp};
+use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
@@ -312,7 +312,7 @@ impl Journal {
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
-            is_full: site.health.room == DiskRoom::Gone || self.said_crowded,
+            is_full: site.health.space == DiskSpace::Gone || self.said_crowded,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskRoom, Generation, Holding, Range, ScanPage, StoreOp, StoreReply};
+use crate::model::storage::{DiskSpace, Generation, Holding, Range, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 use crate::recovery::rebuild::sources::Sources;
 pub use crate::recovery::rebuild::sources::{Aim, Shortfall};
@@ -204,7 +204,7 @@ impl Rebuild {
             Aim::CatchUp => true,
             Aim::Restore => is_in_pace,
             Aim::FirstCopy if active(Mutant::FullStillCopies) => is_in_pace,
-            Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.room == DiskRoom::Enough,
+            Aim::FirstCopy => is_in_pace && !site.background.transfers.paused && site.health.space == DiskSpace::Enough,
         };
         let allowed = self.left.iter().take_while(|((aim, _), _)| may_go(*aim));
         let mut idle = allowed.filter(|((_, place), _)| !self.pulling.contains_key(place));

@@ -58,7 +58,7 @@ impl Turn<'_> {
         items::fits(bytes)?;
         if bytes > self.room {
             *self.without_room += 1;
-            return Err(line_of(&Failure::refused(Cause::NoRoom)));
+            return Err(line_of(&Failure::refused(Cause::NoSpace)));
         }
         Ok(())
     }

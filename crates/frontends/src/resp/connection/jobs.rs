@@ -191,7 +191,7 @@ impl Connection {
         self.without_room += 1;
         self.on_replies(
             run,
-            &[Reply::error(of_failure(&Failure::refused(Cause::NoRoom)))],
+            &[Reply::error(of_failure(&Failure::refused(Cause::NoSpace)))],
             protocol,
         )
     }

@@ -8,7 +8,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
 use torc_core::base::time::Wall;
 use torc_core::gossip::liveness::Liveness;
-use torc_core::model::storage::DiskRoom;
+use torc_core::model::storage::DiskSpace;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
 use torc_frontends::http::{
@@ -255,7 +255,7 @@ fn status(shell: &Shell) -> StatusView {
             bytes: store.disk_bytes,
             free_bytes: Some(store.free_bytes),
             free_bytes_min: store.free_bytes_min,
-            full: health.room != DiskRoom::Enough,
+            full: health.space != DiskSpace::Enough,
             slow: health.slow,
             out_of_service: store.out_of_service,
             commits: store.commits,
@@ -311,14 +311,14 @@ fn warnings(shell: &Shell) -> Vec<String> {
             .filter_map(BucketGroupView::warning),
     );
     let health = engine.health();
-    if health.room != DiskRoom::Enough {
+    if health.space != DiskSpace::Enough {
         let store = engine.store().stats();
-        let still_passes = match health.room {
-            DiskRoom::Enough | DiskRoom::Scarce => "clients' values are refused, deletes and repair pass",
-            DiskRoom::Gone => "nothing is written",
+        let still_passes = match health.space {
+            DiskSpace::Enough | DiskSpace::Scarce => "clients' values are refused, deletes and repair pass",
+            DiskSpace::Gone => "nothing is written",
         };
         let (free, needed) = (store.free_bytes, store.free_bytes_min);
-        let lacking = if health.room == DiskRoom::Gone && free >= needed {
+        let lacking = if health.space == DiskSpace::Gone && free >= needed {
             "the store can't write for now (the log says why)".to_owned()
         } else if free >= needed {
             let held = store.memory_bytes >> 20;

@@ -8,7 +8,7 @@ use torc_core::gossip::liveness::Liveness;
 use torc_core::gossip::watch::Reason;
 use torc_core::model::bucket::Catalog;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{DiskRoom, StoreHealth};
+use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Notice;
 use torc_frontends::resp::Scope;
 
@@ -161,15 +161,15 @@ pub fn slow_in_parts(scope: &Scope, client: SocketAddr, took_ms: u64, catalog: &
 
 /// Logs a change of the store's health.
 pub fn store_health(before: StoreHealth, after: StoreHealth) {
-    if before.room != after.room {
-        match after.room {
-            DiskRoom::Enough => tracing::info!("there is room on the disk again: all writes are taken"),
-            DiskRoom::Scarce => tracing::error!(
-                "room on the disk is scarce: clients' values are refused, deletes and repair pass; /v1/status says how much must be \
+    if before.space != after.space {
+        match after.space {
+            DiskSpace::Enough => tracing::info!("there is space on the disk again: all writes are taken"),
+            DiskSpace::Scarce => tracing::error!(
+                "space on the disk is scarce: clients' values are refused, deletes and repair pass; /v1/status says how much must be \
                  free"
             ),
-            DiskRoom::Gone => {
-                tracing::error!("there is no room left on the disk: nothing is written until space is freed")
+            DiskSpace::Gone => {
+                tracing::error!("there is no space left on the disk: nothing is written until space is freed")
             }
         }
     }

@@ -127,7 +127,7 @@ impl Verdict {
         }
         match failure.cause {
             Cause::Busy { .. }
-            | Cause::NoRoom
+            | Cause::NoSpace
             | Cause::NotEnoughReplicas { .. }
             | Cause::Deadline { .. }
             | Cause::DiskFull

@@ -123,7 +123,7 @@ async fn answer_own(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Inco
     };
     let reply = match why {
         Why::TooLarge => frontend::too_large(&head.method, target, shard.ring().catalog(), length),
-        Why::NoRoom => {
+        Why::NoSpace => {
             shard.common.clients.room.refuse();
             busy(
                 "clients hold as many bytes as they may (limits.in_flight_bytes_max); send the request again in a moment",
@@ -166,7 +166,7 @@ fn without_room(may_have_changed: bool) -> HttpReply {
         let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
         return Problem::from(Failure { cause, certainty }).reply();
     }
-    Problem::from(Failure::refused(Cause::NoRoom)).reply()
+    Problem::from(Failure::refused(Cause::NoSpace)).reply()
 }
 
 fn busy(text: &str) -> HttpReply {
@@ -187,7 +187,7 @@ struct Unread {
 
 enum Why {
     TooLarge,
-    NoRoom,
+    NoSpace,
     Late,
     Lost(String),
 }
@@ -240,7 +240,7 @@ async fn read(client: &Client, mut body: Incoming, limit: usize) -> Result<Bytes
         }
         // It is in hyper's buffer still, which every connection has; only with room is it kept and more read.
         if !has_room(client, read + data.len()).await {
-            break Why::NoRoom;
+            break Why::NoSpace;
         }
         client.holds(read + data.len());
         if first.is_empty() {

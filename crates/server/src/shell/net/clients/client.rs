@@ -20,7 +20,7 @@ use torc_core::model::outcome::Outcome;
 use torc_frontends::resp::Ticket;
 
 use crate::shell::net::clients::Clients;
-use crate::shell::net::clients::room::{OWN_BYTES, Share};
+use crate::shell::net::clients::memory_budget::{OWN_BYTES, Share};
 
 /// A client that has taken so much of its answers is still reading.
 const PROGRESS_BYTES: usize = 64 << 10;

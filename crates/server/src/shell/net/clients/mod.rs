@@ -3,8 +3,8 @@
 
 mod client;
 mod files;
+mod memory_budget;
 mod patience;
-mod room;
 mod stream;
 mod turns;
 
@@ -18,8 +18,8 @@ use torc_frontends::resp::Channels;
 
 pub use client::{Client, Ending, State};
 pub use files::{connections_max, raise_files_limit};
+pub use memory_budget::{LOOK_AGAIN_AFTER, LOOKS_MAX, MemoryBudget, OWN_BYTES, Share};
 pub use patience::{Patience, ROUND};
-pub use room::{LOOK_AGAIN_AFTER, LOOKS_MAX, OWN_BYTES, Room, Share};
 pub use stream::Watched;
 pub use turns::{LEAD_BYTES_MAX, PIPELINE_OPERATIONS_MIN, Turns, Wait, operations_of_messages};
 
@@ -35,7 +35,7 @@ const ID_RANGES: u64 = 9_000;
 pub struct Clients {
     max: AtomicUsize,
     /// The memory that all of them may hold.
-    pub room: Room,
+    pub room: MemoryBudget,
     /// How long each may take.
     pub patience: Patience,
     /// What they have subscribed to.
@@ -81,7 +81,7 @@ impl Clients {
     pub fn new(max: usize, shards: usize, limits: &LimitsConfig) -> Self {
         Self {
             max: AtomicUsize::new(max),
-            room: Room::new(limits.in_flight_bytes_max.0 as usize),
+            room: MemoryBudget::new(limits.in_flight_bytes_max.0 as usize),
             patience: Patience::new(limits),
             channels: Arc::new(Channels::new(limits.in_flight_bytes_max.0 as usize)),
             behind: (0..shards).map(|_| Turns::default()).collect(),

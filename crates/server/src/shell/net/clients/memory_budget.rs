@@ -23,7 +23,7 @@ pub const LOOKS_MAX: u32 = 10;
 
 /// What all connections share.
 #[derive(Debug)]
-pub struct Room {
+pub struct MemoryBudget {
     max: usize,
     /// The memory that the rest of the node leaves.
     spare: AtomicUsize,
@@ -31,7 +31,7 @@ pub struct Room {
     refused: AtomicU64,
 }
 
-impl Room {
+impl MemoryBudget {
     /// All of it is left.
     pub fn new(max: usize) -> Self {
         Self {

@@ -14,7 +14,7 @@ pub type WaitingRead = (OpId, OpId);
 
 /// What there is, and what reads have taken of it.
 #[derive(Debug)]
-pub struct Room {
+pub struct MemoryBudget {
     /// Longer answers need room.
     pub short_bytes_max: usize,
     /// Clients hold all that there is.
@@ -26,7 +26,7 @@ pub struct Room {
     has_more: Rc<Cell<bool>>,
 }
 
-impl Default for Room {
+impl Default for MemoryBudget {
     fn default() -> Self {
         Self {
             short_bytes_max: SHORT_ANSWER_BYTES_MAX,
@@ -39,7 +39,7 @@ impl Default for Room {
     }
 }
 
-impl Room {
+impl MemoryBudget {
     /// Reads may take so much together from now on. What they have taken they keep.
     pub fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn what_is_taken_is_there_for_others_once_it_is_given_back() {
-        let mut room = Room::default();
+        let mut room = MemoryBudget::default();
         room.set_bytes_max(100);
         let mut first = room.take(60).expect("there is room");
         assert!(room.take(41).is_none());
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn those_that_wait_have_their_turn_in_the_order_in_which_they_began() {
-        let mut room = Room::default();
+        let mut room = MemoryBudget::default();
         room.set_bytes_max(100);
         let first = room.hold(100);
         let (second, third) = (room.wait((OpId(2), OpId(9))), room.wait((OpId(3), OpId(3))));
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn one_alone_gets_what_it_needs_however_little_there_is() {
-        let mut room = Room::default();
+        let mut room = MemoryBudget::default();
         room.set_bytes_max(0);
         let first = room.take(1_000);
         assert!(first.is_some() && room.take(1).is_none());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{DiskRoom, Spoiled, StoreOp};
+use torc_core::model::storage::{DiskSpace, Spoiled, StoreOp};
 use torc_store::Store;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, PATIENCE, all_of, commit, key, put, record, scan, write};
@@ -25,13 +25,13 @@ fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_i
     for _ in 0..2 {
         let stats = tested.store.stats();
         assert!(stats.cache_bytes < full.cache_bytes / 4, "{full:?}, then {stats:?}");
-        // A discard empties the cache, and must not give it more room.
+        // A discard empties the cache, and must not give it more space.
         let (first, last, file) = (Bytes::new(), Bytes::new(), String::new());
         let nothing = StoreOp::Discard(Spoiled { first, last, file });
         tested.run([nothing]);
         tested.fill(0..5_000, |_| vec![1; 1_000]);
     }
-    tested.tells(|health| health.room == DiskRoom::Scarce);
+    tested.tells(|health| health.space == DiskSpace::Scarce);
 }
 
 /// All records of a full node were removed. That filled no segment and made no merge due, so the node stayed full.
@@ -50,7 +50,7 @@ fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
 
 /// A delete fills no segment and makes no merge due. An available bucket deletes by writing a short record.
 #[test]
-fn the_space_of_removed_and_replaced_records_comes_back_on_a_disk_with_room() {
+fn the_space_of_removed_and_replaced_records_comes_back_on_a_disk_with_space() {
     let long = |number: u64| value(100 * number).repeat(2);
     let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
     let check = |replacement: Option<Arc<Record>>, restarts: bool| {

@@ -1,4 +1,4 @@
-//! How merges make do with the room on the disk. Here `room` is what they may fill, in bytes.
+//! How merges make do with the space on the disk. Here `space` is what they may fill, in bytes.
 
 use std::io;
 use std::sync::Arc;
@@ -39,10 +39,10 @@ impl Tables {
         of_one(&self.records) + of_one(&self.facts)
     }
 
-    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They get half of the room that tables don't
-    /// need, because clients write meanwhile. Gives the room that is left for tables.
-    pub fn fit_into(&self, room: u64) -> u64 {
-        let for_values = room.saturating_sub(self.merge_bytes_max()) / 2;
+    /// From now on merges move only as many values out of files with garbage as fit, on the disk and in memory. They get half of the space that tables don't
+    /// need, because clients write meanwhile. Gives the space that is left for tables.
+    pub fn fit_into(&self, space: u64) -> u64 {
+        let for_values = space.saturating_sub(self.merge_bytes_max()) / 2;
         for tree in [&self.records, &self.facts] {
             let version = tree.read().tree.current_version();
             let (files, garbage) = (version.gc_stats().len() as u64, version.gc_stats().stale_bytes());
@@ -59,14 +59,14 @@ impl Tables {
             // With more parts than files nothing is moved.
             tree.move_values_in(parts.min(files as f64 + 1.0));
         }
-        room - for_values
+        space - for_values
     }
 
     /// Merges what is not due, to get rid of garbage. False if nothing has changed since the last time.
-    pub fn reclaim(&self, room: u64) -> io::Result<bool> {
-        let room = self.fit_into(room);
-        let facts = reclaim(&self.facts, room);
-        let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, room)?;
+    pub fn reclaim(&self, space: u64) -> io::Result<bool> {
+        let space = self.fit_into(space);
+        let facts = reclaim(&self.facts, space);
+        let records = !self.is_damaged.load(Relaxed) && reclaim(&self.records, space)?;
         Ok(facts? || records)
     }
 }
@@ -80,8 +80,8 @@ pub(super) struct Reclaimed {
 }
 
 /// Merges all tables into the last level, where removed names go too.
-fn reclaim(tree: &Tree, room: u64) -> io::Result<bool> {
-    let all_fit = index_of(&tree.read().tree).disk_space() <= room;
+fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
+    let all_fit = index_of(&tree.read().tree).disk_space() <= space;
     let values = (tree.read().tree.stale_blob_bytes(), tree.parts.load(Relaxed));
     let is_done = |last: Reclaimed| last.values == values && (last.was_merged_wholly || !all_fit);
     if lock(&tree.reclaimed).is_some_and(is_done) {
@@ -94,7 +94,7 @@ fn reclaim(tree: &Tree, room: u64) -> io::Result<bool> {
     });
     let reclaimed = &tree.reclaimed;
     let merged = merge_by(tree, |tree| {
-        if all_fit || rest_fits(tree, room)? {
+        if all_fit || rest_fits(tree, space)? {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);
             return tree.major_compact(FILE_BYTES, NEWEST);
         }
@@ -108,12 +108,12 @@ fn reclaim(tree: &Tree, room: u64) -> io::Result<bool> {
 }
 
 /// True if the records that a merge would keep fit, even uncompressed.
-pub(super) fn rest_fits(tree: &AnyTree, room: u64) -> lsm_tree::Result<bool> {
+pub(super) fn rest_fits(tree: &AnyTree, space: u64) -> lsm_tree::Result<bool> {
     let mut bytes = 0;
     for item in index_of(tree).iter(NEWEST, None) {
         let (name, stored) = item.into_inner()?;
         bytes += (name.len() + stored.len() + ENTRY_BYTES) as u64;
-        if bytes > room {
+        if bytes > space {
             return Ok(false);
         }
     }
