@@ -47,7 +47,7 @@ impl Derived {
             let lists = old::preference_lists(&layout.members, layout.partitions, wanted.copies());
             let copies = lists.iter().map(|list| Copies {
                 homes: renamed(&list.homes),
-                stand_ins: renamed(&list.stand_ins),
+                fallbacks: renamed(&list.fallbacks),
             });
             copies.collect()
         };

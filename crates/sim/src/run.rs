@@ -196,7 +196,7 @@ impl Run {
         self.heal_unread()
     }
 
-    /// New homes and stand-ins have promised nothing to reaping. All nodes meet anew, and compare their promises.
+    /// New homes and fallbacks have promised nothing to reaping. All nodes meet anew, and compare their promises.
     fn move_after_reaping(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.go_on_for(ROUND_US)?;

@@ -22,7 +22,7 @@ const PANELS: [[Line; 2]; 4] = [
         ("errors a second", |sample| sample.errors),
     ],
     [
-        ("writes by stand-ins a second", |sample| sample.sloppy),
+        ("writes by fallbacks a second", |sample| sample.sloppy),
         ("reads of siblings a second", |sample| sample.siblings),
     ],
     [

@@ -194,7 +194,7 @@ impl Writer {
             .push(took.as_micros() as u32);
         let outcome = match &answer {
             Ok(answer) if answer.status != 204 => format!("{:?}", numbers(answer)),
-            Ok(answer) if answer.sloppy => "acknowledged with stand-ins".to_owned(),
+            Ok(answer) if answer.sloppy => "acknowledged with fallbacks".to_owned(),
             Ok(_) => "acknowledged".to_owned(),
             Err(error) => error.clone(),
         };

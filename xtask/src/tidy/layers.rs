@@ -25,7 +25,7 @@ const INDEPENDENT: &[(&str, &[&str])] = &[
         &[
             "available::anti_entropy",
             "available::coordinator",
-            "available::hints",
+            "available::hinted_handoff",
             "available::reaping",
             "available::replica",
         ],

@@ -261,7 +261,7 @@ fn put_sibling(
         }
         if entries > limits.entries_max {
             let fresh = [record.grown_since(&before), replaced].concat();
-            // A stand-in does not know which siblings the homes hold: they prune what it stamped.
+            // A fallback does not know which siblings the homes hold: they prune what it stamped.
             let dropped = match lineage {
                 Lineage::Record => record.prune(&limits, &fresh),
                 Lineage::Kept(_) => Vec::new(),

@@ -111,8 +111,8 @@ pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Si
     is_better_elsewhere
 }
 
-/// True if this node may stamp a put as a stand-in: slow syncs are better than no write.
+/// True if this node may stamp a put as a fallback: slow syncs are better than no write.
 #[must_use]
-pub fn can_stand_in(command: &Command, site: &Site) -> bool {
+pub fn can_be_fallback(command: &Command, site: &Site) -> bool {
     is_able_to_stamp(command, site)
 }

@@ -5,7 +5,7 @@ pub mod anti_entropy;
 mod apply;
 pub(crate) mod coordinator;
 pub(crate) mod eligibility;
-pub mod hints;
+pub mod hinted_handoff;
 pub(crate) mod leftovers;
 pub(crate) mod operations;
 pub mod reaping;

@@ -76,8 +76,8 @@ pub enum Mutant {
     ExpiryDecidedLocally,
     /// A node on an older disk keeps what the other homes have forgotten.
     NoQuarantine,
-    /// What a stand-in has stamped counts before it is durable there.
-    StandInCountsUndurable,
+    /// What a fallback has stamped counts before it is durable there.
+    FallbackCountsUndurable,
     /// Pruning drops the entries of live siblings too.
     PruneLiveActor,
     /// Whatever merges prunes.
@@ -116,9 +116,9 @@ pub enum Mutant {
     CopyKept,
     /// Dead records are forgotten while a newcomer copies their partition.
     ReapUnderGoal,
-    /// Dead records are forgotten before a former home or stand-in has cleared out.
+    /// Dead records are forgotten before a former home or fallback has cleared out.
     ReapBesideFormer,
-    /// A former stand-in says that it has cleared out while it keeps a hint.
+    /// A former fallback says that it has cleared out while it keeps a hint.
     HintsStray,
     /// A new home does not take over what was promised to reaping.
     NewHomeIsOld,
@@ -144,7 +144,7 @@ pub enum Mutant {
     BannedAccepted,
     /// A change whose giver was removed ends before the homes that stay know of it.
     StayersNotTold,
-    /// A new home goes on counting with the actor under which it stamped as a stand-in.
+    /// A new home goes on counting with the actor under which it stamped as a fallback.
     OwnDotAgain,
     /// A step that is repeated late counts for the partition's next change.
     ArrivedTwice,
@@ -166,13 +166,13 @@ pub enum Mutant {
     StampsUnbounded,
     /// Commits are bounded by their number, not by the bytes of their records.
     GrowthUncharged,
-    /// A stand-in takes hints however much waits for its disk.
+    /// A fallback takes hints however much waits for its disk.
     HintsUnbounded,
     /// A write gives up a home that was busy for a moment.
     BusyHomeLost,
     /// A move is called off although all homes were removed.
     LastCopyCalledOff,
-    /// A former stand-in drops a hint for removed homes before they have a successor.
+    /// A former fallback drops a hint for removed homes before they have a successor.
     LastHintDropped,
     /// A partition has no living home. The removal of one newcomer dismisses the others.
     HeirsGoTogether,
@@ -180,8 +180,8 @@ pub enum Mutant {
     OldReadyCounts,
     /// A node that has just started acknowledges writes alone before it has heard a peer.
     WritesOnOldRing,
-    /// A partition that is to have fewer homes loses its stand-ins first.
-    StandInsGoFirst,
+    /// A partition that is to have fewer homes loses its fallbacks first.
+    FallbacksGoFirst,
     /// A vote is told before it is on disk.
     VoteNotDurable,
     /// A candidate asks for votes before its own is on disk.
@@ -335,7 +335,7 @@ impl Mutant {
         Self::ReapWithoutAHome,
         Self::ExpiryDecidedLocally,
         Self::NoQuarantine,
-        Self::StandInCountsUndurable,
+        Self::FallbackCountsUndurable,
         Self::PruneLiveActor,
         Self::PruneInMerge,
         Self::FoldAlone,
@@ -387,7 +387,7 @@ impl Mutant {
         Self::HeirsGoTogether,
         Self::OldReadyCounts,
         Self::WritesOnOldRing,
-        Self::StandInsGoFirst,
+        Self::FallbacksGoFirst,
         Self::DatabaseIdReused,
         Self::LostChangeSkipped,
         Self::LastChangeUnnoticed,

@@ -58,10 +58,10 @@ structs! {
     PartitionId { 0 }
     PlacementId { 0 }
     Member { name address dc rack capacity features is_gone }
-    Copies { homes stand_ins }
+    Copies { homes fallbacks }
     PartId { placement partition }
     Change { gives takes stage }
-    Part { homes stand_ins epoch first_since goal change ready former }
+    Part { homes fallbacks epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
     MemberId { node number }

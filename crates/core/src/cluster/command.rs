@@ -118,7 +118,7 @@ pub struct Copies {
     /// The homes, the first one first.
     pub homes: Homes,
     /// Who takes writes for a home that is away.
-    pub stand_ins: Homes,
+    pub fallbacks: Homes,
 }
 
 /// How a partition gets from one home to the next, one home at a time.

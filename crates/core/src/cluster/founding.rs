@@ -52,7 +52,7 @@ impl Cluster {
         }
         let parts = place(self, &wanted).into_iter().map(|copies| Part {
             homes: copies.homes,
-            stand_ins: copies.stand_ins,
+            fallbacks: copies.fallbacks,
             ..Part::default()
         });
         let parts = parts.collect();

@@ -54,7 +54,7 @@ impl Member {
         }
     }
 
-    /// Whether it may be a home or a stand-in.
+    /// Whether it may be a home or a fallback.
     #[must_use]
     pub fn may_hold(&self) -> bool {
         self.capacity > 0 && !self.is_gone

@@ -22,7 +22,7 @@ pub struct Part {
     /// The homes, as long as nothing changes; with a change, those before it.
     pub homes: Homes,
     /// Who takes writes for a home that is away.
-    pub stand_ins: Homes,
+    pub fallbacks: Homes,
     /// The entry that changed this partition last. Requests name it, and homes refuse an older one.
     pub epoch: u64,
     /// The entry that last gave it another first home. An update goes on over later changes: no other node has run any since.
@@ -33,7 +33,7 @@ pub struct Part {
     pub change: Option<Change>,
     /// Homes that stay or come, and have done their share of the change's stage.
     pub ready: Homes,
-    /// Nodes that may hold something old. They are neither homes nor stand-ins until they have cleared out.
+    /// Nodes that may hold something old. They are neither homes nor fallbacks until they have cleared out.
     pub former: Homes,
 }
 
@@ -98,7 +98,7 @@ impl Part {
     pub fn names(&self, node: NodeId) -> bool {
         let change = self.change.and_then(|change| change.takes);
         let goal = self.goal.iter().flatten();
-        let all = self.homes.iter().chain(&self.former).chain(&self.stand_ins).chain(goal);
+        let all = self.homes.iter().chain(&self.former).chain(&self.fallbacks).chain(goal);
         all.chain(&change).any(|named| *named == node)
     }
 
@@ -125,7 +125,7 @@ impl Part {
 
     /// Whether this can be the goal: what is changing already must fit.
     pub(super) fn check(&self, copies: &Copies) -> Result<(), Refusal> {
-        let Copies { homes, stand_ins } = copies;
+        let Copies { homes, fallbacks } = copies;
         let is_fitting = |change: Change| {
             let comes = change.takes.is_none_or(|takes| homes.contains(&takes));
             comes && change.gives.is_none_or(|gives| !homes.contains(&gives))
@@ -133,7 +133,7 @@ impl Part {
         // A node that has not cleared out could take its old copy for the new one.
         let is_former = |node: &NodeId| self.former.contains(node);
         let is_free = |node: &NodeId| !is_former(node) && !self.homes.contains(node);
-        if homes.iter().any(is_former) || !stand_ins.iter().all(is_free) || !self.change.is_none_or(is_fitting) {
+        if homes.iter().any(is_former) || !fallbacks.iter().all(is_free) || !self.change.is_none_or(is_fitting) {
             return Err(Refusal::Moving);
         }
         Ok(())
@@ -145,12 +145,12 @@ impl Part {
             self.former.clear();
         }
         self.check(&copies)?;
-        let Copies { homes, stand_ins } = copies;
+        let Copies { homes, fallbacks } = copies;
         let mut before = self.newcomers();
-        // A stand-in may still keep a write for a home.
-        before.extend(self.stand_ins.iter().copied().filter(|node| !stand_ins.contains(node)));
+        // A fallback may still keep a write for a home.
+        before.extend(self.fallbacks.iter().copied().filter(|node| !fallbacks.contains(node)));
         self.goal = Some(homes);
-        self.stand_ins = stand_ins;
+        self.fallbacks = fallbacks;
         self.settle();
         self.dismiss(before);
         Ok(())
@@ -164,7 +164,7 @@ impl Part {
             .filter(|node| !now.contains(node) && !self.homes.contains(node));
         self.former.extend(dismissed);
         let former = &self.former;
-        self.stand_ins.retain(|node| !former.contains(node));
+        self.fallbacks.retain(|node| !former.contains(node));
     }
 
     pub(super) fn call_off(&mut self) {
@@ -225,7 +225,7 @@ impl Part {
         self.ready.clear();
         let gives = self.change.take().and_then(|change| change.gives);
         self.former.extend(gives);
-        self.stand_ins.retain(|node| Some(*node) != gives);
+        self.fallbacks.retain(|node| Some(*node) != gives);
         self.settle();
     }
 
@@ -268,7 +268,7 @@ impl Part {
     /// A node will never answer again.
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
-        self.stand_ins.retain(|stand_in| *stand_in != node);
+        self.fallbacks.retain(|fallback| *fallback != node);
         // A home that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
         let relies_on_it = |change: Change| change.takes.map_or(change.gives != Some(node), |takes| takes == node);
         if self.change.is_some_and(relies_on_it) && self.next_homes().contains(&node) {

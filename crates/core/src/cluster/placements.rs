@@ -73,14 +73,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether these can be homes and stand-ins: members, each once, and not too many.
+    /// Whether these can be homes and fallbacks: members, each once, and not too many.
     fn check_copies(&self, copies: &Copies) -> Result<(), Refusal> {
-        let Copies { homes, stand_ins } = copies;
-        let mut all: Vec<NodeId> = homes.iter().chain(stand_ins).copied().collect();
+        let Copies { homes, fallbacks } = copies;
+        let mut all: Vec<NodeId> = homes.iter().chain(fallbacks).copied().collect();
         let count = all.len();
         all.sort_unstable();
         all.dedup();
-        let is_sound = !homes.is_empty() && homes.len().max(stand_ins.len()) <= usize::from(REPLICAS_MAX);
+        let is_sound = !homes.is_empty() && homes.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
         if !is_sound || all.len() < count {
             return Err(Refusal::Unsound);
         }
@@ -99,7 +99,7 @@ impl Cluster {
         homes.iter().try_for_each(|copies| self.check_copies(copies))?;
         let part = |copies: Copies| Part {
             homes: copies.homes,
-            stand_ins: copies.stand_ins,
+            fallbacks: copies.fallbacks,
             epoch: index,
             ..Part::default()
         };

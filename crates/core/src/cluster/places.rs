@@ -254,13 +254,13 @@ impl Places {
 
     /// Who keeps records of a place for homes that are away, best first.
     #[must_use]
-    pub fn stand_ins(&self, place: Place) -> SmallVec<[NodeId; 4]> {
+    pub fn fallbacks(&self, place: Place) -> SmallVec<[NodeId; 4]> {
         self.ring.preference_list(place).fallbacks
     }
 
     /// True if this node is one of those.
     #[must_use]
-    pub fn is_stand_in(&self, place: Place) -> bool {
-        self.stand_ins(place).contains(&self.own)
+    pub fn is_fallback(&self, place: Place) -> bool {
+        self.fallbacks(place).contains(&self.own)
     }
 }

@@ -80,19 +80,19 @@ impl Plan {
                     placement: *id,
                     partition: PartitionId(at as u16),
                 };
-                // Until homes have gone, quorums are as large as before, and need as many stand-ins.
-                if copies.homes.len() < part.homes.len() && !active(Mutant::StandInsGoFirst) {
-                    copies.stand_ins.clone_from(&part.stand_ins);
-                    copies.stand_ins.retain(|node| !copies.homes.contains(node));
+                // Until homes have gone, quorums are as large as before, and need as many fallbacks.
+                if copies.homes.len() < part.homes.len() && !active(Mutant::FallbacksGoFirst) {
+                    copies.fallbacks.clone_from(&part.fallbacks);
+                    copies.fallbacks.retain(|node| !copies.homes.contains(node));
                 }
                 // Who is still a home here can stand in after it has cleared out.
                 let is_free = |node: &NodeId| !part.former.contains(node) && !part.homes.contains(node);
-                copies.stand_ins.retain(|node| is_free(node));
+                copies.fallbacks.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
                 let is_bound = cluster.is_orphan(part) && part.takers().any(|taker| !copies.homes.contains(&taker));
                 if is_bound || copies.homes.iter().any(is_barred) || part.check(&copies).is_err() {
                     plan.waiting.push(place);
-                } else if copies.homes != part.wanted() || copies.stand_ins != part.stand_ins {
+                } else if copies.homes != part.wanted() || copies.fallbacks != part.fallbacks {
                     plan.moves
                         .extend(cluster.pairs(place, &part.next_homes(), &copies.homes));
                     plan.goals.push((place, copies));
@@ -166,7 +166,7 @@ impl Cluster {
         let ids = |indices: &[u16]| -> Homes { indices.iter().map(|at| placement.nodes()[usize::from(*at)]).collect() };
         let copies = |at: usize| Copies {
             homes: ids(placement.homes(PartitionId(at as u16))),
-            stand_ins: ids(placement.stand_ins(PartitionId(at as u16))),
+            fallbacks: ids(placement.fallbacks(PartitionId(at as u16))),
         };
         (0..before.len()).map(copies).collect()
     }

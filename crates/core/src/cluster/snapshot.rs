@@ -96,7 +96,7 @@ impl Cluster {
         };
         let sides = [&part.homes, &part.next_homes(), &part.wanted()];
         part.epoch <= self.epoch
-            && are_members(&part.stand_ins)
+            && are_members(&part.fallbacks)
             && sides.iter().all(|homes| !homes.is_empty() && are_members(homes))
     }
 }

@@ -69,7 +69,7 @@ pub struct Answered {
     pub answered: u8,
     /// Over effective n.
     pub n: u8,
-    /// Whether stand-ins counted.
+    /// Whether fallbacks counted.
     pub sloppy: bool,
 }
 

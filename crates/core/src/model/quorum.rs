@@ -156,11 +156,11 @@ pub struct Home {
 /// Takes who stands in for each home that is `away`, with its home, out of `line`, whose first is the best. Where answers count by
 /// data centre those of other ones count nowhere: first each home has one of its own, then those that have none have whoever
 /// is left.
-pub fn take_stand_ins(line: &mut SmallVec<[Home; 3]>, away: &[Home]) -> SmallVec<[(Home, Home); 3]> {
+pub fn take_fallbacks(line: &mut SmallVec<[Home; 3]>, away: &[Home]) -> SmallVec<[(Home, Home); 3]> {
     let mut pairs = SmallVec::new();
     let mut without: SmallVec<[Home; 3]> = SmallVec::new();
     for &home in away {
-        match line.iter().position(|stand_in| stand_in.dc == home.dc) {
+        match line.iter().position(|fallback| fallback.dc == home.dc) {
             Some(at) => pairs.push((line.remove(at), home)),
             None => without.push(home),
         }
@@ -265,7 +265,7 @@ impl Tally {
     /// Lets a node stand in for a home, on each side where that is one.
     pub fn hire(&mut self, node: Home, home: Home) {
         if self.homes().iter().any(|own| own.node == home.node) {
-            self.add_stand_in(node, home.dc);
+            self.add_fallback(node, home.dc);
         }
         if let Some(other) = &mut self.other_side {
             other.hire(node, home);
@@ -282,7 +282,7 @@ impl Tally {
 
     /// Lets a node stand in for a home: its answer counts like a home's. Where answers count by data centre, it counts only for
     /// a home of its own one: `dc` is the home's.
-    pub fn add_stand_in(&mut self, node: Home, dc: DcId) {
+    pub fn add_fallback(&mut self, node: Home, dc: DcId) {
         if self.homes.iter().all(|home| home.0.node != node.node) {
             let counts_in = if node.dc == dc { dc } else { DcId::NOWHERE };
             let node = Home { dc: counts_in, ..node };
@@ -292,18 +292,18 @@ impl Tally {
 
     /// True if `node` stands in for a home.
     #[must_use]
-    pub fn is_stand_in(&self, node: NodeId) -> bool {
-        let stand_ins = &self.homes[usize::from(self.n)..];
-        let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_stand_in(node));
-        is_on_other_side || stand_ins.iter().any(|home| home.0.node == node)
+    pub fn is_fallback(&self, node: NodeId) -> bool {
+        let fallbacks = &self.homes[usize::from(self.n)..];
+        let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_fallback(node));
+        is_on_other_side || fallbacks.iter().any(|home| home.0.node == node)
     }
 
     /// True if a node that stands in for a home was counted.
     #[must_use]
     pub fn is_sloppy(&self) -> bool {
-        let stand_ins = &self.homes[usize::from(self.n)..];
+        let fallbacks = &self.homes[usize::from(self.n)..];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_sloppy());
-        is_on_other_side || stand_ins.iter().any(|home| home.1 == Answer::Counted)
+        is_on_other_side || fallbacks.iter().any(|home| home.1 == Answer::Counted)
     }
 
     /// Counts `node`. Counting it again, or a node that is no home, changes nothing.
@@ -347,7 +347,7 @@ impl Tally {
         homes.iter().map(|home| home.0).collect()
     }
 
-    /// Homes and stand-ins that have neither answered nor failed; while a home changes some of them twice.
+    /// Homes and fallbacks that have neither answered nor failed; while a home changes some of them twice.
     pub fn waiting(&self) -> impl Iterator<Item = NodeId> + '_ {
         let others = self.other_side.iter().flat_map(|other| &other.homes);
         let waiting = self.homes.iter().chain(others).filter(|home| home.1 == Answer::Waiting);

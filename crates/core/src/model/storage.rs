@@ -229,7 +229,7 @@ pub struct Generation {
     pub pinned: u64,
     /// The last one under which it has forgotten something.
     pub reaped: u64,
-    /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a stand-in:
+    /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a fallback:
     /// since which one it keeps hints of the place.
     pub epoch: Epoch,
 }

@@ -3,7 +3,7 @@
 use super::Node;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
-use crate::available::eligibility::{can_stamp, can_stand_in};
+use crate::available::eligibility::{can_be_fallback, can_stamp};
 use crate::available::replica::Asker;
 use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
 use crate::base::limits::TIMEOUT_MS_MAX;
@@ -204,9 +204,9 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::WrongEpoch);
             return;
         }
-        if let Some(home) = write.stand_in_for {
+        if let Some(home) = write.fallback_for {
             let mut records = write.records.iter();
-            if records.all(|record| self.site.may_stand_in(home, &record.0)) {
+            if records.all(|record| self.site.may_be_fallback(home, &record.0)) {
                 self.hints.keep(from, home, write, &mut self.site);
             } else {
                 self.site.refuse(from, write.op, write.attempt, Refusal::NotHome);
@@ -243,8 +243,8 @@ impl Node {
             self.site.refuse(from, Some(forward.op), 0, Refusal::CannotStamp);
             return;
         }
-        let place = if forward.stand_in {
-            RunsAt::StandIn
+        let place = if forward.fallback {
+            RunsAt::Fallback
         } else {
             RunsAt::Here
         };
@@ -270,13 +270,13 @@ impl Node {
         places.is_in_time(planned, places.place_of(&plan.key))
     }
 
-    /// Why this node does not run a command that was forwarded to it as a home, or as a stand-in.
+    /// Why this node does not run a command that was forwarded to it as a home, or as a fallback.
     fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, place: RunsAt) -> Option<Refusal> {
         let site = &self.site;
         let (is_in_place, can_run) = match place {
-            RunsAt::StandIn => (
-                put::may_be_stamped_by_stand_in(command) && site.places.is_stand_in(site.places.place_of(&plan.key)),
-                can_stand_in(command, site),
+            RunsAt::Fallback => (
+                put::may_be_stamped_by_fallback(command) && site.places.is_fallback(site.places.place_of(&plan.key)),
+                can_be_fallback(command, site),
             ),
             RunsAt::Here | RunsAt::Anywhere => (
                 plan.homes.iter().any(|home| home.node == site.id),

@@ -21,7 +21,7 @@ use crate::available::anti_entropy::Entropy;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::{Meta, Operation, Progress, validate};
 use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
-use crate::available::hints::Hints;
+use crate::available::hinted_handoff::Hints;
 use crate::available::leftovers::Leftovers;
 use crate::available::operations::Operations;
 use crate::available::reaping::Reaping;
@@ -283,7 +283,7 @@ impl Node {
         let meta = Meta { id, origin, deadline };
         let forward_to = match place {
             RunsAt::Anywhere => self.homes_to_forward_to(&command),
-            RunsAt::Here | RunsAt::StandIn => None,
+            RunsAt::Here | RunsAt::Fallback => None,
         };
         let operation = match forward_to {
             Some(homes) => Forwarding::start(meta, command, &homes, &mut self.site)

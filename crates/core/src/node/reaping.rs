@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::available::hints::Hints;
+use crate::available::hinted_handoff::Hints;
 use crate::available::reaping::Copies;
 use crate::available::replica::Replica;
 use crate::base::id::{NodeId, Place, Token};

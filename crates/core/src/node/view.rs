@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Node;
 use crate::available::anti_entropy::schedule::EntropyProgress;
-use crate::available::hints::Hints;
+use crate::available::hinted_handoff::Hints;
 use crate::available::reaping::ReapingProgress;
 use crate::base::id::{BucketId, Life, NodeId};
 use crate::base::time::{Time, Wall};
@@ -162,7 +162,7 @@ impl Node {
     }
 
     /// Changes what this node keeps for others at most.
-    pub fn set_hint_limits(&mut self, limits: crate::available::hints::HintLimits) {
+    pub fn set_hint_limits(&mut self, limits: crate::available::hinted_handoff::HintLimits) {
         self.hints.limit(limits);
     }
 

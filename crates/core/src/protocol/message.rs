@@ -293,7 +293,7 @@ pub struct WriteRecords {
     /// for all of them.
     pub sessions: SmallVec<[(NodeId, u64); 3]>,
     /// The home that could not be reached: the receiver keeps the records for it.
-    pub stand_in_for: Option<NodeId>,
+    pub fallback_for: Option<NodeId>,
     /// What the receiver does if its disk is full.
     pub space: Space,
     /// Whole records.
@@ -345,7 +345,7 @@ pub struct Forward {
     /// An earlier home may have run it: ask N−W+1 homes for its client request id first.
     pub retry: bool,
     /// No home can stamp it, as far as the sender knows: the receiver is to stand in for one.
-    pub stand_in: bool,
+    pub fallback: bool,
 }
 
 /// What became of a forwarded command.

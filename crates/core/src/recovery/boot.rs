@@ -329,7 +329,7 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
 /// or it may stand in for one, and could then.
 fn has_promised(node: NodeId, place: Place, reaped: Generation, site: &Site) -> bool {
     let is_as_then = site.places.epoch_at(place) == reaped.epoch;
-    site.places.is_home(node, place) || (is_as_then && site.places.stand_ins(place).contains(&node))
+    site.places.is_home(node, place) || (is_as_then && site.places.fallbacks(place).contains(&node))
 }
 
 /// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all

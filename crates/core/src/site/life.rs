@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stand_in_continues_only_what_it_stamped_last_on_what_it_still_keeps() {
+    fn a_fallback_continues_only_what_it_stamped_last_on_what_it_still_keeps() {
         let mut stamper = stamper();
         let first = stamper.next_dot(&Context::new(), Lineage::Kept(None));
         let mut seen = Context::new();

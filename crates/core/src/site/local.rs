@@ -35,7 +35,7 @@ pub enum RunsAt {
     /// At this node, a home of its key.
     Here,
     /// At this node, which stands in for a home: none of them can stamp it.
-    StandIn,
+    Fallback,
 }
 
 /// Work of a node for itself, done before the step ends: the local replica is asked and answers like any other, without
@@ -50,7 +50,7 @@ pub enum Local {
     Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
     /// Something happened to an operation.
     Event(OpId, Event),
-    /// A local operation asks for a stamp on what this node keeps for a home, as its stand-in.
+    /// A local operation asks for a stamp on what this node keeps for a home, as its fallback.
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command for somebody.
     Begin(Origin, Box<Command>, Time, RunsAt),

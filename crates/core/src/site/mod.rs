@@ -314,7 +314,7 @@ impl Site {
                     attempt: number,
                     epoch,
                     sessions,
-                    stand_in_for: None,
+                    fallback_for: None,
                     space,
                     records,
                 }),
@@ -325,9 +325,9 @@ impl Site {
     /// Nodes that can stand in for homes of a key now, in order: of the first 2N of its preference list those that are none
     /// of its homes and can be asked.
     #[must_use]
-    pub fn stand_ins(&self, key: &RecordKey) -> SmallVec<[Home; 3]> {
-        let stand_ins = self.places.stand_ins(self.places.place_of(key));
-        let reachable = stand_ins.into_iter().filter(|&node| self.is_reachable(node));
+    pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Home; 3]> {
+        let fallbacks = self.places.fallbacks(self.places.place_of(key));
+        let reachable = fallbacks.into_iter().filter(|&node| self.is_reachable(node));
         let home_at = |node| Home {
             node,
             dc: self.places.dc_of(node),
@@ -337,15 +337,15 @@ impl Site {
 
     /// True if this node may keep a key's records for `home`, which is one of the key's.
     #[must_use]
-    pub fn may_stand_in(&self, home: NodeId, key: &RecordKey) -> bool {
+    pub fn may_be_fallback(&self, home: NodeId, key: &RecordKey) -> bool {
         let place = self.places.place_of(key);
-        self.places.is_home(home, place) && self.places.is_stand_in(place)
+        self.places.is_home(home, place) && self.places.is_fallback(place)
     }
 
     /// Asks a node to keep records for a home that can't be reached; the answer comes as `Event::Wrote`.
     pub fn ask_to_keep(
         &mut self,
-        stand_in: NodeId,
+        fallback: NodeId,
         home: NodeId,
         attempt: Attempt,
         records: Vec<(RecordKey, Arc<Record>)>,
@@ -356,12 +356,12 @@ impl Site {
             op: Some(attempt.op),
             attempt: attempt.number,
             epoch: attempt.epoch,
-            sessions: SmallVec::from_slice(&[(stand_in, self.peers.session_of(stand_in))]),
-            stand_in_for: Some(home),
+            sessions: SmallVec::from_slice(&[(fallback, self.peers.session_of(fallback))]),
+            fallback_for: Some(home),
             space,
             records,
         };
-        self.send(&[stand_in], Message::Write(write));
+        self.send(&[fallback], Message::Write(write));
     }
 
     /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are stamped and as

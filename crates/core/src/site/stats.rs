@@ -55,7 +55,7 @@ pub struct Stats {
     pub copied_bytes: u64,
     /// Records taken to keep them for a home that was away.
     pub hints_kept: u64,
-    /// Puts that this node stamped as a stand-in, since no home could.
+    /// Puts that this node stamped as a fallback, since no home could.
     pub hints_stamped: u64,
     /// Writes that this node refused to keep for a home, for want of room.
     pub hints_refused: u64,

@@ -476,7 +476,7 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     let mut cluster = Cluster::new(5);
     let (homes, others) = cluster.preference_list(DEFAULT, "k0");
     pause(&mut cluster, Work::AntiEntropy);
-    let stand_in = others[0];
+    let fallback = others[0];
     cluster.cut(homes[2]);
     cluster.ask(homes[0], put(DEFAULT, "k0", "v", None, ALL));
     let (key, record) = cluster.disks[&homes[0]].records.first_key_value().expect("one");
@@ -486,32 +486,32 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
         record: Arc::clone(record),
         since: Wall(1_700_000_000_000),
     };
-    for node in [stand_in, homes[1], others[1]] {
+    for node in [fallback, homes[1], others[1]] {
         cluster.cut(node);
     }
     // Its disk is an older one, and without those two it does not learn what was reaped.
     let boot = BootState {
         incarnation: 9,
         lineage: vec![21, 22],
-        holdings: cluster.all_complete(stand_in),
+        holdings: cluster.all_complete(fallback),
         hints: vec![hint],
         ..BootState::default()
     };
-    cluster.restart(stand_in, boot);
+    cluster.restart(fallback, boot);
     pause(&mut cluster, Work::Hints);
     pause(&mut cluster, Work::AntiEntropy);
     cluster.bring_back(homes[2]);
-    cluster.bring_back(stand_in);
+    cluster.bring_back(fallback);
     cluster.run_for_ms(2_000);
-    cluster.control(stand_in, Work::Hints, RUN);
+    cluster.control(fallback, Work::Hints, RUN);
     cluster.run_for_ms(30_000);
-    let node = &cluster.nodes[&stand_in];
+    let node = &cluster.nodes[&fallback];
     assert!(node.is_settling() && node.is_run_going(Work::Hints));
     assert_eq!(node.hints().pending(), 1);
     cluster.bring_back(homes[1]);
     cluster.bring_back(others[1]);
     cluster.run_for_ms(20_000);
-    let node = &cluster.nodes[&stand_in];
+    let node = &cluster.nodes[&fallback];
     assert!(!node.is_settling() && !node.is_run_going(Work::Hints));
     assert_eq!(node.hints().pending(), 0);
 }

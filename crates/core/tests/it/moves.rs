@@ -273,10 +273,10 @@ fn a_hint_for_a_removed_home_does_not_keep_a_node_from_clearing_out() {
         ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
-    let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k");
+    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k");
     cluster.cut(homes[1]);
     cluster.put(homes[0], DEFAULT, "k", "v", None);
-    cluster.control(stand_ins[0], Work::Transfers, PAUSE);
+    cluster.control(fallbacks[0], Work::Transfers, PAUSE);
     cluster.decide(|_| Command::Remove(homes[1]));
     cluster.plan();
     cluster.decide(|expected| Command::CallOff { expected });
@@ -390,8 +390,8 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
         ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
-    let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k");
-    let (wiped, home, old) = (homes[0], stand_ins[0], cluster.newest().snapshot());
+    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k");
+    let (wiped, home, old) = (homes[0], fallbacks[0], cluster.newest().snapshot());
     cluster.decide(goal(&[home]));
     cluster.come_to_rest();
     cluster.put(home, DEFAULT, "k", "v", None);

@@ -164,27 +164,27 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
 
 /// The home that stamped was heard by those who stand in for the others, and they hand over what they keep when all is over.
 #[test]
-fn what_stand_ins_kept_of_the_first_attempt_stays_deleted() {
+fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);
-    let (homes, stand_ins) = cluster.preference_list(DEFAULT, "k0");
+    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k0");
     let keys = keys_alike(&cluster, 6);
     for ((first, second, _), key) in pairs(&homes).into_iter().zip(keys) {
-        for &node in &stand_ins {
+        for &node in &fallbacks {
             cluster.control(node, Work::Hints, PAUSE);
         }
         let away: Vec<NodeId> = homes.iter().copied().filter(|home| *home != first).collect();
         away.iter().for_each(|&home| cluster.cut(home));
-        cluster.silent = stand_ins.clone();
+        cluster.silent = fallbacks.clone();
         let id = cluster.begin(first, order(&key, "order-1"));
         cluster.run_for_ms(6_000);
         assert!(matches!(cluster.outcome(id), Some(Outcome::Failed(_))));
         cluster.silent.clear();
         cluster.cut(first);
-        stand_ins.iter().for_each(|&node| cluster.cut(node));
+        fallbacks.iter().for_each(|&node| cluster.cut(node));
         away.iter().for_each(|&home| cluster.bring_back(home));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         written(&mut cluster, second, delete(DEFAULT, &key, PutContext::Seen(answer)));
-        for &node in &stand_ins {
+        for &node in &fallbacks {
             cluster.control(node, Work::Hints, RESUME);
         }
         cluster.mend();

@@ -102,7 +102,7 @@ pub struct RingView {
     pub ring_epoch: u64,
     /// Names of its homes, in order.
     pub homes: Vec<String>,
-    /// Names of its stand-ins, in order.
+    /// Names of its fallbacks, in order.
     pub fallbacks: Vec<String>,
     /// What moves in the partition.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -21,7 +21,7 @@ pub mod names {
     pub static TORC_CONTEXT: HeaderName = HeaderName::from_static("torc-context");
     /// `answered/n`.
     pub static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
-    /// `true` where stand-ins counted.
+    /// `true` where fallbacks counted.
     pub static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");
     /// An import did not use the record.
     pub static TORC_SKIPPED: HeaderName = HeaderName::from_static("torc-skipped");

@@ -2,7 +2,7 @@
 //! eighths of `memory_max`. Backlog, hints and the queues to peers each have a bound. Clients get what all others leave at the moment,
 //! so that an idle node takes large commands, and a node in trouble still keeps its promise.
 
-use torc_core::available::hints::HintLimits;
+use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
 
 use crate::config::{Config, LimitsConfig};

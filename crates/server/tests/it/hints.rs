@@ -44,7 +44,7 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
     assert_eq!((homes.len(), others.len()), (3, 2));
     cluster[homes[1]].kill();
     cluster[homes[2]].kill();
-    // A write that learns of them one by one may pair homes and stand-ins otherwise, and leave more hints than are counted below.
+    // A write that learns of them one by one may pair homes and fallbacks otherwise, and leave more hints than are counted below.
     eventually("their connections have ended", Duration::from_secs(20), || {
         let status = cluster[homes[0]].json("/v1/status");
         let peers = status["queues"]["peers"].as_array().expect("peers");

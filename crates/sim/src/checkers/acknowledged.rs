@@ -49,14 +49,14 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
         let count = if then.is_some() { count.min(left) } else { count };
         let homes = key.homes.iter().filter(|home| is_there(home) && held(**home)).count();
         // By data centre, who stands in counts for a home of its own alone.
-        let stand_ins = history.keepers_for(id, world, |home| is_there(&home));
-        // By the end of a batch a stand-in for a removed home may have handed the put to the others.
+        let fallbacks = history.keepers_for(id, world, |home| is_there(&home));
+        // By the end of a batch a fallback for a removed home may have handed the put to the others.
         let earlier = key
             .handed_over
             .iter()
             .filter(|(host, hint)| !key.homes.contains(host) && history.holds(id, Some(hint)));
-        let stand_ins = BTreeSet::from_iter(stand_ins.chain(earlier.map(|hint| hint.0)));
-        let holders = homes + stand_ins.iter().filter(|host| !put.strict && is_there(host)).count();
+        let fallbacks = BTreeSet::from_iter(fallbacks.chain(earlier.map(|hint| hint.0)));
+        let holders = homes + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(
                 "acknowledged",

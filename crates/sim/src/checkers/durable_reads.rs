@@ -20,8 +20,8 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
             disk.is_damaged(&key.name) || holds(history, id, record)
         });
         let is_kept = || {
-            let mut stand_ins = key.stand_ins.iter();
-            stand_ins.any(|&host| {
+            let mut fallbacks = key.fallbacks.iter();
+            fallbacks.any(|&host| {
                 world
                     .kept(host, &key.name)
                     .any(|record| holds(history, id, Some(record)))
@@ -41,7 +41,7 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
 }
 
 /// As `History::holds`, but a put that was never answered is known by its value alone: which dot it has is learned when a
-/// home applies it, and a stand-in may keep it durably before its slow home does.
+/// home applies it, and a fallback may keep it durably before its slow home does.
 fn holds(history: &History, id: usize, record: Option<&torc_core::model::causality::Record>) -> bool {
     use torc_core::model::causality::Record;
     match record {

@@ -112,7 +112,7 @@ fn check_folded(
             return Violation::new("forgetting", words);
         }
     }
-    for &keeper in &key.stand_ins {
+    for &keeper in &key.fallbacks {
         if let Some(kept) = world.kept(keeper, &key.name).find(|kept| revives(kept)) {
             let words = format!(
                 "host {host} has forgotten {gone:?} of {:?}, of which host {keeper} still keeps {kept:?} for a home",

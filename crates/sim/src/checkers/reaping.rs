@@ -54,7 +54,7 @@ pub fn check_removed(
             );
         }
     }
-    for &keeper in &key.stand_ins {
+    for &keeper in &key.fallbacks {
         if let Some(kept) = world.kept(keeper, name).find(|kept| would_revive(kept, record)) {
             return Violation::new(
                 "reaping",

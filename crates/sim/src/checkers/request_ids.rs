@@ -38,7 +38,7 @@ pub fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
 pub fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
-    // Stand-ins are not asked for the request while their home is there.
+    // Fallbacks are not asked for the request while their home is there.
     let is_promised = put.strict && 2 * put.w > key.n && key.lost_at_us.is_none() && put.request.is_some();
     let is_told_again = |pair: &[ClientContext]| match &pair[1] {
         ClientContext::Dots(again) => own_dots(put.sent.as_ref(), &pair[0])

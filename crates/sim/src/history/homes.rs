@@ -42,9 +42,9 @@ impl History {
         if before.len() < key.homes.len() {
             key.grown.push((world.now_us, before.clone()));
         }
-        key.stand_ins = match world.scenario.ring {
+        key.fallbacks = match world.scenario.ring {
             Some(_) => (0..world.hosts.len()).collect(),
-            None => part.stand_ins.iter().map(|node| world.index_of(*node)).collect(),
+            None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };
         // A copy was lost after the home that goes may have been read. That is as if it had been lost after the change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));

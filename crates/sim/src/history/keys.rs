@@ -28,7 +28,7 @@ pub struct Key {
     /// Hosts of its homes.
     pub homes: Vec<usize>,
     /// Who may stand in for them. Where the ring changes, any host may still keep a hint.
-    pub stand_ins: Vec<usize>,
+    pub fallbacks: Vec<usize>,
     /// When it got one home more, and its homes before that.
     pub grown: Vec<(u64, Vec<usize>)>,
     /// Since when one of its homes is changing.

@@ -238,7 +238,7 @@ impl History {
                 sort: Bytes::copy_from_slice(sort.as_bytes()),
             },
             homes: Vec::new(),
-            stand_ins: Vec::new(),
+            fallbacks: Vec::new(),
             grown: Vec::new(),
             changing_since_us: None,
             puts: Vec::new(),
@@ -480,7 +480,7 @@ impl History {
         key.homes.iter().filter(holds).copied().collect()
     }
 
-    /// The stand-ins that keep a put, or something that replaced it, for some home.
+    /// The fallbacks that keep a put, or something that replaced it, for some home.
     pub fn keepers<'a>(&'a self, id: PutId, world: &'a World) -> impl Iterator<Item = usize> + 'a {
         self.keepers_for(id, world, |_| true)
     }
@@ -497,7 +497,7 @@ impl History {
             let mut kept = world.kept_for(host, &key.name);
             kept.any(|(home, record)| is_for(home) && self.holds(id, Some(record)))
         };
-        key.stand_ins.iter().copied().filter(keeps)
+        key.fallbacks.iter().copied().filter(keeps)
     }
 
     /// True if a record holds a put, or something that replaced it.

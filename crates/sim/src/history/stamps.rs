@@ -48,7 +48,7 @@ impl History {
         let key = &self.keys[key];
         // A node that has not heard of a change still reads the home that goes.
         let at_homes = (0..world.hosts.len()).filter_map(|home| world.vouched_for(home, &key.name));
-        let kept = key.stand_ins.iter().flat_map(|&host| world.kept(host, &key.name));
+        let kept = key.fallbacks.iter().flat_map(|&host| world.kept(host, &key.name));
         let records = at_homes.map(AsRef::as_ref).chain(kept).filter_map(Record::as_siblings);
         records
             .flat_map(|record| &record.siblings)
@@ -75,7 +75,7 @@ impl History {
         let marks = |record: &Record| record.marks().as_slice().iter().any(|mark| mark.dot == dot);
         let at_home = |&home: &usize| world.believed(home, &key.name).is_some_and(|record| marks(record));
         let kept = |&host: &usize| world.kept(host, &key.name).any(marks);
-        key.homes.iter().any(at_home) || key.stand_ins.iter().any(kept)
+        key.homes.iter().any(at_home) || key.fallbacks.iter().any(kept)
     }
 
     fn is_cover_held(&self, id: PutId, world: &World) -> bool {
@@ -89,7 +89,7 @@ impl History {
         };
         let at_home = |&home: &usize| world.believed(home, &key.name).is_some_and(|record| covers_all(record));
         let kept = |&host: &usize| world.kept(host, &key.name).any(covers_all);
-        key.homes.iter().any(at_home) || key.stand_ins.iter().any(kept)
+        key.homes.iter().any(at_home) || key.fallbacks.iter().any(kept)
     }
 
     /// A put that read first has replaced these.

@@ -29,7 +29,7 @@ const ANY_COPIES: u8 = 5;
 pub enum Deed {
     /// Other homes become the first of their partitions.
     Reorder,
-    /// Some partitions get another home, and other stand-ins.
+    /// Some partitions get another home, and other fallbacks.
     Move,
     /// All moves are called off.
     Abort,

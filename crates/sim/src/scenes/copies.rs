@@ -1,4 +1,4 @@
-//! Scenes about what givers, takers and stand-ins hold.
+//! Scenes about what givers, takers and fallbacks hold.
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
@@ -49,7 +49,7 @@ pub fn the_giver_is_wanted_back_at_once(seed: u64) {
 }
 
 /// The copy shows the first write that the taker has stamped. The second one is still a hint when it stamps the third.
-pub fn a_stand_in_that_has_stamped_becomes_the_home(seed: u64) {
+pub fn a_fallback_that_has_stamped_becomes_the_home(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);
     set.is_strict = false;
     set.decide(goal(&[GIVER], &[TAKER]));
@@ -136,7 +136,7 @@ pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["new"]);
 }
 
-/// The plan dismissed stand-ins at once, while the homes that they stood in for could not go. Requests failed.
+/// The plan dismissed fallbacks at once, while the homes that they stood in for could not go. Requests failed.
 pub fn n_is_lowered_while_homes_are_down(seed: u64) {
     let mut set = Set::new(seed, &[A, B, GIVER]);
     set.is_strict = false;
@@ -155,7 +155,7 @@ pub fn n_is_lowered_while_homes_are_down(seed: u64) {
     homes[1..].iter().for_each(|home| set.start(*home));
     set.come_to_rest();
     set.replan();
-    assert_eq!((set.part().homes.len(), set.part().stand_ins.len()), (1, 1));
+    assert_eq!((set.part().homes.len(), set.part().fallbacks.len()), (1, 1));
 }
 
 /// The giver switched as soon as the empty taker was back, and cleared out the only copy.

@@ -88,7 +88,7 @@ pub fn all_homes_and_a_newcomer_are_removed(seed: u64) {
     assert_eq!(set.get(TAKER, All, &[]), ["v"]);
 }
 
-/// The plan dismissed the stand-in. It found no living home, and dropped an acknowledged write.
+/// The plan dismissed the fallback. It found no living home, and dropped an acknowledged write.
 pub fn the_only_home_is_removed_while_a_hint_waits(seed: u64) {
     let mut set = Set::new(seed, &[GIVER]);
     set.is_strict = false;

@@ -306,9 +306,9 @@ impl Set {
     }
 }
 
-/// The partition is to have these homes and stand-ins.
-pub fn goal(homes: &[usize], stand_ins: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
-    let [homes, stand_ins] = [homes, stand_ins].map(|hosts| hosts.iter().copied().map(id).collect());
-    let goals = vec![(PLACE, Copies { homes, stand_ins })];
+/// The partition is to have these homes and fallbacks.
+pub fn goal(homes: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
+    let [homes, fallbacks] = [homes, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
+    let goals = vec![(PLACE, Copies { homes, fallbacks })];
     |expected| cluster::Command::Plan { expected, goals }
 }

@@ -88,15 +88,15 @@ pub fn short_puts_make_long_records(seed: u64) {
 }
 
 /// A home is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
-pub fn the_stand_in_is_slow(seed: u64) {
+pub fn the_fallback_is_slow(seed: u64) {
     let mut set = small_set(seed, 4, 3, Conflict::Lww);
     set.is_strict = false;
     let homes: Vec<usize> = set.part().homes.iter().map(|home| set.world.index_of(*home)).collect();
-    let stand_in = (0..4).find(|host| !homes.contains(host)).expect("one is no home");
+    let fallback = (0..4).find(|host| !homes.contains(host)).expect("one is no home");
     set.kill(homes[2]);
-    set.world.hosts[stand_in].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
+    set.world.hosts[fallback].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
     assert_all_written(&set.flood(5, |set, at| (homes[0], set.to_put(at % 4, growing(at), Quorum))));
-    assert!(set.world.hosts[stand_in].disk.hints() > 0);
+    assert!(set.world.hosts[fallback].disk.hints() > 0);
 }
 
 /// All nodes stamp at once, and each of them is full for a moment. Every write needs them all.

@@ -167,10 +167,10 @@ impl Operator {
     }
 
     fn reordered(&mut self, part: &Part, _: &World) -> Option<Copies> {
-        let (mut homes, stand_ins) = (part.homes.clone(), part.stand_ins.clone());
+        let (mut homes, fallbacks) = (part.homes.clone(), part.fallbacks.clone());
         let first = self.chance.index(homes.len());
         homes[..=first].rotate_right(1);
-        part.goal.is_none().then_some(Copies { homes, stand_ins })
+        part.goal.is_none().then_some(Copies { homes, fallbacks })
     }
 
     fn moved(&mut self, part: &Part, world: &World) -> Option<Copies> {
@@ -190,7 +190,7 @@ impl Operator {
             homes[0] = free.remove(0);
         }
         free.truncate(homes.len());
-        Some(Copies { homes, stand_ins: free })
+        Some(Copies { homes, fallbacks: free })
     }
 
     fn propose(&mut self, command: Command, world: &mut World) {

@@ -161,10 +161,10 @@ fn only_clocks_of_members_make_a_majority() {
     is_clean(1_000_004_232);
 }
 
-/// A stand-in stood still while a bucket went from one copy to two. It woke up, reached no home, and acknowledged a put alone: that
+/// A fallback stood still while a bucket went from one copy to two. It woke up, reached no home, and acknowledged a put alone: that
 /// was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
 #[test]
-fn a_stand_in_that_reaches_no_home_counts_by_the_ring_that_it_knows() {
+fn a_fallback_that_reaches_no_home_counts_by_the_ring_that_it_knows() {
     [2488, 1_000_023_549].into_iter().for_each(is_clean);
 }
 
@@ -184,7 +184,7 @@ fn a_wiped_node_starts_after_one_that_knows_the_newest_ring() {
 /// Two nodes held a put, one of them for a removed home. That one handed it over while another part of the batch timed out.
 /// The checker counted five seconds late.
 #[test]
-fn a_stand_in_for_a_removed_home_counts_after_it_has_handed_over() {
+fn a_fallback_for_a_removed_home_counts_after_it_has_handed_over() {
     is_clean(1_000_025_577);
 }
 

@@ -454,7 +454,7 @@ impl Exchange {
                 attempt: number,
                 epoch,
                 sessions: smallvec![(self.peer, session)],
-                stand_in_for: None,
+                fallback_for: None,
                 space: Space::NotNeeded,
                 records: there,
             };

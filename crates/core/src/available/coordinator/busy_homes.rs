@@ -10,7 +10,7 @@ use crate::site::Site;
 
 /// The first pause, in milliseconds: some syncs of a sound disk.
 const PAUSE_MS: u64 = 20;
-/// After so many refusals the pause grows no more, and a stand-in is better than the home.
+/// After so many refusals the pause grows no more, and a fallback is better than the home.
 const REFUSALS_MAX: u32 = 5;
 
 #[derive(Debug)]

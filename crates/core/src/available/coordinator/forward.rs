@@ -2,7 +2,7 @@
 //! its client request id lets the next home ask whether it did. A put that no home can stamp is stamped by a node that stands
 //! in for one. Whoever stamps counts local quorums in this node's data centre. The client's connection and deadline stay here.
 //! ```text
-//! homes that are up ──none would──▶ this node, a slow home ──it is none──▶ stand-ins ──none would──▶ refused
+//! homes that are up ──none would──▶ this node, a slow home ──it is none──▶ fallbacks ──none would──▶ refused
 //! ```
 //! A home that falls silent is given up within half a second ([`crate::site::silence`]): what it had may have been run, and
 //! the next commands go elsewhere.
@@ -12,11 +12,11 @@ use std::collections::VecDeque;
 use smallvec::SmallVec;
 
 use crate::available::coordinator::other_ring::{OtherRing, never_comes};
-use crate::available::coordinator::put::{self, may_be_stamped_by_stand_in};
+use crate::available::coordinator::put::{self, may_be_stamped_by_fallback};
 use crate::available::coordinator::repeat::is_idempotent;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::{Meta, Progress};
-use crate::available::eligibility::{can_stamp_promptly, can_stand_in, drawback_of, is_merely_slow};
+use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, drawback_of, is_merely_slow};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
@@ -36,8 +36,8 @@ pub struct Forwarding {
     command: Command,
     candidates: VecDeque<NodeId>,
     /// Who may stamp it when no home would, best first; this node may be one of them.
-    stand_ins: VecDeque<NodeId>,
-    asks_stand_in: bool,
+    fallbacks: VecDeque<NodeId>,
+    asks_fallback: bool,
     /// For whom it waits; `None` before it was sent to anybody.
     wait: Option<Wait>,
     n: u8,
@@ -68,8 +68,8 @@ impl Forwarding {
         candidates.sort_by_key(|home| (drawback_of(home.node, site), is_put && home.dc != own));
         let candidates = candidates.into_iter().map(|home| home.node).collect();
         let plan = plan_of(&command, site).ok();
-        let stand_ins = match &plan {
-            Some(plan) if may_be_stamped_by_stand_in(&command) => site.stand_ins(&plan.key),
+        let fallbacks = match &plan {
+            Some(plan) if may_be_stamped_by_fallback(&command) => site.fallbacks(&plan.key),
             Some(_) | None => SmallVec::new(),
         };
         let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.homes.epoch);
@@ -87,8 +87,8 @@ impl Forwarding {
             meta,
             command,
             candidates,
-            stand_ins: stand_ins.iter().map(|stand_in| stand_in.node).collect(),
-            asks_stand_in: false,
+            fallbacks: fallbacks.iter().map(|fallback| fallback.node).collect(),
+            asks_fallback: false,
             wait: None,
             n,
             epoch,
@@ -124,7 +124,7 @@ impl Forwarding {
             }
             // It has no room to keep it: the next one may.
             Event::Forwarded(from, Outcome::Failed(failure))
-                if from == at && self.asks_stand_in && is_for_others(&failure) && !self.stand_ins.is_empty() =>
+                if from == at && self.asks_fallback && is_for_others(&failure) && !self.fallbacks.is_empty() =>
             {
                 self.send_next(site)
             }
@@ -145,7 +145,7 @@ impl Forwarding {
                 self.plan_anew(site)
             }
             Event::Refused(from, _, reason) if from == at => {
-                if !self.asks_stand_in {
+                if !self.asks_fallback {
                     self.refusals.push(reason);
                 }
                 self.send_next(site)
@@ -210,9 +210,9 @@ impl Forwarding {
         if self.may_run_here {
             return self.run_here(RunsAt::Here, site);
         }
-        while let Some(node) = self.stand_ins.pop_front().filter(|_| self.may_stand_in()) {
-            if node == site.id && can_stand_in(&self.command, site) {
-                return self.run_here(RunsAt::StandIn, site);
+        while let Some(node) = self.fallbacks.pop_front().filter(|_| self.may_be_fallback()) {
+            if node == site.id && can_be_fallback(&self.command, site) {
+                return self.run_here(RunsAt::Fallback, site);
             } else if site.peers.is_up(node) {
                 return self.send(node, true, site);
             }
@@ -220,9 +220,9 @@ impl Forwarding {
         self.fail_refused(site)
     }
 
-    fn send(&mut self, node: NodeId, stand_in: bool, site: &mut Site) -> Progress {
+    fn send(&mut self, node: NodeId, fallback: bool, site: &mut Site) -> Progress {
         self.wait = Some(Wait::begin(node, self.meta.id, site));
-        self.asks_stand_in = stand_in;
+        self.asks_fallback = fallback;
         site.stats.forwards += 1;
         let forward = message::Forward {
             op: self.meta.id,
@@ -236,14 +236,14 @@ impl Forwarding {
             deadline_ms: site.now.time.ms_until(self.meta.deadline) as u32,
             session: site.peers.session_of(node),
             retry: self.may_have_run,
-            stand_in,
+            fallback,
         };
         site.send(&[node], Message::Forward(forward));
         Progress::Continue
     }
 
     fn run_here(&mut self, place: RunsAt, site: &mut Site) -> Progress {
-        // Since the ring changed, this node may be neither a home nor a stand-in.
+        // Since the ring changed, this node may be neither a home nor a fallback.
         let is_as_planned = plan_of(&self.command, site).is_ok_and(|plan| plan.homes.epoch == self.epoch);
         let place = if is_as_planned { place } else { RunsAt::Anywhere };
         site.begin_at(place, self.meta.origin, self.command.clone(), self.meta.deadline);
@@ -251,7 +251,7 @@ impl Forwarding {
     }
 
     /// Homes that are overloaded or full say no for all: others that took their writes would be overloaded or filled next.
-    fn may_stand_in(&self) -> bool {
+    fn may_be_fallback(&self) -> bool {
         let are_all_full = self.is_full() && self.refusals.len() >= usize::from(self.n);
         !self.refusals.contains(&Refusal::Busy) && !are_all_full
     }

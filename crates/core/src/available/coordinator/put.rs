@@ -45,7 +45,7 @@ pub struct Putting {
     need: Need,
     command: command::Put,
     /// This node is no home of the key: it stamps in the place of this one.
-    stands_in_for: Option<NodeId>,
+    fallback_for: Option<NodeId>,
     body: u64,
     expires_at: Option<Wall>,
     base: Option<Arc<Record>>,
@@ -131,8 +131,8 @@ impl Putting {
         check(&command, &plan.bucket)?;
         let need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let stands_in_for = match place {
-            RunsAt::StandIn => home_to_stand_in_for(&plan.homes, site),
+        let fallback_for = match place {
+            RunsAt::Fallback => home_to_cover(&plan.homes, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
         // Fixed here and in what another home is handed: what is stamped there ends at the same moment, and a repeat of a
@@ -156,7 +156,7 @@ impl Putting {
             plan,
             need,
             command,
-            stands_in_for,
+            fallback_for,
             body,
             expires_at,
             base,
@@ -229,7 +229,7 @@ impl Putting {
             self.stage = Stage::Waiting;
             return Progress::Continue;
         }
-        if self.stands_in_for.is_some() || !site.places.is_own(&self.plan.key) {
+        if self.fallback_for.is_some() || !site.places.is_own(&self.plan.key) {
             return self.fail(ring_changed(), site);
         }
         self.plan.homes = site.places.homes_of(&self.plan.key);
@@ -248,7 +248,7 @@ impl Putting {
             RoundState::Pending => Progress::Continue,
             RoundState::Failed(cause) => self.fail(cause, site),
             // No home can say whether the request was answered before: whoever keeps something for them is waited for.
-            RoundState::Ready if self.stands_in_for.is_some() && !round.is_complete() => Progress::Continue,
+            RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
             RoundState::Ready => {
                 let merged = round.merged();
                 self.base = merged.record(&self.plan.key).cloned();
@@ -298,7 +298,7 @@ impl Putting {
             number: self.attempt,
             epoch: self.plan.homes.epoch,
         };
-        match self.stands_in_for {
+        match self.fallback_for {
             Some(home) => site.ask_stamp_for(home, attempt, key, Box::new(put)),
             None => site.ask_change(
                 attempt,
@@ -340,8 +340,8 @@ impl Putting {
             self.attempt,
             &self.plan.homes,
             self.plan.write_size(&self.command.options),
-            match self.stands_in_for {
-                Some(home) => StampedBy::StandIn(home),
+            match self.fallback_for {
+                Some(home) => StampedBy::Fallback(home),
                 None => StampedBy::Home {
                     strict: self.command.options.strict,
                 },
@@ -379,7 +379,7 @@ impl Putting {
                 let state = spread.yield_to_winner();
                 self.on_spread(state, site)
             }
-            SpreadState::Outdated if self.attempt <= RESTAMPS_MAX && self.stands_in_for.is_none() => {
+            SpreadState::Outdated if self.attempt <= RESTAMPS_MAX && self.fallback_for.is_none() => {
                 self.spread_again(site)
             }
             SpreadState::Outdated => {
@@ -459,8 +459,8 @@ impl Putting {
     }
 }
 
-/// The home in whose place a stand-in stamps: the first that is away, of this node's data centre if one is.
-fn home_to_stand_in_for(homes: &[Home], site: &Site) -> Option<NodeId> {
+/// The home in whose place a fallback stamps: the first that is away, of this node's data centre if one is.
+fn home_to_cover(homes: &[Home], site: &Site) -> Option<NodeId> {
     let own = site.places.own_dc();
     let mut away = homes.iter().filter(|home| !site.is_reachable(home.node));
     let near = away.clone().find(|home| home.dc == own);
@@ -470,7 +470,7 @@ fn home_to_stand_in_for(homes: &[Home], site: &Site) -> Option<NodeId> {
 /// True if a node that stands in for a home may stamp the command. A read-modify-write needs the homes that it reads, and
 /// `strict` counts homes alone.
 #[must_use]
-pub fn may_be_stamped_by_stand_in(command: &Command) -> bool {
+pub fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
 }
 

@@ -66,8 +66,8 @@ pub struct ReadRound {
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
     sources: Sources,
-    /// Stand-ins may be asked, and were not yet.
-    may_ask_stand_ins: bool,
+    /// Fallbacks may be asked, and were not yet.
+    may_ask_fallbacks: bool,
     other_ring: OtherRing,
     long_answers: LongAnswers,
     /// The read fails if a home has more to send. Its client then asks for less.
@@ -84,12 +84,12 @@ pub struct ReadRound {
 pub struct Sources {
     /// What is answered is written back first where too few homes hold it.
     pub strict: bool,
-    /// Stand-ins are not asked.
+    /// Fallbacks are not asked.
     pub homes_alone: bool,
 }
 
 impl Sources {
-    /// Homes, and stand-ins unless it is strict.
+    /// Homes, and fallbacks unless it is strict.
     #[must_use]
     pub fn of(strict: bool) -> Self {
         let homes_alone = strict;
@@ -127,7 +127,7 @@ impl ReadRound {
             tally: Tally::new(homes, r.need_or_all(homes, site.places.own_dc())),
             answers: Vec::with_capacity(homes.len()),
             sources,
-            may_ask_stand_ins: false,
+            may_ask_fallbacks: false,
             want,
             other_ring: OtherRing::default(),
             long_answers,
@@ -145,7 +145,7 @@ impl ReadRound {
         self.attempt.number = site.next_attempt();
         self.attempt.epoch = epoch;
         // What is kept for others is in no listing.
-        self.may_ask_stand_ins = !self.sources.homes_alone && matches!(self.want, ReadWant::Records { .. });
+        self.may_ask_fallbacks = !self.sources.homes_alone && matches!(self.want, ReadWant::Records { .. });
         let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
         for home in self.tally.homes() {
             if site.is_reachable(home.node) {
@@ -158,7 +158,7 @@ impl ReadRound {
         self.held_back = hold_back(&mut ask, &self.tally, self.meta, site);
         site.ask_reads(&ask, self.attempt, &self.want);
         if is_short {
-            self.ask_stand_ins(site);
+            self.ask_fallbacks(site);
         }
     }
 
@@ -194,7 +194,7 @@ impl ReadRound {
         self.answers.clear();
         self.write_back = None;
         self.held_back = None;
-        self.may_ask_stand_ins = false;
+        self.may_ask_fallbacks = false;
         self.attempt.number = site.next_attempt();
     }
 
@@ -209,22 +209,22 @@ impl ReadRound {
     }
 
     /// A home can't answer: whoever may keep something for it is asked, once. It counts only if it does.
-    fn ask_stand_ins(&mut self, site: &mut Site) {
+    fn ask_fallbacks(&mut self, site: &mut Site) {
         let ReadWant::Records { keys, .. } = &self.want else {
             return;
         };
-        if !std::mem::take(&mut self.may_ask_stand_ins) {
+        if !std::mem::take(&mut self.may_ask_fallbacks) {
             return;
         }
-        let stand_ins = keys.first().map(|key| site.stand_ins(key)).unwrap_or_default();
-        if stand_ins.is_empty() {
+        let fallbacks = keys.first().map(|key| site.fallbacks(key)).unwrap_or_default();
+        if fallbacks.is_empty() {
             return;
         }
-        for stand_in in &stand_ins {
+        for fallback in &fallbacks {
             // It may keep something for any of them: what it says counts where it stands.
-            self.tally.add_stand_in(*stand_in, stand_in.dc);
+            self.tally.add_fallback(*fallback, fallback.dc);
         }
-        let ask: SmallVec<[NodeId; 3]> = stand_ins.iter().map(|stand_in| stand_in.node).collect();
+        let ask: SmallVec<[NodeId; 3]> = fallbacks.iter().map(|fallback| fallback.node).collect();
         site.ask_reads(&ask, self.attempt, &self.want);
     }
 
@@ -362,7 +362,7 @@ impl ReadRound {
             .windows(2)
             .all(|pair| pair[0].1.cleared == pair[1].1.cleared);
         let clears = if agree { Records::new() } else { self.clears() };
-        for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node)) {
+        for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node)) {
             let mendable = answer.damaged.iter().filter(|key| self.may_mend(key, site));
             // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.
             let empty: Records = mendable
@@ -409,7 +409,7 @@ impl ReadRound {
             let end = answer.complete_up_to.as_ref();
             !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
         };
-        let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_stand_in(*node));
+        let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
         let mut answers = of_homes.map(|(_, answer)| answer);
         answers.clone().count() >= site.places.living(&self.homes)
             && answers.clone().all(speaks_of)
@@ -448,7 +448,7 @@ impl ReadRound {
             return self.go_on_with_room(site);
         }
         let rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
-        let keeps_nothing = self.tally.is_stand_in(from) && answer.records.is_empty();
+        let keeps_nothing = self.tally.is_fallback(from) && answer.records.is_empty();
         if rebuilding || keeps_nothing || !answer.damaged.is_empty() {
             self.tally.fail(from);
         } else {
@@ -465,7 +465,7 @@ impl ReadRound {
 
     fn on_failed(&mut self, node: NodeId, site: &mut Site) {
         if self.tally.waiting().any(|waiting| waiting == node) {
-            self.ask_stand_ins(site);
+            self.ask_fallbacks(site);
         }
         self.tally.fail(node);
         if let Some(back) = &mut self.write_back {

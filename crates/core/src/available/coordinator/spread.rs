@@ -14,7 +14,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::causality::{Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure};
-use crate::model::quorum::{Home, Homes, QuorumSize, Tally, Verdict, take_stand_ins};
+use crate::model::quorum::{Home, Homes, QuorumSize, Tally, Verdict, take_fallbacks};
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
@@ -32,7 +32,7 @@ pub enum StampedBy {
         strict: bool,
     },
     /// A node that keeps them for this home.
-    StandIn(NodeId),
+    Fallback(NodeId),
 }
 
 /// Where a spread stands.
@@ -63,7 +63,7 @@ pub struct Spread {
     tally: Tally,
     retries: SmallVec<[(NodeId, u8); 3]>,
     /// Nodes that may yet stand in, best first.
-    stand_ins: SmallVec<[Home; 3]>,
+    fallbacks: SmallVec<[Home; 3]>,
     /// Who keeps the records, and for which home.
     hired: SmallVec<[(NodeId, NodeId); 2]>,
     /// Who has taken the records as the greatest: what these nodes stamp from then on has seen them.
@@ -106,15 +106,15 @@ impl Spread {
                 to.push(home.node);
             }
         }
-        let mut stand_ins = match records.first() {
-            Some((key, _)) if stamped_by != (StampedBy::Home { strict: true }) => site.stand_ins(key),
+        let mut fallbacks = match records.first() {
+            Some((key, _)) if stamped_by != (StampedBy::Home { strict: true }) => site.fallbacks(key),
             Some(_) | None => SmallVec::new(),
         };
         let mut tally = Tally::of_write(homes, size, site.places.own_dc());
         let mut hired = SmallVec::new();
-        if let StampedBy::StandIn(home) = stamped_by {
-            let own = stand_ins.iter().position(|stand_in| stand_in.node == site.id);
-            if let Some(own) = own.map(|own| stand_ins.remove(own)) {
+        if let StampedBy::Fallback(home) = stamped_by {
+            let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
+            if let Some(own) = own.map(|own| fallbacks.remove(own)) {
                 let dc = site.places.dc_of(home);
                 tally.hire(own, Home { node: home, dc });
                 hired.push((own.node, home));
@@ -124,8 +124,8 @@ impl Spread {
                 tally.fail(home);
             }
         }
-        // It stamped as a home, and may have become a stand-in since.
-        stand_ins.retain(|stand_in| stand_in.node != site.id);
+        // It stamped as a home, and may have become a fallback since.
+        fallbacks.retain(|fallback| fallback.node != site.id);
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
         }
@@ -138,7 +138,7 @@ impl Spread {
             records,
             tally,
             retries: SmallVec::new(),
-            stand_ins,
+            fallbacks,
             hired,
             takers: SmallVec::from_slice(&[site.id]),
             outbid: None,
@@ -265,12 +265,12 @@ impl Spread {
         if !self.is_awaited(node) {
             return;
         }
-        let is_stand_in = self.tally.is_stand_in(node);
-        if let Some((key, _)) = self.records.first().filter(|_| !is_stand_in && node != site.id) {
+        let is_fallback = self.tally.is_fallback(node);
+        if let Some((key, _)) = self.records.first().filter(|_| !is_fallback && node != site.id) {
             let (partition, bucket) = site.places.place_of(key);
             site.dirty.push((partition, bucket, node));
         }
-        if self.busy.stays_busy(node) && !self.stand_ins.is_empty() {
+        if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
             self.lose(node, site);
         } else {
             self.busy.note(node, self.meta, site);
@@ -296,7 +296,7 @@ impl Spread {
     fn replace(&mut self, lost: &[Home], site: &mut Site) {
         let is_kept = |home: &&Home| self.is_kept_for(home.node);
         let without: SmallVec<[Home; 3]> = lost.iter().filter(|home| !is_kept(home)).copied().collect();
-        let pairs = take_stand_ins(&mut self.stand_ins, &without);
+        let pairs = take_fallbacks(&mut self.fallbacks, &without);
         for &(next, home) in &pairs {
             self.tally.hire(next, home);
             self.hired.push((next.node, home.node));
@@ -333,7 +333,7 @@ impl Spread {
                 self.tally.count(from);
             }
             WriteResult::DiskFull => {
-                self.full += u8::from(!self.tally.is_stand_in(from));
+                self.full += u8::from(!self.tally.is_fallback(from));
                 self.lose(from, site);
             }
             WriteResult::Failed => self.lose(from, site),
@@ -360,8 +360,8 @@ impl Spread {
 
     fn send_again(&mut self, to: NodeId, site: &mut Site) {
         let hired = self.hired.iter().find(|hired| hired.0 == to).copied();
-        if let Some((stand_in, home)) = hired {
-            site.ask_to_keep(stand_in, home, self.attempt, self.records.clone(), self.space);
+        if let Some((fallback, home)) = hired {
+            site.ask_to_keep(fallback, home, self.attempt, self.records.clone(), self.space);
         } else {
             site.ask_merge(&[to], Some(self.attempt), self.records.clone(), self.space);
         }

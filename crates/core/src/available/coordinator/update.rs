@@ -237,7 +237,7 @@ impl Updating {
         self.want = self.riders.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             strict: self.command.options.strict,
-            // A stand-in that keeps what one of the updates asks for may lack what another one needs.
+            // A fallback that keeps what one of the updates asks for may lack what another one needs.
             homes_alone: self.riders.is_company(),
         };
 

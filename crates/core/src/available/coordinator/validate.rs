@@ -13,7 +13,7 @@ use crate::model::command::{Options, Target};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::Want;
 use crate::model::outcome::{Cause, Failure, Outcome};
-use crate::model::quorum::{Home, Homes, Need, QuorumSize, QuorumTooLarge, Tally, Verdict, take_stand_ins};
+use crate::model::quorum::{Home, Homes, Need, QuorumSize, QuorumTooLarge, Tally, Verdict, take_fallbacks};
 use crate::site::Site;
 
 /// A checked target: its bucket, its name, its homes.
@@ -124,8 +124,8 @@ pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Si
     let mut reachable = plan.homes.iter().filter(|home| !is_away(home)).count() as u8;
     away.iter().for_each(|home| tally.fail(home.node));
     if !strict && !away.is_empty() {
-        for (stand_in, home) in take_stand_ins(&mut site.stand_ins(&plan.key), &away) {
-            tally.hire(stand_in, home);
+        for (fallback, home) in take_fallbacks(&mut site.fallbacks(&plan.key), &away) {
+            tally.hire(fallback, home);
             reachable += 1;
         }
     }

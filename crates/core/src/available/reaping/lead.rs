@@ -141,7 +141,7 @@ impl Lead {
             place,
             epoch: site.places.epoch_at(place),
             homes: site.places.homes(place).iter().map(|home| home.node).collect(),
-            keepers: site.places.stand_ins(place).iter().copied().collect(),
+            keepers: site.places.fallbacks(place).iter().copied().collect(),
             goal,
             found_at: site.expiry_wall(),
             entries,

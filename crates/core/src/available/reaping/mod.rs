@@ -237,7 +237,7 @@ impl Reaping {
                 entries,
             } => {
                 let place = (partition, bucket);
-                // A home may have been a stand-in, and still keep something for another home.
+                // A home may have been a fallback, and still keep something for another home.
                 let keeps_hints = generation > 0 && !copies.is_clear_of_hints(place, site);
                 if keeps_hints || !is_of_this_epoch(from, place, site) {
                     self.answer(from, home::unable(op, place, site), site);
@@ -329,7 +329,7 @@ impl Reaping {
     }
 }
 
-/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new homes and stand-ins.
+/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new homes and fallbacks.
 fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     let part = site.places.part(place);
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)

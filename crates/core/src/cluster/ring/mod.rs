@@ -1,13 +1,13 @@
 //! The ring: how partitions are placed on nodes, and how a request looks up where they are.
 
 mod balance;
+mod fallbacks;
 pub mod hash;
 pub mod partitions;
 pub mod placement;
 mod share;
 #[doc(hidden)] // Public for the tests of placements.
 pub mod spread;
-mod stand_ins;
 pub mod view;
 mod wanted;
 

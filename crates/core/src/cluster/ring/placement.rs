@@ -7,9 +7,9 @@
 
 use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::ring::balance::{Exchange, level, save};
+use crate::cluster::ring::fallbacks::{Fallbacks, fallbacks_of};
 use crate::cluster::ring::share::shares_of;
 use crate::cluster::ring::spread::{Balance, HomeCounts, Topology};
-use crate::cluster::ring::stand_ins::{StandIns, stand_ins_of};
 use crate::cluster::ring::{RingNode, Wanted};
 
 /// What there is of a partition before it is placed anew.
@@ -24,14 +24,14 @@ pub struct Before {
 /// For each partition its homes in order, and who takes writes for those that are away.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement {
-    /// The members, by id; homes and stand-ins are indices into this.
+    /// The members, by id; homes and fallbacks are indices into this.
     nodes: Vec<NodeId>,
     /// Homes of each partition: never more than there are members.
     copies: usize,
     /// `partitions × copies` indices.
     homes: Vec<u16>,
     /// By partition.
-    stand_ins: Vec<StandIns>,
+    fallbacks: Vec<Fallbacks>,
 }
 
 impl Placement {
@@ -60,7 +60,7 @@ impl Placement {
     /// P.
     #[must_use]
     pub fn partitions(&self) -> u32 {
-        self.stand_ins.len() as u32
+        self.fallbacks.len() as u32
     }
 
     /// The members, by id.
@@ -78,8 +78,8 @@ impl Placement {
 
     /// Who takes writes for homes that are away, the first one first; as [`Placement::homes`].
     #[must_use]
-    pub fn stand_ins(&self, partition: PartitionId) -> &[u16] {
-        &self.stand_ins[usize::from(partition.0)]
+    pub fn fallbacks(&self, partition: PartitionId) -> &[u16] {
+        &self.fallbacks[usize::from(partition.0)]
     }
 
     /// How many replicas of partitions each node holds.
@@ -200,11 +200,11 @@ impl Draft {
         level(&mut self, &shares);
         save(&mut self, &shares);
         Primaries::order(&mut self.homes, &self.kept, &self.loads, &self.topology);
-        let stand_ins = self.homes.iter().enumerate();
-        let stand_ins =
-            stand_ins.map(|(partition, homes)| stand_ins_of(&self.topology, &self.spread, partition, homes));
+        let fallbacks = self.homes.iter().enumerate();
+        let fallbacks =
+            fallbacks.map(|(partition, homes)| fallbacks_of(&self.topology, &self.spread, partition, homes));
         Placement {
-            stand_ins: stand_ins.collect(),
+            fallbacks: fallbacks.collect(),
             nodes: self.topology.nodes.iter().map(|node| node.id).collect(),
             copies: self.spread.copies,
             homes: self.homes.concat(),

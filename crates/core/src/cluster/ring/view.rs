@@ -39,7 +39,7 @@ impl From<(NodeId, &cluster::Member)> for RingNode {
     }
 }
 
-/// The nodes for one key: the homes in order, then stand-ins.
+/// The nodes for one key: the homes in order, then fallbacks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PreferenceList {
     /// The N rightful owners.
@@ -193,10 +193,10 @@ impl Ring {
     /// Homes and fallbacks.
     #[must_use]
     pub fn preference_list(&self, place: Place) -> PreferenceList {
-        let stand_ins = self.part(place).map(|part| part.stand_ins.iter().copied());
+        let fallbacks = self.part(place).map(|part| part.fallbacks.iter().copied());
         PreferenceList {
             homes: self.homes(place),
-            fallbacks: stand_ins.into_iter().flatten().collect(),
+            fallbacks: fallbacks.into_iter().flatten().collect(),
         }
     }
 

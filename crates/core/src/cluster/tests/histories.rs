@@ -150,7 +150,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
         12..15 => {
             let copies = Copies {
                 homes: (0..1 + random.below(4)).map(|_| any_node(random)).collect(),
-                stand_ins: (0..random.below(3)).map(|_| any_node(random)).collect(),
+                fallbacks: (0..random.below(3)).map(|_| any_node(random)).collect(),
             };
             let goals = vec![(place, copies)];
             Command::Plan { expected, goals }
@@ -210,14 +210,14 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
         written.contains(&readers),
         "{command:?}: reads ask others than writes did: {before:?} {after:?}"
     );
-    let serves = |node: &NodeId| next.contains(node) || after.homes.contains(node) || after.stand_ins.contains(node);
+    let serves = |node: &NodeId| next.contains(node) || after.homes.contains(node) || after.fallbacks.contains(node);
     assert!(
         !after.former.iter().any(serves),
         "{command:?}: a node serves with an old copy: {after:?}"
     );
     // Whoever was or became a home, or copied, is still in use or has to clear out.
     let goal = after.goal.iter().flatten();
-    let stood_in = before.stand_ins.iter();
+    let stood_in = before.fallbacks.iter();
     let had = before
         .homes
         .iter()
@@ -231,8 +231,11 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
             .any(|(id, member)| id == *node && !member.is_gone)
     };
     let has_use = |node: &NodeId| {
-        let stands_in = before.stand_ins.contains(node) && after.stand_ins.contains(node);
-        stands_in || next.contains(node) || after.homes.contains(node) || goal.clone().any(|wanted| wanted == node)
+        let is_fallback_there = before.fallbacks.contains(node) && after.fallbacks.contains(node);
+        is_fallback_there
+            || next.contains(node)
+            || after.homes.contains(node)
+            || goal.clone().any(|wanted| wanted == node)
     };
     for node in had.filter(|node| is_known(node) && !has_use(node)) {
         assert!(
@@ -256,7 +259,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
     }
     let is_home = |node: &NodeId| next.contains(node) || after.homes.contains(node);
     assert!(
-        !after.stand_ins.iter().any(is_home),
+        !after.fallbacks.iter().any(is_home),
         "{command:?}: a home stands in: {after:?}"
     );
     assert!(
@@ -310,7 +313,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
             group.call_off().expect("it always may be");
         }
         settle(&mut group, &mut random);
-        // The second plan names those as stand-ins that were homes before the first.
+        // The second plan names those as fallbacks that were homes before the first.
         for _ in 0..2 {
             if let Ok(plan) = Plan::new(&group.cluster, &Conditions::default()) {
                 assert_eq!(plan.waiting, [], "nothing moves, so nothing stands in the way");

@@ -29,7 +29,7 @@ pub(super) fn member(number: u32) -> Member {
 pub(super) fn copies(homes: &[u32]) -> Copies {
     Copies {
         homes: homes.iter().map(|node| NodeId(*node)).collect(),
-        stand_ins: Homes::new(),
+        fallbacks: Homes::new(),
     }
 }
 
@@ -268,14 +268,14 @@ fn what_was_decided_and_is_said_again_late_changes_nothing() {
 }
 
 #[test]
-fn a_stand_in_that_is_none_any_more_says_that_it_keeps_nothing() {
+fn a_fallback_that_is_none_any_more_says_that_it_keeps_nothing() {
     let mut group = Group::new(1);
-    let plan = |group: &mut Group, stand_in: u32| {
-        let stand_ins = nodes(&[stand_in]);
+    let plan = |group: &mut Group, fallback: u32| {
+        let fallbacks = nodes(&[fallback]);
         let goals = vec![(
             PLACE,
             Copies {
-                stand_ins,
+                fallbacks,
                 ..copies(&[1, 2, 3])
             },
         )];

@@ -56,7 +56,7 @@ pub(super) fn pack(forward: &Forward) -> Result<v1::Forward, EncodeError> {
         deadline_ms: forward.deadline_ms,
         session: forward.session,
         is_retry: forward.retry,
-        is_for_stand_in: forward.stand_in,
+        is_for_fallback: forward.fallback,
         target: Some(v1::Target {
             bucket: target.bucket.0,
             key: target.key.clone(),

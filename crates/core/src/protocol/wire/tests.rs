@@ -67,7 +67,7 @@ fn frames_have_these_bytes_for_ever() {
         attempt: 1,
         epoch: Epoch(3),
         sessions: [(NodeId(7), 8)].into_iter().collect(),
-        stand_in_for: None,
+        fallback_for: None,
         space: Space::NotNeeded,
         records: vec![(
             RecordKey::new(BucketId(1), 5, b"k", b""),
@@ -283,7 +283,7 @@ fn commands_that_run_where_they_were_received_are_not_sent() {
         deadline_ms: 1,
         session: 2,
         retry: false,
-        stand_in: false,
+        fallback: false,
     };
     let reply = ForwardReply {
         op: OpId(1),
@@ -318,7 +318,7 @@ fn is_slice_of_the_buffer(value_bytes: usize) -> bool {
         attempt: 0,
         epoch: Epoch::default(),
         sessions: [].into_iter().collect(),
-        stand_in_for: None,
+        fallback_for: None,
         space: Space::Needed,
         records,
     });

@@ -68,13 +68,13 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
             .collect();
         let distinct: BTreeSet<NodeId> = homes.iter().map(|home| home.id).collect();
         prop_assert_eq!(distinct.len(), copies, "homes are distinct");
-        let stand_ins: BTreeSet<NodeId> = placement.stand_ins(partition).iter().map(id).collect();
+        let fallbacks: BTreeSet<NodeId> = placement.fallbacks(partition).iter().map(id).collect();
         prop_assert_eq!(
-            stand_ins.len(),
+            fallbacks.len(),
             copies.min(members.len() - copies),
-            "each home has a stand-in"
+            "each home has a fallback"
         );
-        prop_assert!(stand_ins.is_disjoint(&distinct), "no home stands in");
+        prop_assert!(fallbacks.is_disjoint(&distinct), "no home stands in");
         let in_dc = |dc: &str, of: &[&RingNode]| of.iter().filter(|member| &*member.dc == dc).count();
         let everyone: Vec<&RingNode> = members.iter().collect();
         let counts: Vec<_> = dcs.keys().map(|dc| (in_dc(dc, &homes), in_dc(dc, &everyone))).collect();
@@ -174,7 +174,7 @@ fn no_node_of_an_even_cluster_holds_five_percent_more_than_its_ideal() {
 }
 
 #[test]
-fn a_newcomer_changes_the_stand_ins_only_where_it_is_one() {
+fn a_newcomer_changes_the_fallbacks_only_where_it_is_one() {
     let mut members: Vec<RingNode> = (0..20).map(|i| member(i, 0, 0, 1)).collect();
     let before = Placement::new(&members, 256, &Wanted::Copies(3));
     members.push(member(20, 0, 0, 1));
@@ -188,8 +188,8 @@ fn a_newcomer_changes_the_stand_ins_only_where_it_is_one() {
     let mut changed = 0;
     for partition in (0..256).map(PartitionId) {
         if names(&before, before.homes(partition)) == names(&after, after.homes(partition)) {
-            let old = names(&before, before.stand_ins(partition));
-            let new = names(&after, after.stand_ins(partition));
+            let old = names(&before, before.fallbacks(partition));
+            let new = names(&after, after.fallbacks(partition));
             assert!(new.difference(&old).all(|node| *node == members[20].id));
             changed += u32::from(old != new);
         }

@@ -242,7 +242,7 @@ fn reply_header(header: ReplyHeader) -> (String, Value) {
             "Distinct nodes whose answer counted, over n: for example 2/3.",
         ),
         ReplyHeader::ETag => ("ETag", "Consistent buckets: the key's revision, in quotes."),
-        ReplyHeader::Sloppy => ("Torc-Sloppy", "`true` where stand-ins counted."),
+        ReplyHeader::Sloppy => ("Torc-Sloppy", "`true` where fallbacks counted."),
         ReplyHeader::Skipped => (
             "Torc-Skipped",
             "Only for imports into a consistent bucket: the key exists, or has expired.",

@@ -196,7 +196,7 @@ pub enum ReplyHeader {
     ETag,
     /// `answered/n`.
     Answered,
-    /// Stand-ins counted.
+    /// Fallbacks counted.
     Sloppy,
     /// When the value expires.
     Expires,

@@ -300,7 +300,7 @@ pub static RESOURCES: &[Resource] = &[
             parameters: &[P::Key, P::Bucket],
             headers: &[],
             body: Content::Nothing,
-            answers: &[ok("Homes, then stand-ins.", &[], Content::Json("Ring"))],
+            answers: &[ok("Homes, then fallbacks.", &[], Content::Json("Ring"))],
             errors: &[Code::BadRequest, Code::NoSuchBucket, Code::KeyTooLarge],
         }],
     },

@@ -154,7 +154,7 @@ fn lists_have_their_bounds_and_starts() {
 }
 
 #[test]
-fn stand_ins_that_counted_are_told() {
+fn fallbacks_that_counted_are_told() {
     let mut server = Server::new();
     let put = server.put("/v1/kv/redis/k", b"v");
     let seen = token::peek(context(&put)).expect("a token");

@@ -63,7 +63,7 @@ fn a_pace_says_whether_a_run_is_going() {
 }
 
 #[test]
-fn the_ring_names_homes_then_stand_ins() {
+fn the_ring_names_homes_then_fallbacks() {
     let server = Server::new();
     let request = server.node_request("GET", "/v1/ring?key=a%2Fb&bucket=default", b"");
     let NodeRequest::Ring { bucket, key } = request else {

@@ -344,13 +344,13 @@ fn message() -> impl Strategy<Value = Message> {
             prop_oneof![Just(Space::Needed), Just(Space::NotNeeded)],
             records()
         )
-            .prop_map(|(op, (attempt, epoch), sessions, stand_in_for, space, records)| {
+            .prop_map(|(op, (attempt, epoch), sessions, fallback_for, space, records)| {
                 Message::Write(WriteRecords {
                     op,
                     attempt,
                     epoch,
                     sessions: sessions.into(),
-                    stand_in_for,
+                    fallback_for,
                     space,
                     records,
                 })
@@ -368,7 +368,7 @@ fn message() -> impl Strategy<Value = Message> {
             any::<(bool, bool)>()
         )
             .prop_map(
-                |(op, command, deadline_ms, ((number, session), epoch), (retry, stand_in))| Message::Forward(Forward {
+                |(op, command, deadline_ms, ((number, session), epoch), (retry, fallback))| Message::Forward(Forward {
                     op,
                     epoch,
                     number,
@@ -376,7 +376,7 @@ fn message() -> impl Strategy<Value = Message> {
                     deadline_ms,
                     session,
                     retry,
-                    stand_in
+                    fallback
                 })
             ),
         (op(), outcome()).prop_map(|(op, outcome)| Message::ForwardReply(ForwardReply { op, outcome })),

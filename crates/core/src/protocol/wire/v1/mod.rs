@@ -139,7 +139,7 @@ pub(super) struct Write {
     #[prost(bytes = "bytes", tag = "4")]
     pub(super) record_list: Bytes,
     #[prost(fixed32, optional, tag = "5")]
-    pub(super) stand_in_for: Option<u32>,
+    pub(super) fallback_for: Option<u32>,
     /// It frees space, or makes copies equal: taken by a full disk, which refuses what does not say so.
     #[prost(bool, tag = "6")]
     pub(super) frees_space: bool,
@@ -188,7 +188,7 @@ pub(super) struct Forward {
     #[prost(fixed64, tag = "6")]
     pub(super) session: u64,
     #[prost(bool, tag = "7")]
-    pub(super) is_for_stand_in: bool,
+    pub(super) is_for_fallback: bool,
     #[prost(fixed64, tag = "8")]
     pub(super) number: u64,
     #[prost(uint64, tag = "9")]

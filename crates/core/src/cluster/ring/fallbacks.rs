@@ -1,5 +1,5 @@
 //! Who takes writes for homes that are away. The lot decides, for each partition and node alone: so a node that comes or goes
-//! changes the stand-ins of few partitions, and what a lost node had to take is shared out among all.
+//! changes the fallbacks of few partitions, and what a lost node had to take is shared out among all.
 
 use smallvec::SmallVec;
 
@@ -7,11 +7,11 @@ use crate::cluster::ring::placement::draw;
 use crate::cluster::ring::spread::{Balance, Located, Topology};
 
 /// Indices of nodes, the first one to ask first.
-pub(super) type StandIns = SmallVec<[u16; 3]>;
+pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 
 /// As many as there are homes, if there are so many other nodes. Each is where the fewest are so far: in another data centre,
 /// else another rack.
-pub(super) fn stand_ins_of(topology: &Topology, spread: &Balance, partition: usize, homes: &[u16]) -> StandIns {
+pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, homes: &[u16]) -> Fallbacks {
     let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(homes);
     let place = |node: u16| &topology.nodes[usize::from(node)];
     // Not the lot that decided between equals who is a home: whoever is none has lost there.

@@ -96,14 +96,14 @@ impl Hints {
         let keeping = Keeping {
             _charge: site.backlog.charge(Account::Stamped, JOB_BYTES + weight(key, &record)),
             asker: site.id,
-            op: Some(op).filter(|_| !active(Mutant::StandInCountsUndurable)),
+            op: Some(op).filter(|_| !active(Mutant::FallbackCountsUndurable)),
             attempt,
             home,
             records: vec![(key.clone(), record)],
             winner: None,
         };
         self.keeping.insert(token, keeping);
-        if active(Mutant::StandInCountsUndurable) {
+        if active(Mutant::FallbackCountsUndurable) {
             answer(site.id, Some(op), attempt, WriteResult::Done { winner: None }, site);
         }
     }

@@ -130,7 +130,7 @@ pub struct HintsFor {
 #[derive(Debug)]
 pub struct Hints {
     kept: BTreeMap<NodeId, BTreeMap<RecordKey, Hint>>,
-    /// The last dot that this node stamped as a stand-in, by key; at most [`stamp::STAMPED_MAX`].
+    /// The last dot that this node stamped as a fallback, by key; at most [`stamp::STAMPED_MAX`].
     stamped: BTreeMap<RecordKey, Dot>,
     bytes: usize,
     delivered: u64,

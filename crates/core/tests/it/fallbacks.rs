@@ -1,6 +1,6 @@
 //! Puts that no home can stamp: a node that stands in for one does.
 
-use torc_core::available::hints::HintLimits;
+use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
 use torc_core::model::causality::ClientContext;
 use torc_core::model::command::{Command, Options};
@@ -54,14 +54,14 @@ fn back_together(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_put_that_no_home_can_take_is_stamped_by_a_stand_in_and_reaches_the_homes() {
+fn a_put_that_no_home_can_take_is_stamped_by_a_fallback_and_reaches_the_homes() {
     let (mut cluster, homes, others) = without_homes(DEFAULT);
     let first = written(cluster.ask(others[1], put(DEFAULT, "k", "first", None, TWO)));
     assert_eq!((first.answered.answered, first.answered.sloppy), (2, true));
     let second = written(cluster.ask(others[0], put(DEFAULT, "k", "second", Some(first.context), TWO)));
     let beside = written(cluster.ask(others[0], put(DEFAULT, "k", "beside", None, TWO)));
     let Outcome::Found(found) = cluster.ask(others[1], get(DEFAULT, "k", Options::default())) else {
-        panic!("two stand-ins hold it")
+        panic!("two fallbacks hold it")
     };
     assert_eq!(values(&found), ["beside", "second"]);
     back_together(&mut cluster);
@@ -78,7 +78,7 @@ fn a_put_that_no_home_can_take_is_stamped_by_a_stand_in_and_reaches_the_homes() 
 }
 
 #[test]
-fn a_put_that_a_stand_in_stamped_replaces_what_its_client_had_seen_at_the_homes() {
+fn a_put_that_a_fallback_stamped_replaces_what_its_client_had_seen_at_the_homes() {
     let mut cluster = Cluster::new(5);
     let (homes, others) = cluster.preference_list(DEFAULT, "k");
     let before = cluster.put(homes[0], DEFAULT, "k", "before", None);
@@ -123,7 +123,7 @@ fn strict_puts_and_more_answers_than_nodes_are_refused_before_anything_is_writte
 }
 
 #[test]
-fn a_request_that_one_stand_in_answered_is_answered_the_same_by_the_other_and_by_the_homes() {
+fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by_the_homes() {
     let (mut cluster, homes, others) = without_homes(DEFAULT);
     let repeat = || {
         let Command::Put(mut put) = put(DEFAULT, "k", "v", None, TWO) else {
@@ -144,7 +144,7 @@ fn a_request_that_one_stand_in_answered_is_answered_the_same_by_the_other_and_by
 /// What was stamped before is delivered and forgotten here; the actor goes on all the same, or every outage would leave an entry
 /// in the context for good.
 #[test]
-fn a_stand_in_goes_on_with_its_actor_after_it_has_handed_over() {
+fn a_fallback_goes_on_with_its_actor_after_it_has_handed_over() {
     let mut cluster = Cluster::new(5);
     let (homes, others) = cluster.preference_list(DEFAULT, "k");
     let mut context = None;
@@ -167,7 +167,7 @@ fn a_stand_in_goes_on_with_its_actor_after_it_has_handed_over() {
 }
 
 #[test]
-fn a_stand_in_without_room_leaves_it_to_the_next() {
+fn a_fallback_without_room_leaves_it_to_the_next() {
     let (mut cluster, _, others) = without_homes(DEFAULT);
     let limits = HintLimits {
         bytes_max: 0,
@@ -231,8 +231,8 @@ fn hints_that_wait_for_other_homes_are_seldom_looked_at() {
     cluster.run_for_ms(10_000);
     assert!(homes[2..].iter().all(|home| cluster.disks[home].records.len() == HINTS));
     let looked_at = |cluster: &Cluster| -> u64 {
-        let stand_ins = others.iter().map(|node| cluster.nodes[node].stats().hints_looked_at);
-        stand_ins.sum()
+        let fallbacks = others.iter().map(|node| cluster.nodes[node].stats().hints_looked_at);
+        fallbacks.sum()
     };
     let before = looked_at(&cluster);
     cluster.run_for_ms(60_000);
