@@ -11,7 +11,7 @@ use anyhow::{Context, bail, ensure};
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::cluster;
-use torc_core::base::id::{BucketId, Life, PartitionId};
+use torc_core::base::id::{BucketId, ActorEpoch, PartitionId};
 use torc_core::model::key::RecordKey;
 use torc_core::cluster::ring::Ring;
 use torc_core::model::storage::{CleanMarker, HintMemory, Holding, Meta, Range, StoreOp, StoreReply, Write};
@@ -175,10 +175,10 @@ impl Conversion {
         );
         // A node that was killed gets no marker, and so mistrusts its buffered buckets as it would have. The life is a new
         // one: the node has another id now.
-        let life = Life(getrandom::u64()?);
+        let actor_epoch = ActorEpoch(getrandom::u64()?);
         let marker = stopped_at.map(|hlc| CleanMarker {
-            life,
-            birth: 0,
+            actor_epoch,
+            key_epoch: 0,
             hlc,
             incarnation: boot.incarnation,
         });

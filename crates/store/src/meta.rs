@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use itertools::Itertools;
-use torc_core::base::id::{self, BucketId, Epoch, Life, NodeId, PartitionId};
+use torc_core::base::id::{self, ActorEpoch, BucketId, Epoch, NodeId, PartitionId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
@@ -31,7 +31,7 @@ const HOLDINGS: [Holding; 4] = [Complete, Rebuilding, Copying, Clearing];
 /// kind                      of what, numbers BE         words                            rest
 /// i  this node's boots                                  their number
 /// n  one of the last boots  a slot u32                  its number, its nonce
-/// m  a clean stop                                       life, birth, clock, boot         the core's trees
+/// m  a clean stop                                       life, key epoch, clock, boot         the core's trees
 /// p  a peer's boots         node u32                    incarnation, nonce, before, heard
 /// c  a copy                 partition u16, bucket u32   how much of it there is
 /// h  a partition's head     its name                    cleared at
@@ -115,7 +115,7 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
 
 /// The stored form of a clean marker, and of the trees that belong to it.
 pub(crate) fn stored_marker(marker: &CleanMarker, trees: &[u8]) -> Stored {
-    let words = [marker.life.0, marker.birth, marker.hlc.0, marker.incarnation];
+    let words = [marker.actor_epoch.0, marker.key_epoch, marker.hlc.0, marker.incarnation];
     Stored::new(b'm', &[], &words, trees)
 }
 
@@ -171,11 +171,11 @@ impl Facts {
         match (kind, &words[..]) {
             (b'i', &[incarnation]) => state.incarnation = incarnation,
             (b'n', &[incarnation, nonce]) => self.boots.push((incarnation, nonce)),
-            (b'm', &[life, birth, hlc, incarnation]) => {
-                let (life, hlc) = (Life(life), Hlc(hlc));
+            (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
+                let (actor_epoch, hlc) = (ActorEpoch(actor_epoch), Hlc(hlc));
                 state.marker = Some(CleanMarker {
-                    life,
-                    birth,
+                    actor_epoch,
+                    key_epoch,
                     hlc,
                     incarnation,
                 });

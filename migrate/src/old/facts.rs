@@ -3,7 +3,7 @@
 //! ```text
 //! value: | 01 | words u64 LE | rest | CRC32C u32 LE of all before |
 //! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k home u32, name: a hint
-//! words and rest:   life birth clock boot                             pinned reaped                  since, 01, the record
+//! words and rest:   life key epoch clock boot                             pinned reaped                  since, 01, the record
 //! ```
 
 use bytes::Bytes;

@@ -9,14 +9,14 @@ use crate::base::time::Hlc;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec::record_hash;
 use crate::model::causality::{
-    Context, Dot, Earlier, Expiry, Lives, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp, Version,
-    token,
+    ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp,
+    Version, token,
 };
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure};
 use crate::site::Site;
+use crate::site::actor::Lineage;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
-use crate::site::life::Lineage;
 
 /// Applies one change to the current record.
 pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
@@ -47,14 +47,20 @@ pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, sit
                 stamped: Stamped::Nothing,
             },
         },
-        Change::Fold(hash, lives) => folded(key, hash, &lives, current, site),
+        Change::Fold(hash, actor_epochs) => folded(key, hash, &actor_epochs, current, site),
     }
 }
 
-fn folded(key: &RecordKey, hash: u128, lives: &Lives, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+fn folded(
+    key: &RecordKey,
+    hash: u128,
+    actor_epochs: &ActorEpochs,
+    current: Option<&Arc<Record>>,
+    site: &mut Site,
+) -> Changed {
     let held = current.filter(|record| record_hash(key, record) == hash);
     let folded = match held.map(AsRef::as_ref) {
-        Some(Record::Siblings(record)) => record.folded(lives, &site.context_limits),
+        Some(Record::Siblings(record)) => record.folded(actor_epochs, &site.context_limits),
         Some(Record::Lww(_)) | None => None,
     };
     let Some(folded) = folded else {

@@ -50,18 +50,18 @@ pub type CommitId = u64;
 
 /// One life of one node's memory: 64 random bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Life(pub u64);
+pub struct ActorEpoch(pub u64);
 
-/// Who stamps dots: one life of one replica's memory, and the birth of the key's record in that life, so that a key
+/// Who stamps dots: one life of one replica's memory, and the key epoch of the key's record in that life, so that a key
 /// that was forgotten and written anew never meets its own old dots (riak_kv #679).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorId {
     /// The node that stamps.
     pub node: NodeId,
     /// Its life.
-    pub life: Life,
+    pub actor_epoch: ActorEpoch,
     /// Drawn from a per-life counter whenever the stamper holds no entry of this life for the key.
-    pub birth: u64,
+    pub key_epoch: u64,
 }
 
 /// A client-supplied request id: 1 to 64 of `[A-Za-z0-9_-]`.

@@ -62,15 +62,15 @@ impl Cluster {
         }
         let place = self.place_of_group(bucket).ok_or(Refusal::Unknown)?;
         let part = self.part(place).ok_or(Refusal::Unknown)?;
-        let lives = |node| !self.was_removed(node);
-        let homes = part.homes.iter().filter(|home| lives(**home));
+        let is_alive = |node| !self.was_removed(node);
+        let homes = part.homes.iter().filter(|home| is_alive(**home));
         let fits = match rescues {
             0 => {
                 voters.iter().all(|member_id| part.homes.contains(&member_id.node)) && voters.len() > homes.count() / 2
             }
             _ => voters.len() == 1 && part.names(voters[0].node),
         };
-        if !fits || !voters.iter().all(|member_id| lives(member_id.node)) {
+        if !fits || !voters.iter().all(|member_id| is_alive(member_id.node)) {
             return Err(Refusal::Stale);
         }
         // Steps of a move that were proposed without a look at this group are refused.

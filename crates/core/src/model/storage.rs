@@ -372,9 +372,9 @@ pub trait AtHand {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleanMarker {
     /// The life that ended cleanly.
-    pub life: crate::base::id::Life,
-    /// Its last birth.
-    pub birth: u64,
+    pub actor_epoch: crate::base::id::ActorEpoch,
+    /// Its last key epoch.
+    pub key_epoch: u64,
     /// The last clock reading.
     pub hlc: Hlc,
     /// The boot that it belongs to.

@@ -172,7 +172,7 @@ impl Node {
         let Some(last) = last else {
             return self.scrub.discard(spoiled, places, &mut self.site);
         };
-        self.site.new_life("a file of the store is damaged");
+        self.site.new_actor_epoch("a file of the store is damaged");
         self.scrub.discard_after(last, spoiled, places);
     }
 

@@ -8,7 +8,7 @@ use crate::available::reaping::Copies;
 use crate::available::replica::Replica;
 use crate::base::id::{NodeId, Place, Token};
 use crate::base::time::Hlc;
-use crate::model::causality::Lives;
+use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 use crate::model::storage::StoreReply;
 use crate::protocol::reaping::ReapMessage;
@@ -33,8 +33,8 @@ impl Copies for Held<'_> {
         self.hints.is_clear(place, site)
     }
 
-    fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site) {
-        self.replica.fold(records, lives, site);
+    fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
+        self.replica.fold(records, actor_epochs, site);
     }
 
     fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {

@@ -6,7 +6,7 @@ use super::Node;
 use crate::available::anti_entropy::schedule::EntropyProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::reaping::ReapingProgress;
-use crate::base::id::{BucketId, Life, NodeId};
+use crate::base::id::{ActorEpoch, BucketId, NodeId};
 use crate::base::time::{Time, Wall};
 use crate::cluster::group_view::GroupView;
 use crate::cluster::ring::Ring;
@@ -373,8 +373,8 @@ impl Node {
 
     /// The current actor's life, for `/v1/status`.
     #[must_use]
-    pub fn life(&self) -> Life {
-        self.site.stamper.life()
+    pub fn actor_epoch(&self) -> ActorEpoch {
+        self.site.stamper.actor_epoch()
     }
 
     /// This boot's number.

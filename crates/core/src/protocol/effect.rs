@@ -166,7 +166,7 @@ pub enum Notice {
         node: NodeId,
     },
     /// This node took a new life, and why.
-    NewLife {
+    NewActorEpoch {
         /// In a few words.
         reason: &'static str,
     },

@@ -1,8 +1,8 @@
 //! What nodes say to one another before records are forgotten. The first home of a partition asks; the others answer each
 //! question by itself, but for what they have pinned.
 
-use crate::base::id::{BucketId, Life, OpId, PartitionId};
-use crate::model::causality::Lives;
+use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
+use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 
 /// A message of reaping.
@@ -32,7 +32,7 @@ pub enum ReapMessage {
         /// The highest generation that this home has.
         generation: u64,
         /// This home's life, unless an earlier one may still go on.
-        life: Option<Life>,
+        actor_epoch: Option<ActorEpoch>,
     },
     /// Do you keep, or have you lately sent, anything of this partition for a home that was away?
     Outstanding {
@@ -52,7 +52,7 @@ pub enum ReapMessage {
         /// Nothing is kept, and what was sent can't be taken any more.
         is_clear: bool,
         /// As in an answer.
-        life: Option<Life>,
+        actor_epoch: Option<ActorEpoch>,
     },
     /// All homes have pinned: forget what is still exactly that.
     Reap {
@@ -76,6 +76,6 @@ pub enum ReapMessage {
         /// What one of them could not pin, by its place in the question.
         spared: Vec<u16>,
         /// Who lives which life, as each has said after it held the records as they are.
-        lives: Lives,
+        actor_epochs: ActorEpochs,
     },
 }

@@ -219,7 +219,7 @@ impl Boots {
             }
             self.incarnation = self.incarnation.max(reply.highest_before.saturating_add(1));
             if !active(Mutant::ActorReused) {
-                site.new_life("a peer has seen a later life of this node");
+                site.new_actor_epoch("a peer has seen a later life of this node");
             }
             site.notice(Notice::Regressed);
             return DiskFinding::Regressed;

@@ -37,7 +37,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
     if part.former.contains(&node) {
         return Some(Step::Clear(node));
     }
-    let lives = |node: &NodeId| !cluster.was_removed(*node);
+    let is_alive = |node: &NodeId| !cluster.was_removed(*node);
     if part.lacks_only_order() {
         return part.homes.contains(&node).then_some(Step::Switch);
     }
@@ -52,9 +52,9 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
     let (speaker, step) = match change.stage {
         Stage::Joining => (change.takes, Step::Switch),
         Stage::Leaving if active(Mutant::LeaverNotTold) => return Some(Step::Finish),
-        Stage::Leaving => (change.gives.filter(lives), Step::Finish),
+        Stage::Leaving => (change.gives.filter(is_alive), Step::Finish),
     };
-    let first = part.outgoing_first().filter(lives);
+    let first = part.outgoing_first().filter(is_alive);
     if let Some(speaker) = speaker {
         if first.is_some() && !part.ready.contains(&speaker) {
             return (speaker == node).then_some(Step::Ready(node));
@@ -62,7 +62,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
         return (speaker == node || first == Some(node)).then_some(step);
     }
     // No node comes, or no living one goes: all that stay must do their share.
-    let stayers: Homes = part.next_homes().into_iter().filter(lives).collect();
+    let stayers: Homes = part.next_homes().into_iter().filter(is_alive).collect();
     let is_hasty = active(Mutant::StayersNotTold) && step == Step::Finish;
     if is_hasty || stayers.iter().all(|stayer| part.ready.contains(stayer)) {
         return (stayers.is_empty() || stayers.contains(&node) || first == Some(node)).then_some(step);

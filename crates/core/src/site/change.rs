@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::base::id::ClientRequestId;
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{ClientContext, Context, Dot, Lives, LwwRecord, Payload, Record, Timestamp};
+use crate::model::causality::{ActorEpochs, ClientContext, Context, Dot, LwwRecord, Payload, Record, Timestamp};
 use crate::model::outcome::Failure;
 
 /// What to do to one record.
@@ -22,7 +22,7 @@ pub enum Change {
     /// Remove the record if it still hashes to this: then all homes hold the same.
     Reap(u128),
     /// Take the entries of lives that are over out of its context, if it still hashes to this.
-    Fold(u128, Arc<Lives>),
+    Fold(u128, Arc<ActorEpochs>),
 }
 
 impl Change {

@@ -1,6 +1,7 @@
 //! What every protocol of a node can reach: its clocks, ring, buckets and peers, the effects it asks for, and the
 //! answers that wait to be handed to local operations. Decides nothing.
 
+pub(crate) mod actor;
 pub mod admission;
 pub mod background;
 pub(crate) mod backlog;
@@ -13,7 +14,6 @@ pub(crate) mod forwards;
 pub(crate) mod handovers;
 pub(crate) mod holdings;
 pub mod key_locks;
-pub(crate) mod life;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
 pub mod merkle;
@@ -28,7 +28,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::deadlines::Deadlines;
-use crate::base::id::{ActorId, BucketId, Epoch, Life, NodeId, OpId, PartitionId, Place, Token};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, PartitionId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{HlcClock, Now, Time};
@@ -44,6 +44,7 @@ use crate::model::read::ReadWant;
 use crate::model::storage::{Generation, Holding, Meta, Space, Spoiled, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
+use crate::site::actor::Stamper;
 use crate::site::background::{Background, Traffic};
 use crate::site::backlog::Backlog;
 use crate::site::change::{Change, PutToStamp};
@@ -53,7 +54,6 @@ use crate::site::event::Event;
 use crate::site::handovers::Handovers;
 use crate::site::holdings::Holdings;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
-use crate::site::life::Stamper;
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
@@ -162,7 +162,7 @@ impl Site {
     #[must_use]
     pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
         let mut random = Random::new(seed);
-        let stamper = Stamper::new(id, Life(random.next_u64()));
+        let stamper = Stamper::new(id, ActorEpoch(random.next_u64()));
         let circuits = Circuits::new(std::iter::empty(), now.time);
         let peers = Peers::new(std::iter::empty(), now, &mut random);
         let trees = Trees::new(ring.partitions());
@@ -540,16 +540,16 @@ impl Site {
     pub fn on_commit_failed(&mut self) {
         if !self.out_of_service {
             self.out_of_service = true;
-            self.new_life("a commit failed");
+            self.new_actor_epoch("a commit failed");
             self.notice(Notice::StoreOutOfService);
         }
     }
 
     /// Ends this life and begins another.
-    pub fn new_life(&mut self, reason: &'static str) {
-        let life = Life(self.random.next_u64());
-        self.stamper.begin(life);
-        self.notice(Notice::NewLife { reason });
+    pub fn new_actor_epoch(&mut self, reason: &'static str) {
+        let actor_epoch = ActorEpoch(self.random.next_u64());
+        self.stamper.begin(actor_epoch);
+        self.notice(Notice::NewActorEpoch { reason });
     }
 }
 

@@ -24,10 +24,10 @@ fn pause(cluster: &mut Cluster, work: Work) {
 }
 
 /// A node that is cut off starts anew, and has counted no tree.
-fn restart(cluster: &mut Cluster, node: NodeId, life: u64) {
+fn restart(cluster: &mut Cluster, node: NodeId, actor_epoch: u64) {
     let boot = BootState {
         incarnation: 2,
-        lineage: vec![life, life + 10],
+        lineage: vec![actor_epoch, actor_epoch + 10],
         holdings: cluster.all_complete(node),
         ..BootState::default()
     };

@@ -1,7 +1,7 @@
 //! What clients, peers and disks say is judged by its bounds before a node works with it.
 
 use bytes::Bytes;
-use torc_core::base::id::{ActorId, BucketId, ClientRequestId, Life};
+use torc_core::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId};
 use torc_core::base::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_TOKEN_CHARS_MAX};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::Bucket;
@@ -110,8 +110,8 @@ fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     let marker = CleanMarker {
-        life: Life(5),
-        birth: 1,
+        actor_epoch: ActorEpoch(5),
+        key_epoch: 1,
         hlc: Hlc(u64::MAX),
         incarnation: 1,
     };
@@ -205,8 +205,8 @@ fn an_import_is_held_to_all_limits_of_a_put() {
     };
     let (dot, version) = sound.siblings[0].clone();
     let mut long_token = sound.clone();
-    for birth in u64::MAX - 99..u64::MAX {
-        let (actor, counter) = (ActorId { birth, ..dot.actor }, u64::MAX);
+    for key_epoch in u64::MAX - 99..u64::MAX {
+        let (actor, counter) = (ActorId { key_epoch, ..dot.actor }, u64::MAX);
         long_token.put(&Context::new(), Dot { actor, counter }, version.clone());
     }
     let mut long_type = sound.clone();

@@ -1,4 +1,4 @@
-//! Contexts that lives and births make long: what keeps them short.
+//! Contexts that lives and key epochs make long: what keeps them short.
 
 use torc_core::base::id::NodeId;
 use torc_core::model::causality::{ClientContext, Context, ContextLimits, SiblingsRecord};
@@ -37,22 +37,22 @@ fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
 }
 
 /// A key that one node has stamped in this many lives, each of which replaced what was there.
-fn after_lives(lives: u64) -> (Cluster, NodeId, ClientContext) {
+fn after_actor_epochs(actor_epochs: u64) -> (Cluster, NodeId, ClientContext) {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let mut lineage = vec![100];
     let mut context = cluster.put(node, DEFAULT, "k", "v1", None);
-    for life in 2..=lives {
-        lineage.push(100 + life);
+    for actor_epoch in 2..=actor_epochs {
+        lineage.push(100 + actor_epoch);
         crash(&mut cluster, node, &lineage);
-        context = cluster.put(node, DEFAULT, "k", &format!("v{life}"), Some(context));
+        context = cluster.put(node, DEFAULT, "k", &format!("v{actor_epoch}"), Some(context));
     }
     (cluster, node, context)
 }
 
 #[test]
-fn entries_of_lives_that_are_over_are_folded_at_all_homes_together() {
-    let (mut cluster, node, context) = after_lives(12);
+fn entries_of_actor_epochs_that_are_over_are_folded_at_all_homes_together() {
+    let (mut cluster, node, context) = after_actor_epochs(12);
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 12));
     // A walk, the age that all homes must have held it for, and three words of the lead.
     cluster.run_for_ms(600_000);
@@ -75,7 +75,7 @@ fn entries_of_lives_that_are_over_are_folded_at_all_homes_together() {
 /// replaced. The next walk folds it everywhere.
 #[test]
 fn a_home_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk() {
-    let (mut cluster, ..) = after_lives(12);
+    let (mut cluster, ..) = after_actor_epochs(12);
     // The first home leads the folding.
     let deaf = cluster.preference_list(DEFAULT, "k").0[1];
     cluster.misses_folds.push(deaf);
@@ -91,7 +91,7 @@ fn a_home_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk()
 
 #[test]
 fn a_short_context_is_not_folded() {
-    let (mut cluster, ..) = after_lives(4);
+    let (mut cluster, ..) = after_actor_epochs(4);
     cluster.run_for_ms(600_000);
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 4));
 }
@@ -99,7 +99,7 @@ fn a_short_context_is_not_folded() {
 /// The put drops them at the home that stamps and at those that take it: at one alone, the others would give them back.
 #[test]
 fn a_context_above_its_bound_is_pruned_by_a_put_at_all_homes_and_told_of() {
-    let (mut cluster, node, context) = after_lives(6);
+    let (mut cluster, node, context) = after_actor_epochs(6);
     for node in cluster.nodes.values_mut() {
         assert!(node.long_context().is_none());
         node.set_context_limits(LIMITS);
@@ -138,7 +138,7 @@ fn a_context_above_its_bound_is_pruned_by_a_put_at_all_homes_and_told_of() {
 /// homes kept it beside what had replaced it.
 #[test]
 fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
-    let (mut cluster, node, context) = after_lives(6);
+    let (mut cluster, node, context) = after_actor_epochs(6);
     let other = *cluster.names.iter().find(|name| **name != node).expect("three nodes");
     let beside = cluster.put(other, DEFAULT, "k", "beside", None);
     for node in cluster.nodes.values_mut() {
@@ -147,13 +147,13 @@ fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
     // Entries grow after that of the sibling, which stays for long.
     let mut latest = context;
     let mut lineage: Vec<u64> = (100..=106).collect();
-    for life in 7..=9 {
-        lineage.push(100 + life);
+    for actor_epoch in 7..=9 {
+        lineage.push(100 + actor_epoch);
         crash(&mut cluster, node, &lineage);
         for name in cluster.nodes.values_mut() {
             name.set_context_limits(LIMITS);
         }
-        latest = cluster.put(node, DEFAULT, "k", &format!("v{life}"), Some(latest));
+        latest = cluster.put(node, DEFAULT, "k", &format!("v{actor_epoch}"), Some(latest));
     }
     let ClientContext::Dots(mut all) = latest else {
         panic!("a siblings bucket")

@@ -136,14 +136,14 @@ fn what_a_node_stamps_after_a_mend_it_stamps_under_a_new_actor() {
     let node = cluster.names[0];
     let before = cluster.put(node, DEFAULT, "k", "v", None);
     damage(&mut cluster, node, "k");
-    let life = cluster.nodes[&node].life();
+    let actor_epoch = cluster.nodes[&node].actor_epoch();
     cluster.control(node, Work::Scrub, RUN);
     cluster.run_for_ms(5_000);
     assert!(cluster.disks[&node].damaged.is_empty());
     let after = cluster.put(node, DEFAULT, "k", "v2", Some(before.clone()));
     assert_ne!(before, after);
     // Whoever stamped it: if it was this node, it has another life now.
-    if cluster.nodes[&node].life() == life {
+    if cluster.nodes[&node].actor_epoch() == actor_epoch {
         let found = cluster.get(node, DEFAULT, "k");
         assert!(found.siblings.iter().all(|sibling| sibling.dot.actor.node != node));
     }
@@ -232,12 +232,12 @@ fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
         cluster.put(node, DEFAULT, &format!("key-{number}"), "value", None);
     }
     cluster.run_for_ms(100);
-    let life = cluster.nodes[&node].life();
+    let actor_epoch = cluster.nodes[&node].actor_epoch();
     spoil_everything(&mut cluster, node);
     cluster.run_for_ms(500);
     assert_ne!(
-        cluster.nodes[&node].life(),
-        life,
+        cluster.nodes[&node].actor_epoch(),
+        actor_epoch,
         "older versions may show: nothing is stamped twice"
     );
     cluster.run_for_ms(20_000);

@@ -294,10 +294,10 @@ fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_
     assert_eq!(held(&cluster, NodeId(3)), 0, "it was reaped");
     cluster.cut(NodeId(3));
     cluster.decide(|_| Command::Drop(DEFAULT));
-    let life = cluster.nodes[&NodeId(1)].life();
+    let actor_epoch = cluster.nodes[&NodeId(1)].actor_epoch();
     cluster.mend();
     cluster.run_until(|cluster| cluster.nodes[&NodeId(3)].is_reachable(NodeId(1)));
-    assert_eq!(cluster.nodes[&NodeId(1)].life(), life);
+    assert_eq!(cluster.nodes[&NodeId(1)].actor_epoch(), actor_epoch);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, DEFAULT, put};
 const RECORDS: usize = 500;
 
 /// A boot under this life with a whole copy, which knows of a forgetting or does not.
-fn boot(cluster: &Cluster, node: NodeId, life: u64, pinned: u64, reaped: u64) -> BootState {
+fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, reaped: u64) -> BootState {
     let holdings = cluster.all_complete(node);
     let generation = Generation {
         pinned,
@@ -21,7 +21,7 @@ fn boot(cluster: &Cluster, node: NodeId, life: u64, pinned: u64, reaped: u64) ->
     let generations = holdings.iter().map(|(place, _)| (place.0, place.1, generation));
     BootState {
         incarnation: 2,
-        lineage: vec![life, 7],
+        lineage: vec![actor_epoch, 7],
         generations: generations.collect(),
         holdings,
         ..BootState::default()

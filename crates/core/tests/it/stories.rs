@@ -1,7 +1,7 @@
 //! The stories.
 
 use bytes::Bytes;
-use torc_core::base::id::{ActorId, ClientRequestId, Life};
+use torc_core::base::id::{ActorEpoch, ActorId, ClientRequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{ClientContext, Context, Dot, Value};
 use torc_core::model::command::{
@@ -213,10 +213,10 @@ fn a_repeated_request_id_answers_the_first_context_at_any_node() {
 fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_later_is_not() {
     let mut cluster = Cluster::new(5);
     let names = cluster.names.clone();
-    let actor = |birth| ActorId {
+    let actor = |key_epoch| ActorId {
         node: names[0],
-        life: Life(7),
-        birth,
+        actor_epoch: ActorEpoch(7),
+        key_epoch,
     };
     let dot = |counter| Dot {
         actor: actor(3),

@@ -1,5 +1,5 @@
 //! How nodes, actors and dots are named to people: `<node name>-<actor, hex>:<counter>`. The actor is its
-//! life in 16 hex digits, then its birth: two actors never share a name.
+//! life in 16 hex digits, then its key epoch: two actors never share a name.
 
 use std::fmt::Write as _;
 
@@ -56,5 +56,5 @@ pub(crate) fn push_dot(dot: Dot, names: &impl NodeNames, out: &mut String) {
 
 fn push_actor(actor: ActorId, names: &impl NodeNames, out: &mut String) {
     push_node(actor.node, names, out);
-    write!(out, "-{:016x}{:x}", actor.life.0, actor.birth).expect("a string takes all");
+    write!(out, "-{:016x}{:x}", actor.actor_epoch.0, actor.key_epoch).expect("a string takes all");
 }

@@ -268,7 +268,8 @@ pub struct CacheView {
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct ActorView {
     /// The node's life, 16 hex digits.
-    pub life: String,
+    #[serde(rename = "life")]
+    pub actor_epoch: String,
     /// This boot's number.
     pub incarnation: u64,
 }

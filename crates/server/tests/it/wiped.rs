@@ -17,8 +17,8 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
         let put = http.send("PUT", &format!("/v1/kv/default/k{at}?w=3"), &[], value.as_bytes());
         assert_eq!(put.expect("an answer").status, 204);
     }
-    let life = |cluster: &Cluster| cluster[2].json("/v1/status")["actor"]["life"].clone();
-    let before = life(&cluster);
+    let actor_epoch = |cluster: &Cluster| cluster[2].json("/v1/status")["actor"]["life"].clone();
+    let before = actor_epoch(&cluster);
     cluster[2].stop();
     std::fs::remove_dir_all(&cluster[2].dir).expect("its directory");
     // Late answers, so that a rebuild can be watched.
@@ -53,7 +53,7 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
 
     (0..2).for_each(|node| cluster[node].faults("{}"));
     cluster[2].await_ready();
-    assert_ne!(life(&cluster), before, "it stamps as the disk that is gone");
+    assert_ne!(actor_epoch(&cluster), before, "it stamps as the disk that is gone");
     // Nobody else is heard: what it answers now it has itself.
     cluster[2].faults(r#"{"cut":["n1","n2"]}"#);
     let mut http = cluster[2].http();

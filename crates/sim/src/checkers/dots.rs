@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use torc_core::base::id::{ActorId, Life, NodeId};
+use torc_core::base::id::{ActorEpoch, ActorId, NodeId};
 use torc_core::model::causality::{Dot, Payload, Record};
 use torc_core::model::key::RecordKey;
 
@@ -50,8 +50,8 @@ impl Dots {
 const NOBODY: Dot = Dot {
     actor: ActorId {
         node: NodeId(0),
-        life: Life(0),
-        birth: 0,
+        actor_epoch: ActorEpoch(0),
+        key_epoch: 0,
     },
     counter: 0,
 };

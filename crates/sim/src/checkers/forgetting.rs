@@ -86,7 +86,7 @@ fn check_folded(
     }
     for actor in gone {
         let node = world.hosts[world.index_of(actor.node)].node.as_ref();
-        if node.map(Node::life) == Some(actor.life) {
+        if node.map(Node::actor_epoch) == Some(actor.actor_epoch) {
             let words = format!("host {host} has forgotten {actor:?} of {:?}, who lives", key.name);
             return Violation::new("forgetting", words);
         }

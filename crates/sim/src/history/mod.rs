@@ -28,7 +28,7 @@ use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::{Loss, World};
 
-/// What orders lww writes: clock, then the actor's node, life and birth, then its counter.
+/// What orders lww writes: clock, then the actor's node, life and key epoch, then its counter.
 pub type Order = (u64, u32, u64, u64, u64);
 
 fn order_of(timestamp: Timestamp) -> Order {
@@ -36,8 +36,8 @@ fn order_of(timestamp: Timestamp) -> Order {
     (
         timestamp.hlc.0,
         actor.node.0,
-        actor.life.0,
-        actor.birth,
+        actor.actor_epoch.0,
+        actor.key_epoch,
         timestamp.dot.counter,
     )
 }
@@ -556,8 +556,8 @@ pub fn short(dot: Dot) -> String {
     format!(
         "{:02x}-{:04x}.{}:{counter}",
         actor.node.0 & 0xff,
-        actor.life.0 & 0xffff,
-        actor.birth
+        actor.actor_epoch.0 & 0xffff,
+        actor.key_epoch
     )
 }
 

@@ -166,7 +166,7 @@ impl<'a> Script<'a> {
                 let end = bytes.len().min(at + number.len());
                 bytes[at..end].copy_from_slice(&number[..end - at]);
             }
-            // A number of unknown size in the place of a small one: a counter, a birth.
+            // A number of unknown size in the place of a small one: a counter, a key epoch.
             _ => {
                 let mut number = self.number();
                 let mut spelled = Vec::new();

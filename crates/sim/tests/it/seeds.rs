@@ -34,7 +34,7 @@ fn a_new_directory_that_is_left_at_once_is_still_new() {
 /// A node was stopped in order, and the record of a memory bucket was gone with it. Its life went on; a client put with a
 /// context that had seen the first eleven dots of the record's actor, and the next put became the twelfth once more.
 #[test]
-fn a_life_that_stamped_in_memory_ends_with_the_stop() {
+fn a_actor_epoch_that_stamped_in_memory_ends_with_the_stop() {
     is_clean(102_536);
 }
 

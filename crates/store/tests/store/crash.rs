@@ -15,8 +15,8 @@ const DIR_VARIABLE: &str = "TORC_STORE_TEST_DIR";
 const ROUNDS: u8 = 28;
 
 /// What a life of the child writes in a round. The long names fill a segment in four rounds.
-fn writes(life: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
-    let name = move |number| key(life << 16 | number).with_sort_key(&[round; 5_000]);
+fn writes(actor_epoch: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
+    let name = move |number| key(actor_epoch << 16 | number).with_sort_key(&[round; 5_000]);
     (0..20).map(move |number| (name(number), vec![round; 250 * number as usize]))
 }
 
@@ -72,9 +72,12 @@ fn start(dir: &Dir) -> (Child, UnixStream) {
 fn check(dir: &Dir, lives: &[u8]) {
     let mut tested = dir.open();
     assert_eq!(tested.boot.marker, None);
-    for (life, &rounds) in (1..).zip(lives) {
-        for (key, value) in (0..rounds).flat_map(|round| writes(life, round)) {
-            assert!(tested.get(&key) == Ok(record(&value)), "life {life} of {lives:?}");
+    for (actor_epoch, &rounds) in (1..).zip(lives) {
+        for (key, value) in (0..rounds).flat_map(|round| writes(actor_epoch, round)) {
+            assert!(
+                tested.get(&key) == Ok(record(&value)),
+                "life {actor_epoch} of {lives:?}"
+            );
         }
     }
 }

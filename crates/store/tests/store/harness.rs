@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tempfile::TempDir;
-use torc_core::base::id::{BucketId, Life, Token};
+use torc_core::base::id::{ActorEpoch, BucketId, Token};
 use torc_core::base::time::Hlc;
 use torc_core::model::bucket::Durability;
 use torc_core::model::bucket::StorageClass::{self, Disk, Memory};
@@ -25,8 +25,8 @@ pub const BUCKET: BucketId = BucketId(2);
 /// The only bucket that is not on disk.
 pub const IN_MEMORY: BucketId = BucketId(4);
 pub const MARKER: CleanMarker = CleanMarker {
-    life: Life(77),
-    birth: 5,
+    actor_epoch: ActorEpoch(77),
+    key_epoch: 5,
     hlc: Hlc(123),
     incarnation: 1,
 };

@@ -39,7 +39,7 @@ pub fn body_hash(command: &Put) -> u64 {
             bytes.extend_from_slice(&(context.vector().len() as u32).to_le_bytes());
             let singles = context.dots().iter().map(|dot| (dot.actor, dot.counter));
             for (actor, counter) in context.vector().iter().copied().chain(singles) {
-                for number in [actor.life.0, actor.birth, counter] {
+                for number in [actor.actor_epoch.0, actor.key_epoch, counter] {
                     bytes.extend_from_slice(&number.to_le_bytes());
                 }
             }

@@ -13,15 +13,15 @@ use crate::model::outcome::{Cause, Failure};
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
+use crate::site::actor::Lineage;
 use crate::site::backlog::{Account, JOB_BYTES};
 use crate::site::change::{Changed, PutToStamp, Stamped};
 use crate::site::event::Event;
-use crate::site::life::Lineage;
 
 /// When a client may try again to write what there was no room for: hints go when a home is back.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Keys whose last dot is remembered, so that the next put of one goes on from it. With more, all are forgotten, and the next
-/// puts draw new births: an entry more in their contexts each.
+/// puts draw new key epochs: an entry more in their contexts each.
 pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {

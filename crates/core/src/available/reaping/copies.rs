@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::base::id::Place;
 use crate::base::time::Hlc;
-use crate::model::causality::Lives;
+use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 use crate::site::Site;
 
@@ -17,7 +17,7 @@ pub trait Copies {
     /// Nothing of a place is kept for others, and what was sent of it can't be taken any more.
     fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool;
     /// Folds the contexts of records that still hash to this.
-    fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site);
+    fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);
     /// Removes records that still hash to this.
     fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
 }

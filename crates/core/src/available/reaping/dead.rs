@@ -36,15 +36,15 @@ pub fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>, clear
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::id::{ActorId, BucketId, Life, NodeId};
+    use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
     use crate::model::causality::{Dot, Expiry, Timestamp, Value};
     use crate::model::key::FIELD_PREFIX;
 
     fn timestamp(hlc: u64) -> Timestamp {
         let actor = ActorId {
             node: NodeId(1),
-            life: Life(1),
-            birth: 0,
+            actor_epoch: ActorEpoch(1),
+            key_epoch: 0,
         };
         Timestamp {
             hlc: Hlc(hlc),

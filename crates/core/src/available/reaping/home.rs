@@ -163,8 +163,15 @@ impl HomeSide {
         }
         if let Some((asker, op)) = self.clearing.remove(&token) {
             let is_clear = reply == StoreReply::Done;
-            let life = site.stamper.settled_life();
-            return Ok(Some((asker, ReapMessage::Clear { op, is_clear, life })));
+            let actor_epoch = site.stamper.settled_actor_epoch();
+            return Ok(Some((
+                asker,
+                ReapMessage::Clear {
+                    op,
+                    is_clear,
+                    actor_epoch,
+                },
+            )));
         }
         if let Some(check) = self.saving.remove(&token) {
             let is_durable = reply == StoreReply::Done;
@@ -251,11 +258,11 @@ impl HomeSide {
     ) -> Option<ReapMessage> {
         let own = site.generation(place.0, place.1);
         if own.pinned >= generation && !self.unsaved.contains_key(&place) {
-            let life = site.stamper.settled_life();
+            let actor_epoch = site.stamper.settled_actor_epoch();
             return Some(ReapMessage::Clear {
                 op,
                 is_clear: true,
-                life,
+                actor_epoch,
             });
         }
         let promised = Generation {
@@ -315,7 +322,7 @@ pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapM
         differing: Vec::new(),
         unable: true,
         generation: site.generation(partition, bucket).pinned,
-        life: site.stamper.settled_life(),
+        actor_epoch: site.stamper.settled_actor_epoch(),
     }
 }
 
@@ -325,7 +332,7 @@ fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapM
         differing: check.differing.iter().copied().collect(),
         unable,
         generation,
-        life: site.stamper.settled_life(),
+        actor_epoch: site.stamper.settled_actor_epoch(),
     }
 }
 

@@ -12,11 +12,11 @@ use smallvec::SmallVec;
 
 use crate::available::reaping::home::Ending;
 use crate::available::reaping::walk::Candidate;
-use crate::base::id::{ActorId, Epoch, Life, NodeId, OpId, Place};
+use crate::base::id::{ActorEpoch, ActorId, Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{Time, Wall};
-use crate::model::causality::Lives;
+use crate::model::causality::ActorEpochs;
 use crate::model::causality::bounds::is_over;
 use crate::model::key::RecordKey;
 use crate::protocol::reaping::ReapMessage;
@@ -60,7 +60,7 @@ struct Batch {
     /// To be folded: the actors without a sibling, of each entry.
     idle: Vec<Vec<ActorId>>,
     /// What each has said of its life since all homes were seen to hold the entries.
-    lives: BTreeMap<NodeId, Life>,
+    actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     stage: Stage,
     since: Time,
     waiting: SmallVec<[NodeId; 3]>,
@@ -92,7 +92,7 @@ pub(super) struct Lead {
     batches: VecDeque<Batch>,
     next_op: u64,
     /// What nodes last said of their lives: it spares questions, and decides nothing.
-    lives: BTreeMap<NodeId, Life>,
+    actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     blocks: BTreeMap<NodeId, (Block, Time)>,
     /// Another walk finds more: something was dropped that may go, or what is forgotten has hidden something.
     pub(super) has_left_some: bool,
@@ -103,7 +103,7 @@ impl Lead {
         Self {
             batches: VecDeque::new(),
             next_op: Random::new(seed).next_u64(),
-            lives: BTreeMap::new(),
+            actor_epochs: BTreeMap::new(),
             blocks: BTreeMap::new(),
             has_left_some: false,
         }
@@ -146,7 +146,7 @@ impl Lead {
             found_at: site.expiry_wall(),
             entries,
             idle,
-            lives: BTreeMap::new(),
+            actor_epochs: BTreeMap::new(),
             stage: Stage::Comparing,
             since: site.now.time,
             waiting: SmallVec::new(),
@@ -329,11 +329,11 @@ impl Lead {
         differing: &[u16],
         unable: bool,
         generation: u64,
-        life: Option<Life>,
+        actor_epoch: Option<ActorEpoch>,
         site: &Site,
     ) -> Questions {
         let mut questions = Vec::new();
-        note_life(&mut self.lives, from, life);
+        note_actor_epoch(&mut self.actor_epochs, from, actor_epoch);
         let Some(at) = self
             .batches
             .iter()
@@ -346,7 +346,7 @@ impl Lead {
         batch.is_refused |= unable;
         batch.highest = batch.highest.max(generation);
         batch.differing.extend(differing);
-        note_life(&mut batch.lives, from, life);
+        note_actor_epoch(&mut batch.actor_epochs, from, actor_epoch);
         if !batch.waiting.is_empty() {
             return questions;
         }
@@ -368,7 +368,7 @@ impl Lead {
                     .idle
                     .retain(|_| number.next().is_none_or(|at: u16| !differing.contains(&at)));
                 if batch.goal == Ending::Fold {
-                    keep_foldable(batch, &self.lives);
+                    keep_foldable(batch, &self.actor_epochs);
                     if batch.entries.is_empty() {
                         self.batches.remove(at);
                         return questions;
@@ -401,11 +401,11 @@ impl Lead {
         from: NodeId,
         op: OpId,
         is_clear: bool,
-        life: Option<Life>,
+        actor_epoch: Option<ActorEpoch>,
         site: &Site,
     ) -> Questions {
         let mut questions = Vec::new();
-        note_life(&mut self.lives, from, life);
+        note_actor_epoch(&mut self.actor_epochs, from, actor_epoch);
         let Some(at) = self
             .batches
             .iter()
@@ -419,7 +419,7 @@ impl Lead {
         let batch = &mut self.batches[at];
         batch.waiting.retain(|node| *node != from);
         batch.is_refused |= !is_clear;
-        note_life(&mut batch.lives, from, life);
+        note_actor_epoch(&mut batch.actor_epochs, from, actor_epoch);
         if !batch.waiting.is_empty() || batch.is_refused || batch.stage != Stage::Clearing {
             return questions;
         }
@@ -437,7 +437,7 @@ impl Lead {
 
     /// A peer went away: who knows on which disk it comes back. Its batches are begun anew by the next walk.
     pub(super) fn on_peer_down(&mut self, node: NodeId) {
-        self.lives.remove(&node);
+        self.actor_epochs.remove(&node);
         if active(Mutant::ReapWithoutAHome) {
             return;
         }
@@ -464,20 +464,24 @@ impl Lead {
 }
 
 /// What a node says of its life; nothing, if an earlier one may still go on.
-fn note_life(lives: &mut BTreeMap<NodeId, Life>, node: NodeId, life: Option<Life>) {
-    match life {
-        Some(life) => lives.insert(node, life),
-        None => lives.remove(&node),
+fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeId, actor_epoch: Option<ActorEpoch>) {
+    match actor_epoch {
+        Some(actor_epoch) => actor_epochs.insert(node, actor_epoch),
+        None => actor_epochs.remove(&node),
     };
 }
 
 /// Keeps the entries of which something can be folded: of the homes it is known by now, of those who may have stood in for
 /// them as far as they were heard.
-fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, Life>) {
-    let lives: Lives = batch.lives.iter().map(|(node, life)| (*node, *life)).collect();
+fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
+    let actor_epochs: ActorEpochs = batch
+        .actor_epochs
+        .iter()
+        .map(|(node, actor_epoch)| (*node, *actor_epoch))
+        .collect();
     let may_go = |actor: &ActorId| {
         let is_keeper = batch.keepers.contains(&actor.node);
-        is_over(*actor, &lives) || (is_keeper && heard.get(&actor.node) != Some(&actor.life))
+        is_over(*actor, &actor_epochs) || (is_keeper && heard.get(&actor.node) != Some(&actor.actor_epoch))
     };
     let keeps: Vec<bool> = batch.idle.iter().map(|idle| idle.iter().any(may_go)).collect();
     let mut at = keeps.iter();
@@ -506,7 +510,11 @@ fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &m
                 bucket,
                 generation,
                 spared,
-                lives: batch.lives.iter().map(|(node, life)| (*node, *life)).collect(),
+                actor_epochs: batch
+                    .actor_epochs
+                    .iter()
+                    .map(|(node, actor_epoch)| (*node, *actor_epoch))
+                    .collect(),
             },
         };
         questions.push((node, agreed));

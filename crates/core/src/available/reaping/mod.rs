@@ -12,9 +12,9 @@ mod walk;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::base::id::{Life, NodeId, Place, Token};
+use crate::base::id::{ActorEpoch, NodeId, Place, Token};
 use crate::base::time::Time;
-use crate::model::causality::Lives;
+use crate::model::causality::ActorEpochs;
 use crate::model::storage::{StoreError, StoreReply};
 use crate::protocol::reaping::ReapMessage;
 use crate::protocol::work::Work;
@@ -191,7 +191,7 @@ impl Reaping {
         self.home.on_tick(site.now.time);
         self.lead.on_tick(site);
         if site.stamper.is_worn() {
-            site.new_life("too many records of the life before were reaped to tell them apart");
+            site.new_actor_epoch("too many records of the life before were reaped to tell them apart");
         }
     }
 
@@ -250,10 +250,10 @@ impl Reaping {
                 differing,
                 unable,
                 generation,
-                life,
+                actor_epoch,
             } => {
                 let lead = &mut self.lead;
-                let questions = lead.on_answer(from, op, &differing, unable, generation, life, site);
+                let questions = lead.on_answer(from, op, &differing, unable, generation, actor_epoch, site);
                 self.ask(questions, copies, site);
             }
             ReapMessage::Outstanding {
@@ -267,15 +267,23 @@ impl Reaping {
                 let answer = if is_clear {
                     self.home.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
-                    let life = site.stamper.settled_life();
-                    Some(ReapMessage::Clear { op, is_clear, life })
+                    let actor_epoch = site.stamper.settled_actor_epoch();
+                    Some(ReapMessage::Clear {
+                        op,
+                        is_clear,
+                        actor_epoch,
+                    })
                 };
                 if let Some(answer) = answer {
                     self.answer(from, answer, site);
                 }
             }
-            ReapMessage::Clear { op, is_clear, life } => {
-                let questions = self.lead.on_clear(from, op, is_clear, life, site);
+            ReapMessage::Clear {
+                op,
+                is_clear,
+                actor_epoch,
+            } => {
+                let questions = self.lead.on_clear(from, op, is_clear, actor_epoch, site);
                 self.ask(questions, copies, site);
             }
             ReapMessage::Reap {
@@ -295,12 +303,12 @@ impl Reaping {
                 bucket,
                 generation,
                 spared,
-                lives,
+                actor_epochs,
             } => {
                 let place = (partition, bucket);
                 let long = self.home.on_agreed(from, place, generation, &spared, site);
                 if !long.is_empty() {
-                    copies.fold(long, &Arc::new(lives), site);
+                    copies.fold(long, &Arc::new(actor_epochs), site);
                 }
             }
         }
@@ -337,13 +345,13 @@ fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
 
 /// A planted bug: nobody else is asked. Every actor without a sibling is taken for dead.
 fn carry_out_alone(goal: Ending, found: Vec<Candidate>, copies: &mut impl Copies, site: &mut Site) {
-    let nobody = Life(0);
+    let nobody = ActorEpoch(0);
     let actors = found.iter().flat_map(|found| &found.idle);
-    let lives: Lives = actors.map(|actor| (actor.node, nobody)).collect();
+    let actor_epochs: ActorEpochs = actors.map(|actor| (actor.node, nobody)).collect();
     let entries = found.into_iter().map(|found| (found.key, found.hash)).collect();
     match goal {
         Ending::Reap => copies.reap(entries, site),
-        Ending::Fold => copies.fold(entries, &Arc::new(lives), site),
+        Ending::Fold => copies.fold(entries, &Arc::new(actor_epochs), site),
     }
 }
 
@@ -368,7 +376,7 @@ pub(crate) mod tests {
             true
         }
 
-        fn fold(&mut self, _: Vec<(RecordKey, u128)>, _: &Arc<Lives>, _: &mut Site) {}
+        fn fold(&mut self, _: Vec<(RecordKey, u128)>, _: &Arc<ActorEpochs>, _: &mut Site) {}
 
         fn reap(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
     }

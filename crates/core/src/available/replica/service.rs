@@ -413,7 +413,7 @@ impl Replica {
         }
         if lost_dots {
             // What the others hold of it may lack a dot of this life that nobody else ever got: none is stamped again.
-            site.new_life("a damaged record was replaced");
+            site.new_actor_epoch("a damaged record was replaced");
         }
         let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));
         if job.purpose == Purpose::Stamp

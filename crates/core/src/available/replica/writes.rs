@@ -14,15 +14,15 @@ use crate::available::replica::service::{Committer, Replica};
 use crate::base::id::{CommitId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::{Lives, Record, Timestamp};
+use crate::model::causality::{ActorEpochs, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
 use crate::site::Site;
+use crate::site::actor::Lineage;
 use crate::site::backlog::Charge;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
-use crate::site::life::Lineage;
 
 /// What a write is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -153,10 +153,10 @@ impl Replica {
     }
 
     /// Takes the entries of lives that are over out of records that are still exactly what was agreed upon; nobody waits.
-    pub fn fold(&mut self, records: Vec<(RecordKey, u128)>, lives: &Arc<Lives>, site: &mut Site) {
+    pub fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
         let changes = records
             .into_iter()
-            .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(lives))))
+            .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(actor_epochs))))
             .collect();
         self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use smallvec::SmallVec;
 
-use crate::base::id::{ActorId, BucketId, ClientRequestId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::marks::ReplacedRequest;
 use crate::model::causality::{
@@ -23,10 +23,10 @@ pub(crate) fn actor() -> impl Strategy<Value = ActorId> {
         prop_oneof![few(2), Just(u64::MAX)],
         prop_oneof![few(2), Just(1 << 40)],
     )
-        .prop_map(|(node, life, birth)| ActorId {
+        .prop_map(|(node, actor_epoch, key_epoch)| ActorId {
             node: NodeId(node as u32),
-            life: Life(life),
-            birth,
+            actor_epoch: ActorEpoch(actor_epoch),
+            key_epoch,
         })
 }
 

@@ -3,7 +3,7 @@
 //! have not grown for longest, and what they had replaced may come back. Folding needs every home, so only pruning bounds a
 //! context while one is away. Neither touches an actor with a live sibling.
 
-use crate::base::id::{ActorId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::{
     CONTEXT_ENTRIES_FOLDED_FROM, CONTEXT_ENTRIES_MAX, CONTEXT_ENTRIES_SPARE, CONTEXT_ENTRIES_TIMED_FROM,
 };
@@ -36,7 +36,7 @@ impl Default for ContextLimits {
 }
 
 /// The current life of each node that said so, by node.
-pub type Lives = Vec<(NodeId, Life)>;
+pub type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
 
 impl SiblingsRecord {
     /// Writes down what grew at `at`: every entry that `before` had not, or had with less. What had no moment yet gets this
@@ -95,11 +95,11 @@ impl SiblingsRecord {
     }
 
     /// This record without the entries of lives that are over; `None` if there are none. The same everywhere: it follows
-    /// from the record and from `lives` alone.
+    /// from the record and from `actor_epochs` alone.
     #[must_use]
-    pub fn folded(&self, lives: &[(NodeId, Life)], limits: &ContextLimits) -> Option<Self> {
+    pub fn folded(&self, actor_epochs: &[(NodeId, ActorEpoch)], limits: &ContextLimits) -> Option<Self> {
         let mut dead = self.idle_actors();
-        dead.retain(|actor| is_over(*actor, lives));
+        dead.retain(|actor| is_over(*actor, actor_epochs));
         if dead.is_empty() {
             return None;
         }
@@ -121,10 +121,10 @@ impl SiblingsRecord {
 
 /// True if the actor's node has said that it lives another life.
 #[must_use]
-pub fn is_over(actor: ActorId, lives: &[(NodeId, Life)]) -> bool {
-    lives
+pub fn is_over(actor: ActorId, actor_epochs: &[(NodeId, ActorEpoch)]) -> bool {
+    actor_epochs
         .iter()
-        .any(|&(node, life)| node == actor.node && life != actor.life)
+        .any(|&(node, actor_epoch)| node == actor.node && actor_epoch != actor.actor_epoch)
 }
 
 /// Every actor of a context, sorted, once.
@@ -151,11 +151,11 @@ mod tests {
         folded_from: 0,
     };
 
-    fn actor(node: u32, life: u64) -> ActorId {
+    fn actor(node: u32, actor_epoch: u64) -> ActorId {
         ActorId {
             node: NodeId(node),
-            life: Life(life),
-            birth: 1,
+            actor_epoch: ActorEpoch(actor_epoch),
+            key_epoch: 1,
         }
     }
 
@@ -239,22 +239,24 @@ mod tests {
     }
 
     #[test]
-    fn folding_takes_lives_that_are_over_and_no_others() {
+    fn folding_takes_actor_epochs_that_are_over_and_no_others() {
         let mut record = SiblingsRecord::default();
         put(&mut record, actor(1, 1), 1, true, 1);
         put(&mut record, actor(1, 2), 1, true, 2);
         put(&mut record, actor(2, 1), 1, true, 3);
         put(&mut record, actor(3, 1), 1, true, 4);
         put(&mut record, actor(1, 3), 1, true, 5);
-        let lives = [(NodeId(1), Life(3)), (NodeId(2), Life(1))];
-        let folded = record.folded(&lives, &LIMITS).expect("two lives of node 1 are over");
+        let actor_epochs = [(NodeId(1), ActorEpoch(3)), (NodeId(2), ActorEpoch(1))];
+        let folded = record
+            .folded(&actor_epochs, &LIMITS)
+            .expect("two lives of node 1 are over");
         // Of node 3 nobody has said anything.
         let kept = [actor(1, 3), actor(2, 1), actor(3, 1)];
         assert_eq!(actors_of(&folded.seen), kept);
         assert_eq!(folded.siblings, record.siblings);
-        assert_eq!(folded.folded(&lives, &LIMITS), None, "nothing is left to fold");
+        assert_eq!(folded.folded(&actor_epochs, &LIMITS), None, "nothing is left to fold");
         // A life that is over and whose sibling stands stays.
-        let over = [(NodeId(1), Life(4))];
+        let over = [(NodeId(1), ActorEpoch(4))];
         let folded = record.folded(&over, &LIMITS).expect("two lives without a sibling");
         assert!(folded.seen.covers(dot(actor(1, 3), 1)));
     }
@@ -264,7 +266,9 @@ mod tests {
         let mut record = SiblingsRecord::default();
         put(&mut record, actor(1, 1), 1, true, 1);
         put(&mut record, actor(1, 2), 1, true, 2);
-        let folded = record.folded(&[(NodeId(1), Life(2))], &LIMITS).expect("a life is over");
+        let folded = record
+            .folded(&[(NodeId(1), ActorEpoch(2))], &LIMITS)
+            .expect("a life is over");
         let mut merged = folded.clone();
         merged.merge(&record);
         assert_eq!(merged, record);
@@ -282,7 +286,9 @@ mod tests {
             timed_from: 1,
             ..LIMITS
         };
-        let folded = record.folded(&[(NodeId(1), Life(2))], &limits).expect("a life is over");
+        let folded = record
+            .folded(&[(NodeId(1), ActorEpoch(2))], &limits)
+            .expect("a life is over");
         assert!(folded.growth.is_empty() && !record.growth.is_empty());
     }
 }

@@ -261,8 +261,8 @@ mod tests {
     fn actor_of(node: u32) -> ActorId {
         ActorId {
             node: crate::base::id::NodeId(node),
-            life: crate::base::id::Life(7),
-            birth: 0,
+            actor_epoch: crate::base::id::ActorEpoch(7),
+            key_epoch: 0,
         }
     }
 

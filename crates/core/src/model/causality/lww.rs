@@ -1,7 +1,7 @@
 //! A record of a `conflict = "lww"` bucket: three registers, each merged by its own clock, and no
 //! vector. The value is always whole; of concurrent writes the greatest timestamp stays.
 
-use crate::base::id::{ActorId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks};
@@ -22,8 +22,8 @@ impl Timestamp {
         dot: Dot {
             actor: ActorId {
                 node: NodeId(0),
-                life: Life(0),
-                birth: 0,
+                actor_epoch: ActorEpoch(0),
+                key_epoch: 0,
             },
             counter: 0,
         },
@@ -156,8 +156,8 @@ mod tests {
             dot: Dot {
                 actor: ActorId {
                     node: NodeId(node),
-                    life: Life(1),
-                    birth: 0,
+                    actor_epoch: ActorEpoch(1),
+                    key_epoch: 0,
                 },
                 counter: 1,
             },

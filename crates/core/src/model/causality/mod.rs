@@ -16,7 +16,7 @@ mod tests;
 pub mod token;
 pub mod value;
 
-pub use bounds::{ContextLimits, Lives};
+pub use bounds::{ActorEpochs, ContextLimits};
 pub use context::Context;
 pub use dot::Dot;
 pub use growth::Growth;

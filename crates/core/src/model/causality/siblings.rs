@@ -174,7 +174,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::base::id::{ActorId, ClientRequestId, Life, NodeId};
+    use crate::base::id::{ActorEpoch, ActorId, ClientRequestId, NodeId};
     use crate::base::limits::REQUEST_MARK_AGE_MS_MAX;
     use crate::model::causality::{Earlier, Record, Value, codec};
 
@@ -185,8 +185,8 @@ mod tests {
     fn actor(node: u32) -> ActorId {
         ActorId {
             node: NodeId(node),
-            life: Life(9),
-            birth: 1,
+            actor_epoch: ActorEpoch(9),
+            key_epoch: 1,
         }
     }
 

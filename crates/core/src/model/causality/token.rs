@@ -204,7 +204,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::id::{ActorId, Life, NodeId};
+    use crate::base::id::{ActorEpoch, ActorId, NodeId};
     use crate::model::causality::Dot;
     use crate::model::causality::arbitrary::client_context;
     use crate::model::seal::Seals;
@@ -218,8 +218,8 @@ mod tests {
     fn golden() -> ClientContext {
         let actor = |node| ActorId {
             node: NodeId(node),
-            life: Life(0x0102_0304_0506_0708),
-            birth: 300,
+            actor_epoch: ActorEpoch(0x0102_0304_0506_0708),
+            key_epoch: 300,
         };
         ClientContext::Dots(Context::from_parts(
             [(actor(1), 2)],
@@ -308,8 +308,8 @@ mod tests {
         let entries = crate::base::limits::CONTEXT_ENTRIES_MAX as u32 + 10;
         let actor = |node| ActorId {
             node: NodeId(node),
-            life: Life(u64::MAX),
-            birth: u64::from(u32::MAX),
+            actor_epoch: ActorEpoch(u64::MAX),
+            key_epoch: u64::from(u32::MAX),
         };
         let context = Context::from_parts(
             [],

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::base::id::{ActorId, BucketId, Epoch, Life, NodeId, OpId, PartitionId};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, PartitionId};
 use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::packed;
 use crate::base::time::{Hlc, Wall};
@@ -309,8 +309,8 @@ fn pack_timestamp(timestamp: Timestamp) -> v1::Timestamp {
     v1::Timestamp {
         hlc: timestamp.hlc.0,
         node: actor.node.0,
-        life: actor.life.0,
-        birth: actor.birth,
+        actor_epoch: actor.actor_epoch.0,
+        key_epoch: actor.key_epoch,
         counter: timestamp.dot.counter,
     }
 }
@@ -318,8 +318,8 @@ fn pack_timestamp(timestamp: Timestamp) -> v1::Timestamp {
 fn unpack_timestamp(timestamp: v1::Timestamp) -> Timestamp {
     let actor = ActorId {
         node: NodeId(timestamp.node),
-        life: Life(timestamp.life),
-        birth: timestamp.birth,
+        actor_epoch: ActorEpoch(timestamp.actor_epoch),
+        key_epoch: timestamp.key_epoch,
     };
     Timestamp {
         hlc: Hlc(timestamp.hlc).possible(),

@@ -3,8 +3,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::cursor::Cursor;
-use crate::base::id::{BucketId, Life, NodeId, OpId, PartitionId};
-use crate::model::causality::Lives;
+use crate::base::id::{ActorEpoch, BucketId, NodeId, OpId, PartitionId};
+use crate::model::causality::ActorEpochs;
 use crate::protocol::reaping::ReapMessage;
 use crate::protocol::wire::anti_entropy::{numbers, push_numbers, small, u128_of};
 use crate::protocol::wire::{WireError, counted, lists, v1};
@@ -17,7 +17,7 @@ const REAP: u32 = 5;
 const FOLD: u32 = 6;
 
 /// Node and life.
-const LIFE_BYTES: usize = 12;
+const ACTOR_EPOCH_BYTES: usize = 12;
 
 /// The prost form.
 pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
@@ -46,14 +46,14 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             differing,
             unable,
             generation,
-            life,
+            actor_epoch,
         } => {
             packed.kind = ANSWER;
             packed.op = op.0;
             packed.number_list = push_numbers(differing);
             packed.is_refused = *unable;
             packed.generation = *generation;
-            packed.life = life.map(|life| life.0);
+            packed.actor_epoch = actor_epoch.map(|actor_epoch| actor_epoch.0);
         }
         ReapMessage::Outstanding {
             op,
@@ -67,10 +67,14 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             packed.bucket = bucket.0;
             packed.generation = *generation;
         }
-        ReapMessage::Clear { op, is_clear, life } => {
+        ReapMessage::Clear {
+            op,
+            is_clear,
+            actor_epoch,
+        } => {
             packed.kind = CLEAR;
             packed.op = op.0;
-            packed.life = life.map(|life| life.0);
+            packed.actor_epoch = actor_epoch.map(|actor_epoch| actor_epoch.0);
             packed.is_refused = !is_clear;
         }
         ReapMessage::Reap {
@@ -90,14 +94,14 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             bucket,
             generation,
             spared,
-            lives,
+            actor_epochs,
         } => {
             packed.kind = FOLD;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
             packed.generation = *generation;
             packed.number_list = push_numbers(spared);
-            packed.life_list = push_lives(lives);
+            packed.actor_epoch_list = push_actor_epochs(actor_epochs);
         }
     }
     packed
@@ -133,7 +137,7 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
             differing: numbers(&packed.number_list)?,
             unable: packed.is_refused,
             generation,
-            life: packed.life.map(Life),
+            actor_epoch: packed.actor_epoch.map(ActorEpoch),
         },
         OUTSTANDING => ReapMessage::Outstanding {
             op,
@@ -144,7 +148,7 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
         CLEAR => ReapMessage::Clear {
             op,
             is_clear: !packed.is_refused,
-            life: packed.life.map(Life),
+            actor_epoch: packed.actor_epoch.map(ActorEpoch),
         },
         REAP => ReapMessage::Reap {
             partition,
@@ -157,29 +161,29 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
             bucket,
             generation,
             spared: numbers(&packed.number_list)?,
-            lives: lives_of(&packed.life_list)?,
+            actor_epochs: actor_epochs_of(&packed.actor_epoch_list)?,
         },
         _ => return Err(WireError::Malformed),
     })
 }
 
-fn push_lives(lives: &Lives) -> Bytes {
-    let mut list = BytesMut::with_capacity(lives.len() * LIFE_BYTES);
-    for (node, life) in lives {
+fn push_actor_epochs(actor_epochs: &ActorEpochs) -> Bytes {
+    let mut list = BytesMut::with_capacity(actor_epochs.len() * ACTOR_EPOCH_BYTES);
+    for (node, actor_epoch) in actor_epochs {
         list.put_u32_le(node.0);
-        list.put_u64_le(life.0);
+        list.put_u64_le(actor_epoch.0);
     }
     list.freeze()
 }
 
-fn lives_of(list: &Bytes) -> Result<Lives, WireError> {
-    if !list.len().is_multiple_of(LIFE_BYTES) {
+fn actor_epochs_of(list: &Bytes) -> Result<ActorEpochs, WireError> {
+    if !list.len().is_multiple_of(ACTOR_EPOCH_BYTES) {
         return Err(WireError::Malformed);
     }
     let mut cursor = Cursor::new(list);
-    let mut lives = Lives::with_capacity(list.len() / LIFE_BYTES);
+    let mut actor_epochs = ActorEpochs::with_capacity(list.len() / ACTOR_EPOCH_BYTES);
     while cursor.left() > 0 {
-        lives.push((NodeId(cursor.u32()?), Life(cursor.u64()?)));
+        actor_epochs.push((NodeId(cursor.u32()?), ActorEpoch(cursor.u64()?)));
     }
-    Ok(lives)
+    Ok(actor_epochs)
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use torc_core::base::id::{ActorId, Life, NodeId};
+use torc_core::base::id::{ActorEpoch, ActorId, NodeId};
 use torc_core::base::time::Hlc;
 use torc_core::model::causality::{Dot, Value as Stored};
 use torc_core::model::outcome::{Answered, Found, Outcome, Sibling};
@@ -205,8 +205,8 @@ fn values_past_the_bound_of_an_answer_are_left_out_and_their_results_say_so() {
     let server = Server::new();
     let actor = ActorId {
         node: NodeId(1),
-        life: Life(1),
-        birth: 1,
+        actor_epoch: ActorEpoch(1),
+        key_epoch: 1,
     };
     let found = |bytes: usize| {
         let sibling = Sibling {

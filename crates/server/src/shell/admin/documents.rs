@@ -268,7 +268,7 @@ fn status(shell: &Shell) -> StatusView {
             },
         },
         actor: ActorView {
-            life: format!("{:016x}", node.life().0),
+            actor_epoch: format!("{:016x}", node.actor_epoch().0),
             incarnation: node.incarnation(),
         },
         clock: ClockView {

@@ -28,7 +28,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             peer = name(ring, *node),
             "the peer belongs to another cluster: its messages are refused"
         ),
-        Notice::NewLife { reason } => tracing::info!(reason, "this node stamps under a new actor"),
+        Notice::NewActorEpoch { reason } => tracing::info!(reason, "this node stamps under a new actor"),
         Notice::Regressed => {
             tracing::warn!("a peer remembers more of this node than its disk does: it rebuilds from the other nodes");
         }

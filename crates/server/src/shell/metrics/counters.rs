@@ -237,7 +237,7 @@ fn notice_name(notice: &Notice) -> &'static str {
     match notice {
         Notice::Decided { .. } => "decided",
         Notice::RingConflict { .. } => "ring_conflict",
-        Notice::NewLife { .. } => "new_life",
+        Notice::NewActorEpoch { .. } => "new_life",
         Notice::Regressed => "regressed",
         Notice::Rebuilding { .. } => "rebuilding",
         Notice::Rebuilt { .. } => "rebuilt",

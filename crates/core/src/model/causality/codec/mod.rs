@@ -152,7 +152,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::base::id::{ActorId, BucketId, ClientRequestId, Life, NodeId};
+    use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
     use crate::base::time::{Hlc, Wall};
     use crate::model::causality::arbitrary::{record, record_key};
     use crate::model::causality::marks::ReplacedRequest;
@@ -163,8 +163,8 @@ mod tests {
     fn actor(node: u32) -> ActorId {
         ActorId {
             node: NodeId(node),
-            life: Life(0x1112_1314_1516_1718),
-            birth: 300,
+            actor_epoch: ActorEpoch(0x1112_1314_1516_1718),
+            key_epoch: 300,
         }
     }
 

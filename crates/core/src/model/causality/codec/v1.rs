@@ -4,7 +4,7 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::cursor::{Cursor, Malformed, Sink, push_bytes, push_varint};
-use crate::base::id::{ActorId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::REQUEST_MARKS_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::codec::marks::{self, Form};
@@ -23,7 +23,7 @@ use crate::model::causality::{
 //           [length v, content type], [length v, value])* | marks
 // flags:  bits 0-1 payload as above, bit 2 a content type follows, bit 3 a moment of expiry follows
 // marks:  as in `marks`, plain
-// actor:  | node u32 | life u64 | birth v |
+// actor:  | node u32 | life u64 | key epoch v |
 // Numbers are little-endian, `v` is LEB128. Actors, dots, siblings and marks are sorted and unique; every actor of the
 // table is used.
 
@@ -347,15 +347,15 @@ fn slice(bytes: &Bytes, range: std::ops::Range<usize>) -> Bytes {
 
 fn push_actor(actor: ActorId, out: &mut impl Sink) {
     out.extend_from_slice(&actor.node.0.to_le_bytes());
-    out.extend_from_slice(&actor.life.0.to_le_bytes());
-    push_varint(out, actor.birth);
+    out.extend_from_slice(&actor.actor_epoch.0.to_le_bytes());
+    push_varint(out, actor.key_epoch);
 }
 
 fn read_actor(cursor: &mut Cursor<'_>) -> Result<ActorId, Malformed> {
     Ok(ActorId {
         node: NodeId(cursor.u32()?),
-        life: Life(cursor.u64()?),
-        birth: cursor.varint()?,
+        actor_epoch: ActorEpoch(cursor.u64()?),
+        key_epoch: cursor.varint()?,
     })
 }
 

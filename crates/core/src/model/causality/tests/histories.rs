@@ -8,7 +8,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use crate::base::id::{ActorId, ClientRequestId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Context, Dot, Payload, RequestMark, SiblingsRecord, Value, Version};
 
@@ -144,8 +144,8 @@ impl History {
         let context = self.asked[asked].context.clone();
         let actor = ActorId {
             node: NodeId(at as u32),
-            life: Life(1),
-            birth: 1,
+            actor_epoch: ActorEpoch(1),
+            key_epoch: 1,
         };
         let counter = replica.seen.highest(actor).max(context.highest(actor)) + 1;
         let dot = Dot { actor, counter };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use crate::base::id::{ActorId, BucketId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
 use crate::base::time::{Hlc, HlcClock, Wall};
 use crate::model::causality::{Dot, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
@@ -44,8 +44,8 @@ impl NextTimestamp for Stamper<'_> {
         self.replica.counter += 1;
         let actor = ActorId {
             node: NodeId(self.replica.node),
-            life: Life(1),
-            birth: 1,
+            actor_epoch: ActorEpoch(1),
+            key_epoch: 1,
         };
         Timestamp {
             hlc,

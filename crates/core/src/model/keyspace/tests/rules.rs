@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::base::id::{ActorId, BucketId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
 use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Timestamp, Value};
@@ -24,8 +24,8 @@ fn timestamp(hlc: u64) -> Timestamp {
         dot: Dot {
             actor: ActorId {
                 node: NodeId(1),
-                life: Life(1),
-                birth: 1,
+                actor_epoch: ActorEpoch(1),
+                key_epoch: 1,
             },
             counter: hlc,
         },

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::base::id::{BucketId, Life, NodeId, PartitionId};
+use crate::base::id::{ActorEpoch, BucketId, NodeId, PartitionId};
 use crate::model::causality::arbitrary::record_key;
 use crate::protocol::reaping::ReapMessage;
 use crate::protocol::wire::arbitrary::{counted, op};
@@ -12,9 +12,9 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
     let bucket = || any::<u32>().prop_map(BucketId);
     let numbers = || prop::collection::vec(any::<u16>(), 0..5);
     let entries = prop::collection::vec((record_key(), any::<u128>()), 0..4);
-    let life = || any::<Option<u64>>().prop_map(|life| life.map(Life));
-    let lives = prop::collection::vec(
-        any::<(u32, u64)>().prop_map(|(node, life)| (NodeId(node), Life(life))),
+    let actor_epoch = || any::<Option<u64>>().prop_map(|actor_epoch| actor_epoch.map(ActorEpoch));
+    let actor_epochs = prop::collection::vec(
+        any::<(u32, u64)>().prop_map(|(node, actor_epoch)| (NodeId(node), ActorEpoch(actor_epoch))),
         0..4,
     );
     prop_oneof![
@@ -27,14 +27,14 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
                 entries,
             }
         }),
-        (op(), numbers(), (any::<bool>(), counted()), life()).prop_map(
-            |(op, differing, (unable, generation), life)| {
+        (op(), numbers(), (any::<bool>(), counted()), actor_epoch()).prop_map(
+            |(op, differing, (unable, generation), actor_epoch)| {
                 ReapMessage::Answer {
                     op,
                     differing,
                     unable,
                     generation,
-                    life,
+                    actor_epoch,
                 }
             }
         ),
@@ -46,7 +46,11 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
                 generation,
             }
         }),
-        (op(), any::<bool>(), life()).prop_map(|(op, is_clear, life)| ReapMessage::Clear { op, is_clear, life }),
+        (op(), any::<bool>(), actor_epoch()).prop_map(|(op, is_clear, actor_epoch)| ReapMessage::Clear {
+            op,
+            is_clear,
+            actor_epoch
+        }),
         (partition(), bucket(), counted(), numbers()).prop_map(|(partition, bucket, generation, spared)| {
             ReapMessage::Reap {
                 partition,
@@ -55,14 +59,14 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
                 spared,
             }
         }),
-        (partition(), bucket(), counted(), numbers(), lives).prop_map(
-            |(partition, bucket, generation, spared, lives)| {
+        (partition(), bucket(), counted(), numbers(), actor_epochs).prop_map(
+            |(partition, bucket, generation, spared, actor_epochs)| {
                 ReapMessage::Fold {
                     partition,
                     bucket,
                     generation,
                     spared,
-                    lives,
+                    actor_epochs,
                 }
             }
         ),

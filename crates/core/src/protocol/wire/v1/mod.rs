@@ -166,9 +166,9 @@ pub(super) struct Timestamp {
     #[prost(fixed32, tag = "2")]
     pub(super) node: u32,
     #[prost(fixed64, tag = "3")]
-    pub(super) life: u64,
+    pub(super) actor_epoch: u64,
     #[prost(uint64, tag = "4")]
-    pub(super) birth: u64,
+    pub(super) key_epoch: u64,
     #[prost(uint64, tag = "5")]
     pub(super) counter: u64,
 }
@@ -497,7 +497,7 @@ pub(super) struct Reaping {
     #[prost(bool, tag = "9")]
     pub(super) is_refused: bool,
     #[prost(fixed64, optional, tag = "10")]
-    pub(super) life: Option<u64>,
+    pub(super) actor_epoch: Option<u64>,
     #[prost(bytes = "bytes", tag = "11")]
-    pub(super) life_list: Bytes,
+    pub(super) actor_epoch_list: Bytes,
 }

@@ -2,7 +2,7 @@
 //! the peers confirm that nothing happened since; a failed commit or damage on the disk ends it. What contexts say never does:
 //! they come from clients.
 
-use crate::base::id::{ActorId, Life, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::numbers::Numbers;
@@ -10,7 +10,7 @@ use crate::base::time::{Hlc, HlcClock, Wall};
 use crate::model::causality::{Context, Dot, Record, Timestamp};
 use crate::model::storage::CleanMarker;
 
-/// Ranges of births that are remembered as reaped; with more a new life begins, of which none was.
+/// Ranges of key epochs that are remembered as reaped; with more a new life begins, of which none was.
 const REAPED_RANGES_MAX: usize = 100_000;
 
 /// An actor that would have to count further stamps no more. No node stamps a key this often: a context that says so was forged,
@@ -34,14 +34,14 @@ pub enum Lineage {
 #[derive(Debug)]
 pub struct Stamper {
     node: NodeId,
-    life: Life,
-    birth: u64,
+    actor_epoch: ActorEpoch,
+    key_epoch: u64,
     /// Counter of timestamps, which have no record of their own to count in.
     timestamps: u64,
     has_stamped: bool,
-    /// Births of this life whose record was reaped, or whose entry was pruned: none of them stamps again.
+    /// Key epochs of this life whose record was reaped, or whose entry was pruned: none of them stamps again.
     reaped: Numbers,
-    /// Births that stamped for other homes: what they stamped may be known here in part. If this node becomes a home itself, it does not
+    /// Key epochs that stamped for other homes: what they stamped may be known here in part. If this node becomes a home itself, it does not
     /// go on with them.
     stood_in: Numbers,
     /// It has stamped a record that no stop leaves: of a memory bucket.
@@ -53,11 +53,11 @@ pub struct Stamper {
 impl Stamper {
     /// A new life.
     #[must_use]
-    pub fn new(node: NodeId, life: Life) -> Self {
+    pub fn new(node: NodeId, actor_epoch: ActorEpoch) -> Self {
         Self {
             node,
-            life,
-            birth: 0,
+            actor_epoch,
+            key_epoch: 0,
             timestamps: 0,
             has_stamped: false,
             reaped: Numbers::default(),
@@ -69,15 +69,15 @@ impl Stamper {
 
     /// The current life.
     #[must_use]
-    pub fn life(&self) -> Life {
-        self.life
+    pub fn actor_epoch(&self) -> ActorEpoch {
+        self.actor_epoch
     }
 
     /// The current life, if no other life of this node can stamp any more.
     #[must_use]
-    pub fn settled_life(&self) -> Option<Life> {
+    pub fn settled_actor_epoch(&self) -> Option<ActorEpoch> {
         let may_change = self.may_resume && !self.has_stamped;
-        (!may_change).then_some(self.life)
+        (!may_change).then_some(self.actor_epoch)
     }
 
     /// Peers may confirm that the life before the clean stop goes on.
@@ -87,11 +87,11 @@ impl Stamper {
 
     /// Ends the current life. Whoever has stamped since its start goes back to none before it, whatever peers may confirm
     /// yet: it may have said that they are over.
-    pub fn begin(&mut self, life: Life) {
+    pub fn begin(&mut self, actor_epoch: ActorEpoch) {
         *self = Self {
             may_resume: self.may_resume,
             has_stamped: self.has_stamped,
-            ..Self::new(self.node, life)
+            ..Self::new(self.node, actor_epoch)
         };
     }
 
@@ -102,26 +102,26 @@ impl Stamper {
             return false;
         }
         self.may_resume = false;
-        self.life = marker.life;
-        self.birth = marker.birth;
-        self.timestamps = marker.birth;
+        self.actor_epoch = marker.actor_epoch;
+        self.key_epoch = marker.key_epoch;
+        self.timestamps = marker.key_epoch;
         true
     }
 
     /// What a clean stop writes.
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
-        // Which births were reaped is not kept, and records in memory are not either: a client's context may bring back a part
+        // Which key epochs were reaped is not kept, and records in memory are not either: a client's context may bring back a part
         // of what these actors had stamped. The next boot goes on with a life of which nothing is gone.
         let is_whole = self.reaped.is_empty() && self.stood_in.is_empty() && !self.stamps_in_memory;
-        let life = if is_whole {
-            self.life
+        let actor_epoch = if is_whole {
+            self.actor_epoch
         } else {
-            Life(self.life.0.wrapping_mul(SUCCESSOR) ^ self.birth)
+            ActorEpoch(self.actor_epoch.0.wrapping_mul(SUCCESSOR) ^ self.key_epoch)
         };
         CleanMarker {
-            life,
-            birth: self.birth.max(self.timestamps),
+            actor_epoch,
+            key_epoch: self.key_epoch.max(self.timestamps),
             hlc,
             incarnation,
         }
@@ -134,10 +134,10 @@ impl Stamper {
     pub fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
         self.has_stamped = true;
         let mine = |actor: &ActorId| {
-            let is_of_this_life = actor.node == self.node && actor.life == self.life;
+            let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
             // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has replaced them.
             let is_sound = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
-            is_of_this_life && !self.reaped.contains(actor.birth) && is_sound()
+            is_of_this_actor_epoch && !self.reaped.contains(actor.key_epoch) && is_sound()
         };
         let continued = match lineage {
             Lineage::Kept(last) => last.map(|dot| dot.actor).filter(mine),
@@ -146,13 +146,13 @@ impl Stamper {
                 from_vector
                     .chain(seen.dots().iter().map(|dot| dot.actor))
                     .filter(mine)
-                    .filter(|actor| !self.stood_in.contains(actor.birth) || active(Mutant::OwnDotAgain))
+                    .filter(|actor| !self.stood_in.contains(actor.key_epoch) || active(Mutant::OwnDotAgain))
                     .max()
             }
         };
         let actor = continued.unwrap_or_else(|| self.new_actor(seen));
         if lineage != Lineage::Record {
-            self.stood_in.insert(actor.birth);
+            self.stood_in.insert(actor.key_epoch);
         }
         let last = match lineage {
             Lineage::Kept(Some(last)) if last.actor == actor => last.counter,
@@ -164,15 +164,15 @@ impl Stamper {
         }
     }
 
-    /// An actor that the context does not name yet: one that it names before its birth was made up, and what it stamps would count as
+    /// An actor that the context does not name yet: one that it names before its key epoch was made up, and what it stamps would count as
     /// replaced.
     fn new_actor(&mut self, seen: &Context) -> ActorId {
         loop {
-            self.birth += 1;
+            self.key_epoch += 1;
             let actor = ActorId {
                 node: self.node,
-                life: self.life,
-                birth: self.birth,
+                actor_epoch: self.actor_epoch,
+                key_epoch: self.key_epoch,
             };
             if seen.highest(actor) == 0 {
                 return actor;
@@ -191,8 +191,8 @@ impl Stamper {
         self.timestamps += 1;
         let actor = ActorId {
             node: self.node,
-            life: self.life,
-            birth: 0,
+            actor_epoch: self.actor_epoch,
+            key_epoch: 0,
         };
         Timestamp {
             hlc,
@@ -211,7 +211,7 @@ impl Stamper {
     /// True if a record may hold a dot of this life.
     #[must_use]
     pub fn has_stamped_dots(&self) -> bool {
-        self.birth > 0
+        self.key_epoch > 0
     }
 
     /// A record was reaped: the actors that stamped it stamp no more.
@@ -228,15 +228,15 @@ impl Stamper {
         if actor.node != self.node {
             return;
         }
-        if actor.life == self.life {
-            self.reaped.insert(actor.birth);
+        if actor.actor_epoch == self.actor_epoch {
+            self.reaped.insert(actor.key_epoch);
         } else if self.may_resume {
             // The life before the stop would go on without knowing: it is over.
             self.has_stamped = true;
         }
     }
 
-    /// True if too many births of this life were reaped to go on remembering them: a new one is due.
+    /// True if too many key epochs of this life were reaped to go on remembering them: a new one is due.
     #[must_use]
     pub fn is_worn(&self) -> bool {
         self.reaped.ranges() + self.stood_in.ranges() > REAPED_RANGES_MAX
@@ -249,7 +249,7 @@ mod tests {
     use crate::model::causality::SiblingsRecord;
 
     fn stamper() -> Stamper {
-        Stamper::new(NodeId(1), Life(7))
+        Stamper::new(NodeId(1), ActorEpoch(7))
     }
 
     #[test]
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_with_a_record_of_this_life_continues_its_actor() {
+    fn a_key_with_a_record_of_this_actor_epoch_continues_its_actor() {
         let mut stamper = stamper();
         let first = stamper.next_dot(&Context::new(), Lineage::Record);
         let mut seen = Context::new();
@@ -301,20 +301,20 @@ mod tests {
     }
 
     #[test]
-    fn a_new_life_never_continues_an_old_actor() {
+    fn a_new_actor_epoch_never_continues_an_old_actor() {
         let mut stamper = stamper();
         let mut seen = Context::new();
         seen.insert(stamper.next_dot(&Context::new(), Lineage::Record));
-        stamper.begin(Life(8));
+        stamper.begin(ActorEpoch(8));
         let dot = stamper.next_dot(&seen, Lineage::Record);
-        assert_eq!((dot.actor.life, dot.counter), (Life(8), 1));
+        assert_eq!((dot.actor.actor_epoch, dot.counter), (ActorEpoch(8), 1));
     }
 
     #[test]
-    fn a_life_resumes_only_before_anything_was_stamped() {
+    fn a_actor_epoch_resumes_only_before_anything_was_stamped() {
         let marker = CleanMarker {
-            life: Life(3),
-            birth: 9,
+            actor_epoch: ActorEpoch(3),
+            key_epoch: 9,
             hlc: Hlc::ZERO,
             incarnation: 1,
         };
@@ -324,8 +324,8 @@ mod tests {
             fresh.next_dot(&Context::new(), Lineage::Record).actor,
             ActorId {
                 node: NodeId(1),
-                life: Life(3),
-                birth: 10
+                actor_epoch: ActorEpoch(3),
+                key_epoch: 10
             }
         );
         let mut used = stamper();
@@ -349,34 +349,34 @@ mod tests {
 
     /// The stop lost the record; a client put with an old context of it, and the actor went on from there.
     #[test]
-    fn a_life_that_stamped_in_memory_does_not_go_on_after_a_stop() {
+    fn a_actor_epoch_that_stamped_in_memory_does_not_go_on_after_a_stop() {
         let mut stamper = stamper();
         stamper.next_dot(&Context::new(), Lineage::Record);
-        assert_eq!(stamper.marker(Hlc::ZERO, 1).life, Life(7));
+        assert_eq!(stamper.marker(Hlc::ZERO, 1).actor_epoch, ActorEpoch(7));
         stamper.note_stamped_in_memory();
-        assert_ne!(stamper.marker(Hlc::ZERO, 1).life, Life(7));
-        stamper.begin(Life(8));
+        assert_ne!(stamper.marker(Hlc::ZERO, 1).actor_epoch, ActorEpoch(7));
+        stamper.begin(ActorEpoch(8));
         assert_eq!(
-            stamper.marker(Hlc::ZERO, 1).life,
-            Life(8),
+            stamper.marker(Hlc::ZERO, 1).actor_epoch,
+            ActorEpoch(8),
             "which has stamped nothing yet"
         );
     }
 
     #[test]
-    fn a_life_is_settled_once_no_earlier_one_can_go_on() {
+    fn a_actor_epoch_is_settled_once_no_earlier_one_can_go_on() {
         let mut stamper = stamper();
-        assert_eq!(stamper.settled_life(), Some(Life(7)));
+        assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(7)));
         stamper.await_resumption();
-        stamper.begin(Life(8));
-        assert_eq!(stamper.settled_life(), None, "the one before the stop may go on");
+        stamper.begin(ActorEpoch(8));
+        assert_eq!(stamper.settled_actor_epoch(), None, "the one before the stop may go on");
         stamper.next_dot(&Context::new(), Lineage::Record);
-        assert_eq!(stamper.settled_life(), Some(Life(8)));
-        stamper.begin(Life(9));
-        assert_eq!(stamper.settled_life(), Some(Life(9)));
+        assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(8)));
+        stamper.begin(ActorEpoch(9));
+        assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(9)));
         let before_the_stop = CleanMarker {
-            life: Life(3),
-            birth: 9,
+            actor_epoch: ActorEpoch(3),
+            key_epoch: 9,
             hlc: Hlc::ZERO,
             incarnation: 1,
         };
@@ -389,7 +389,7 @@ mod tests {
         let mut stamper = stamper();
         let first = stamper.next_dot(&Context::new(), Lineage::Record);
         let coming = ActorId {
-            birth: first.actor.birth + 1,
+            key_epoch: first.actor.key_epoch + 1,
             ..first.actor
         };
         let forged = Context::from_parts([(first.actor, u64::MAX), (coming, 7)], []);
@@ -399,7 +399,7 @@ mod tests {
         let dot = stamper.next_dot(&forged, Lineage::Record);
         assert!(dot.counter == 1 && !forged.covers(dot), "{dot:?}");
         let unborn = ActorId {
-            birth: dot.actor.birth + 1,
+            key_epoch: dot.actor.key_epoch + 1,
             ..dot.actor
         };
         let forged = Context::from_parts([(unborn, u64::MAX)], []);
