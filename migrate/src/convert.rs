@@ -114,9 +114,9 @@ impl Conversion {
             Fact::KnowsCopies => past.knows_copies = true,
             Fact::Rebuilding(bucket) => drop(past.rebuilding.insert(self.bucket_of(bucket)?)),
             // By these the homes recognise a disk that was put back from before they forgot a tombstone.
-            Fact::Reaped(partition, bucket, generation) => {
+            Fact::Collected(partition, bucket, generation) => {
                 self.put(
-                    Meta::Reaped(PartitionId(partition), self.bucket_of(bucket)?, generation),
+                    Meta::Collected(PartitionId(partition), self.bucket_of(bucket)?, generation),
                     0,
                 )?;
             }

@@ -12,7 +12,7 @@ use crate::checkers::Violation;
 use crate::consistent;
 use crate::gossip::rules;
 use crate::run::run;
-use crate::scenario::changes::{CALM_SEEDS_FROM, MOVING_SEEDS_FROM, REAPING_SEEDS};
+use crate::scenario::changes::{CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM};
 use crate::scenario::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::scenes;
 use crate::workloads::claims;
@@ -154,7 +154,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => village_rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
         Mutant::ServesWhileChanging => run(QUEUED_SEEDS.start + seed, 0).violation,
-        Mutant::ReapEarly => run(OVERTAKEN_SEEDS.start + seed, 0).violation,
+        Mutant::GcEarly => run(OVERTAKEN_SEEDS.start + seed, 0).violation,
         Mutant::StalePlanTaken
         | Mutant::EpochOfNode
         | Mutant::CheckedOnce
@@ -170,7 +170,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::ShrinkUnread
         | Mutant::LostLeaderNamed
         | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
-        Mutant::ReapUnderGoal | Mutant::NewHomeIsOld => run(REAPING_SEEDS.start + seed, 0).violation,
+        Mutant::GcUnderGoal | Mutant::NewHomeIsOld => run(GC_SEEDS.start + seed, 0).violation,
         _ => run(seed, 0).violation,
     }
 }

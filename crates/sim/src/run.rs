@@ -19,11 +19,11 @@ use crate::checkers::quorums::StrictRead;
 use crate::checkers::reading_first::Stamps;
 use crate::checkers::{
     Violation, bounds, causality, clearing, convergence, damage, durability, expiry, hints, liveness, moving, outcomes,
-    reaping, request_ids, resurrection, scrubbing,
+    request_ids, resurrection, scrubbing, tombstone_gc,
 };
 use crate::history::shown::Shown;
 use crate::history::{Fate, History};
-use crate::scenario::{ReapingPlan, Scenario};
+use crate::scenario::{GcPlan, Scenario};
 use crate::workloads::clients::Clients;
 use crate::workloads::crowd::Crowd;
 use crate::workloads::leavers::Leavers;
@@ -47,7 +47,7 @@ const ROUND_US: u64 = 1_000_000;
 /// Everything must be rebuilt, and have moved, this long after that, in microseconds.
 const REBUILD_US_MAX: u64 = 400_000_000;
 /// How long it takes at most to forget what is dead in a calm cluster, in microseconds.
-const REAP_US: u64 = 260_000_000;
+const GC_US: u64 = 260_000_000;
 /// How much longer than clients go on a host is away, in microseconds.
 const AWAY_US: u64 = 230_000_000;
 /// A run with more steps than this does not end.
@@ -128,10 +128,10 @@ impl Run {
     fn new(mut world: World) -> Self {
         let history = History::new(&world);
         let hostile_until_us = world.scenario.hostile_us;
-        let faulty_us = world.scenario.reaping.as_ref().map_or(0, |plan| plan.faulty_us);
-        if let Some(plan) = &world.scenario.reaping {
+        let faulty_us = world.scenario.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
+        if let Some(plan) = &world.scenario.tombstone_gc {
             let at = plan.every_us;
-            world.schedule(at, Event::Outside(Alarm::Reap));
+            world.schedule(at, Event::Outside(Alarm::Gc));
         }
         Self {
             operator: Operator::new(&mut world, hostile_until_us + faulty_us),
@@ -158,13 +158,18 @@ impl Run {
             (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
         }
         // Clients rest, while now and then something goes on going wrong, for as long as it takes to forget something.
-        let faulty_us = self.world.scenario.reaping.as_ref().map_or(0, |plan| plan.faulty_us);
+        let faulty_us = self
+            .world
+            .scenario
+            .tombstone_gc
+            .as_ref()
+            .map_or(0, |plan| plan.faulty_us);
         self.go_on_for(faulty_us)?;
         self.calm()?;
         self.agree()?;
         self.heal_unread()?;
-        if self.world.scenario.reaping.is_some() {
-            self.reap_in_calm()?;
+        if self.world.scenario.tombstone_gc.is_some() {
+            self.gc_in_calm()?;
         }
         self.rest()?;
         self.scrub_everything()?;
@@ -181,10 +186,10 @@ impl Run {
     }
 
     /// Everything dead is forgotten; then the one disk that is ever replaced is replaced by the copy of long ago.
-    fn reap_in_calm(&mut self) -> Result<(), Violation> {
-        self.go_on_for(REAP_US)?;
+    fn gc_in_calm(&mut self) -> Result<(), Violation> {
+        self.go_on_for(GC_US)?;
         if self.world.scenario.ring.is_some() {
-            self.move_after_reaping()?;
+            self.move_after_tombstone_gc()?;
         }
         let host = self.world.scenario.restored;
         if self.world.hosts[host].copy.is_some() {
@@ -196,8 +201,8 @@ impl Run {
         self.heal_unread()
     }
 
-    /// New homes and fallbacks have promised nothing to reaping. All nodes meet anew, and compare their promises.
-    fn move_after_reaping(&mut self) -> Result<(), Violation> {
+    /// New homes and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their promises.
+    fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.go_on_for(ROUND_US)?;
         self.become_whole()?;
@@ -209,7 +214,7 @@ impl Run {
 
     /// Operators look for what may be forgotten, again and again.
     fn look_for_dead(&mut self) {
-        let Some(plan) = self.world.scenario.reaping.clone() else {
+        let Some(plan) = self.world.scenario.tombstone_gc.clone() else {
             return;
         };
         let is_hostile = self.world.now_us < self.hostile_until_us + plan.faulty_us;
@@ -220,14 +225,14 @@ impl Run {
             if is_hostile && plan.hints_are_paused {
                 self.world.pause_work(host, Work::Hints, true);
             }
-            self.world.reap(host);
+            self.world.gc(host);
         }
         let at = self.world.now_us + plan.every_us;
-        self.world.schedule(at, Event::Outside(Alarm::Reap));
+        self.world.schedule(at, Event::Outside(Alarm::Gc));
     }
 
     /// A copy of a disk is put away for long, and a host goes away for long.
-    fn begin_absences(&mut self, plan: &ReapingPlan) {
+    fn begin_absences(&mut self, plan: &GcPlan) {
         let restored = self.world.scenario.restored;
         if self.is_half_over {
             return;
@@ -263,7 +268,7 @@ impl Run {
                     self.decide()?;
                     self.faults.strike(&self.history, &mut self.world);
                 }
-                Some(Alarm::Reap) => self.look_for_dead(),
+                Some(Alarm::Gc) => self.look_for_dead(),
                 Some(Alarm::Ring) => self.operator.change_ring(&mut self.world),
                 Some(Alarm::Tend) => self.operator.tend(&mut self.world),
                 Some(Alarm::Mend(index)) => self.faults.mend(index, &mut self.world),
@@ -388,8 +393,8 @@ impl Run {
             }
             return Ok(());
         }
-        self.history.on_reaped(&name, &record);
-        reaping::check_removed(&self.history, host, &name, &record, &self.world)
+        self.history.on_collected(&name, &record);
+        tombstone_gc::check_removed(&self.history, host, &name, &record, &self.world)
     }
 
     fn on_forgotten(&mut self, forgot: Forgot, host: usize, changed: &Changed) {

@@ -35,7 +35,7 @@ const HOLDINGS: [Holding; 4] = [Complete, Rebuilding, Copying, Clearing];
 /// p  a peer's boots         node u32                    incarnation, nonce, before, heard
 /// c  a copy                 partition u16, bucket u32   how much of it there is
 /// h  a partition's head     its name                    cleared at
-/// g  a reap generation      partition u16, bucket u32   pinned, reaped, epoch
+/// g  a GC generation      partition u16, bucket u32   pinned, collected, epoch
 /// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
 /// k  kept for a home        node u32, a name            since                            the stored form of the record
 /// ```
@@ -101,8 +101,8 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
             Stored::new(b'k', &of_hint(hint.home, &hint.key), &[hint.since.0], &record)
         }
         Meta::Delivered(home, key) => Stored::removed(b'k', &of_hint(*home, key)),
-        Meta::Reaped(partition, bucket, generation) => {
-            let words = [generation.pinned, generation.reaped, generation.epoch.0];
+        Meta::Collected(partition, bucket, generation) => {
+            let words = [generation.pinned, generation.collected, generation.epoch.0];
             Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
         }
         Meta::Scrub(memory) => {
@@ -193,10 +193,14 @@ impl Facts {
             }
             (b'c', &[at @ (1..)]) => state.holdings.push((place(of_what)?, *HOLDINGS.get(at as usize - 1)?)),
             (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
-            (b'g', &[pinned, reaped, epoch]) => {
+            (b'g', &[pinned, collected, epoch]) => {
                 let (partition, bucket) = place(of_what)?;
                 let epoch = Epoch(epoch);
-                let generation = Generation { pinned, reaped, epoch };
+                let generation = Generation {
+                    pinned,
+                    collected,
+                    epoch,
+                };
                 state.generations.push((partition, bucket, generation));
             }
             (b's', &[begun, ended]) => {

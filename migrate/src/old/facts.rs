@@ -3,7 +3,7 @@
 //! ```text
 //! value: | 01 | words u64 LE | rest | CRC32C u32 LE of all before |
 //! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k home u32, name: a hint
-//! words and rest:   life key epoch clock boot                             pinned reaped                  since, 01, the record
+//! words and rest:   life key epoch clock boot                             pinned collected                  since, 01, the record
 //! ```
 
 use bytes::Bytes;
@@ -22,8 +22,8 @@ pub enum Fact {
     Rebuilding(u32),
     /// All buckets that it has to rebuild are named.
     KnowsCopies,
-    /// How far reaping has come in a partition of a bucket.
-    Reaped(u16, u32, Generation),
+    /// How far tombstone GC has come in a partition of a bucket.
+    Collected(u16, u32, Generation),
     Hint(Box<Hint>),
 }
 
@@ -57,13 +57,13 @@ pub fn read(key: &[u8], value: &[u8]) -> Option<Fact> {
         [b'r', 0xff, 0xff, 0xff, 0xff] => Fact::KnowsCopies,
         [b'r', a, b, c, d] => Fact::Rebuilding(u32::from_be_bytes([a, b, c, d])),
         [b'g', p, q, a, b, c, d] => {
-            let [pinned, reaped] = words(body)?;
+            let [pinned, collected] = words(body)?;
             let generation = Generation {
                 pinned,
-                reaped,
+                collected,
                 ..Generation::default()
             };
-            Fact::Reaped(u16::from_be_bytes([p, q]), u32::from_be_bytes([a, b, c, d]), generation)
+            Fact::Collected(u16::from_be_bytes([p, q]), u32::from_be_bytes([a, b, c, d]), generation)
         }
         [b'k', a, b, c, d, ref name @ ..] => {
             let (since, rest) = body.split_first_chunk()?;
@@ -111,10 +111,10 @@ mod tests {
         }
 
         #[test]
-        fn a_generation_is_read(pinned: u64, reaped: u64) {
-            let value = sealed(&[pinned.to_le_bytes(), reaped.to_le_bytes()].concat());
-            let generation = Generation { pinned, reaped, ..Generation::default() };
-            assert_eq!(read(b"g\x01\x02\0\0\0\x10", &value), Some(Fact::Reaped(258, 16, generation)));
+        fn a_generation_is_read(pinned: u64, collected: u64) {
+            let value = sealed(&[pinned.to_le_bytes(), collected.to_le_bytes()].concat());
+            let generation = Generation { pinned, collected, ..Generation::default() };
+            assert_eq!(read(b"g\x01\x02\0\0\0\x10", &value), Some(Fact::Collected(258, 16, generation)));
         }
     }
 }

@@ -99,7 +99,7 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
             .flatten()
             .filter(|mark| mark.id.as_str() == "pay-42")
             .count();
-        promises += boot.generations.iter().filter(|entry| entry.2.reaped > 0).count();
+        promises += boot.generations.iter().filter(|entry| entry.2.collected > 0).count();
         clusters.push(cluster);
     }
     assert!(clusters.iter().all(|cluster| *cluster == clusters[0]));

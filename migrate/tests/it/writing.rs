@@ -174,7 +174,7 @@ fn write_data(fixture: &mut Fixture) -> String {
     commands(client, "redis", "HSET h# a 1 b 2 c 3;EXPIRE h# 300000000;SET s# old");
     commands(client, "flushed", "SET s# old;HSET h# a 1");
     commands(client, "buffered", "SET s# old");
-    reap(fixture);
+    gc(fixture);
     fill_tables(client);
     record(
         fixture,
@@ -188,7 +188,7 @@ fn delete(client: Client, path: &str) {
     assert_eq!(client.get(path).status, 404);
 }
 
-fn reap(fixture: &Fixture) {
+fn gc(fixture: &Fixture) {
     let nodes = || {
         (1..=5)
             .filter(|node| fixture.at(&format!("n{node}")).exists())
@@ -196,12 +196,12 @@ fn reap(fixture: &Fixture) {
     };
     nodes().for_each(|client| client.operate("POST", "/v1/faults", r#"{"reap_age_ms":2000}"#));
     nodes().for_each(|client| client.operate("POST", "/v1/admin/reaping", r#"{"run_now":true}"#));
-    let reaped = |client: Client| {
+    let collected = |client: Client| {
         client.get("/v1/status").body["reaping"]["reaped"]
             .as_u64()
             .expect("a number")
     };
-    until("tombstones are reaped", || nodes().map(reaped).sum::<u64>() >= 20);
+    until("tombstones are collected", || nodes().map(collected).sum::<u64>() >= 20);
     nodes().for_each(|client| client.operate("POST", "/v1/faults", "{}"));
 }
 

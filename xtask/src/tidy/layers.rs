@@ -26,7 +26,7 @@ const INDEPENDENT: &[(&str, &[&str])] = &[
             "available::anti_entropy",
             "available::coordinator",
             "available::hinted_handoff",
-            "available::reaping",
+            "available::tombstone_gc",
             "available::replica",
         ],
     ),

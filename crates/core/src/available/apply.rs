@@ -40,7 +40,7 @@ pub fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, sit
             merged(current, &incoming, registers.base.as_ref())
         }
         Change::Put(put) => stamped(key, *put, current, Lineage::Record, site),
-        Change::Reap(hash) => match current {
+        Change::Gc(hash) => match current {
             Some(record) if record_hash(key, record) == hash => Changed::Removed,
             record => Changed::Unchanged {
                 record: record.cloned(),

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::available::reaping::Copies;
+use crate::available::tombstone_gc::Copies;
 use crate::base::id::{Place, Token};
 use crate::base::limits::{SHORT_GAP_US, SHORT_PAGE};
 use crate::base::mutants::{Mutant, active};
@@ -150,7 +150,7 @@ impl Leftovers {
             self.has_found_some = true;
             self.removing = Some(old[0].0.clone());
             site.stats.quarantined_records += old.len() as u64;
-            copies.reap(old, site);
+            copies.gc(old, site);
         }
         self.next = page.next;
         if self.next.is_some() {
@@ -169,7 +169,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::available::reaping::tests::NoCopies;
+    use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
     use crate::model::causality::{LwwRecord, Record};
     use crate::site::tests::alone;

@@ -8,5 +8,5 @@ pub(crate) mod eligibility;
 pub mod hinted_handoff;
 pub(crate) mod leftovers;
 pub(crate) mod operations;
-pub mod reaping;
 pub(crate) mod replica;
+pub mod tombstone_gc;

@@ -190,4 +190,4 @@ pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 /// How long all homes must have held a record before it may be forgotten, in milliseconds: an operation that has read
 /// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
 /// by now. Clocks that run at different speeds are given some seconds.
-pub const REAP_AGE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;
+pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;

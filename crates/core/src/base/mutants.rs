@@ -67,11 +67,11 @@ pub enum Mutant {
     /// A hint that a newer write has changed is forgotten when the older one is delivered.
     NewerHintDropped,
     /// Dead records are forgotten although what was read before they died may still be under way.
-    ReapEarly,
+    GcEarly,
     /// Dead records are forgotten although a node keeps something older for a home.
-    ReapWithHint,
+    GcWithHint,
     /// Dead records are forgotten although a home is away.
-    ReapWithoutAHome,
+    GcWithoutAHome,
     /// A node forgets what has expired by its own clock alone.
     ExpiryDecidedLocally,
     /// A node on an older disk keeps what the other homes have forgotten.
@@ -115,12 +115,12 @@ pub enum Mutant {
     /// A copy that was called off stays on the disk.
     CopyKept,
     /// Dead records are forgotten while a newcomer copies their partition.
-    ReapUnderGoal,
+    GcUnderGoal,
     /// Dead records are forgotten before a former home or fallback has cleared out.
-    ReapBesideFormer,
+    GcBesideFormer,
     /// A former fallback says that it has cleared out while it keeps a hint.
     HintsStray,
-    /// A new home does not take over what was promised to reaping.
+    /// A new home does not take over what was promised to tombstone GC.
     NewHomeIsOld,
     /// A second change of a partition begins before the first has ended.
     TwoAtOnce,
@@ -330,9 +330,9 @@ impl Mutant {
         Self::AbsentIsNotSent,
         Self::HintDroppedWhenSent,
         Self::NewerHintDropped,
-        Self::ReapEarly,
-        Self::ReapWithHint,
-        Self::ReapWithoutAHome,
+        Self::GcEarly,
+        Self::GcWithHint,
+        Self::GcWithoutAHome,
         Self::ExpiryDecidedLocally,
         Self::NoQuarantine,
         Self::FallbackCountsUndurable,
@@ -354,8 +354,8 @@ impl Mutant {
         Self::DecisionForgotten,
         Self::NewsUnasked,
         Self::CopyKept,
-        Self::ReapUnderGoal,
-        Self::ReapBesideFormer,
+        Self::GcUnderGoal,
+        Self::GcBesideFormer,
         Self::HintsStray,
         Self::NewHomeIsOld,
         Self::TwoAtOnce,

@@ -139,8 +139,8 @@ impl Places {
     pub fn is_at_rest(&self, place: Place) -> bool {
         let rests = |part: &Part| {
             part.change.is_none()
-                && (part.goal.is_none() || active(Mutant::ReapUnderGoal))
-                && (part.former.is_empty() || active(Mutant::ReapBesideFormer))
+                && (part.goal.is_none() || active(Mutant::GcUnderGoal))
+                && (part.former.is_empty() || active(Mutant::GcBesideFormer))
         };
         self.part(place).is_some_and(rests) && self.is_in_time(self.epoch_at(place), place)
     }

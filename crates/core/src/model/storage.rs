@@ -204,8 +204,8 @@ pub enum Meta {
     Hint(Box<HintMemory>),
     /// The home holds what was kept for it under this name.
     Delivered(NodeId, RecordKey),
-    /// The reap generation of a partition of a bucket.
-    Reaped(PartitionId, BucketId, Generation),
+    /// The GC generation of a partition of a bucket.
+    Collected(PartitionId, BucketId, Generation),
 }
 
 /// What a node holds of a partition of a bucket. Where its disk says nothing, it holds nothing that anybody may rely on.
@@ -221,14 +221,14 @@ pub enum Holding {
     Clearing,
 }
 
-/// How far reaping has come in a partition of a bucket at one home. All homes pin a generation before one of them forgets
-/// anything under it: whoever has pinned less than another has reaped works on an older disk.
+/// How far tombstone GC has come in a partition of a bucket at one home. All homes pin a generation before one of them forgets
+/// anything under it: whoever has pinned less than another has collected works on an older disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Generation {
     /// The last one that this home has promised.
     pub pinned: u64,
     /// The last one under which it has forgotten something.
-    pub reaped: u64,
+    pub collected: u64,
     /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a fallback:
     /// since which one it keeps hints of the place.
     pub epoch: Epoch,
@@ -401,7 +401,7 @@ pub struct BootState {
     pub scrub: ScrubMemory,
     /// Records kept for other nodes.
     pub hints: Vec<HintMemory>,
-    /// Reap generations.
+    /// GC generations.
     pub generations: Vec<(PartitionId, BucketId, Generation)>,
     /// The logs of the groups that it is a member of.
     pub logs: Vec<GroupLog>,

@@ -35,7 +35,7 @@ impl Node {
             self.entropy.on_peer_down(node, &mut self.site);
             self.hints.on_peer_down(node, &mut self.site);
             self.rebuild.on_peer_down(node);
-            self.reaping.on_peer_down(node);
+            self.tombstone_gc.on_peer_down(node);
             self.group.on_broken(node, &mut self.site);
             self.consistent.on_broken(node, &mut self.site);
             for id in self.operations.ids() {

@@ -101,11 +101,11 @@ impl Node {
                 if self.boots.is_answer(&reply) {
                     self.site.circuits.on_greeted(from, self.site.now.time);
                 }
-                if let Some(reaped) = &reply.reaped
+                if let Some(collected) = &reply.collected
                     && self.boots.is_answer(&reply)
                 {
                     let (quarantine, leftovers) = (&mut self.quarantine, &mut self.leftovers);
-                    quarantine.on_generations(from, reaped, leftovers, &self.site);
+                    quarantine.on_generations(from, collected, leftovers, &self.site);
                 }
                 if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {
                     self.rebuild_everything();
@@ -128,7 +128,7 @@ impl Node {
             }
             Message::Pulse => {}
             Message::Entropy(message) => self.entropy.on_message(from, message, &mut self.site),
-            Message::Reaping(message) => self.on_reap_message(from, message),
+            Message::TombstoneGc(message) => self.on_gc_message(from, message),
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             Message::Raft(..) => {}
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),

@@ -9,9 +9,9 @@ mod copies;
 mod liveness;
 mod messages;
 mod moves;
-mod reaping;
 mod request;
 mod ring;
+mod tombstone_gc;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,9 +24,9 @@ use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
 use crate::available::hinted_handoff::Hints;
 use crate::available::leftovers::Leftovers;
 use crate::available::operations::Operations;
-use crate::available::reaping::Reaping;
-use crate::available::reaping::quarantine::Quarantine;
 use crate::available::replica::{Asker, Replica};
+use crate::available::tombstone_gc::TombstoneGc;
+use crate::available::tombstone_gc::quarantine::Quarantine;
 use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
 use crate::base::limits::OPERATIONS_MAX;
 use crate::base::map::FastMap;
@@ -81,7 +81,7 @@ pub struct Node {
     gossip: Gossip,
     entropy: Entropy,
     hints: Hints,
-    reaping: Reaping,
+    tombstone_gc: TombstoneGc,
     quarantine: Quarantine,
     leftovers: Leftovers,
     moves: Moves,
@@ -149,7 +149,7 @@ impl Node {
             gossip,
             entropy: Entropy::new(seed, now.time),
             hints: Hints::new(boot.hints.clone(), seed, now.time),
-            reaping: Reaping::new(seed, now.time),
+            tombstone_gc: TombstoneGc::new(seed, now.time),
             quarantine: Quarantine::default(),
             leftovers: Leftovers::default(),
             moves: Moves::default(),
@@ -245,7 +245,7 @@ impl Node {
             .min(self.scrub.due())
             .min(self.entropy.due(&self.site))
             .min(self.hints.next_deadline(&self.site))
-            .min(self.reaping.due())
+            .min(self.tombstone_gc.due())
             .min(self.leftovers.due())
             .min(self.rebuild.due())
             .min(self.moves.due)
@@ -351,7 +351,7 @@ impl Node {
         let Some(reply) = self.rebuild.on_stored(token, reply, &mut self.site) else {
             return;
         };
-        let Some(reply) = self.on_stored_for_reaping(token, reply) else {
+        let Some(reply) = self.on_stored_for_gc(token, reply) else {
             return;
         };
         match self.scrub.on_stored(token, reply, &mut self.site) {
@@ -393,7 +393,7 @@ impl Node {
         self.scrub.go_on(&mut self.site);
         self.entropy.go_on(&mut self.site);
         self.hints.go_on(&mut self.site);
-        self.go_on_reaping();
+        self.go_on_with_gc();
         self.leftovers
             .go_on(|key| self.replica.is_busy_with(key), &mut self.site);
         self.go_on_settling();
@@ -416,7 +416,7 @@ impl Node {
             self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
         });
         self.boots.go_on(&mut self.site);
-        self.reaping.on_tick(&mut self.site);
+        self.tombstone_gc.on_tick(&mut self.site);
         self.mend();
         if now.time >= self.pulse_at {
             self.pulse_at = now.time.plus_ms(PULSE_MS);

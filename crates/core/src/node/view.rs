@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Node;
 use crate::available::anti_entropy::schedule::EntropyProgress;
 use crate::available::hinted_handoff::Hints;
-use crate::available::reaping::ReapingProgress;
+use crate::available::tombstone_gc::GcProgress;
 use crate::base::id::{ActorEpoch, BucketId, NodeId};
 use crate::base::time::{Time, Wall};
 use crate::cluster::group_view::GroupView;
@@ -27,7 +27,7 @@ use crate::site::background::Background;
 use crate::site::circuit::CircuitView;
 use crate::site::stats::Stats;
 
-/// How long a context above its bound is told of, in milliseconds: two walks of reaping, which may fold it.
+/// How long a context above its bound is told of, in milliseconds: two walks of tombstone GC, which may fold it.
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
 
 impl Node {
@@ -156,7 +156,7 @@ impl Node {
             Work::Hints => self.hints.is_run_going(),
             Work::AntiEntropy => self.entropy.is_run_going(),
             Work::Scrub => self.scrub.is_run_going(),
-            Work::Reaping => self.reaping.is_run_going(),
+            Work::TombstoneGc => self.tombstone_gc.is_run_going(),
             Work::Transfers => false,
         }
     }
@@ -219,16 +219,16 @@ impl Node {
         &self.group
     }
 
-    /// Where reaping is.
+    /// Where tombstone GC is.
     #[must_use]
-    pub fn reaping(&self) -> ReapingProgress {
-        self.reaping.progress()
+    pub fn tombstone_gc(&self) -> GcProgress {
+        self.tombstone_gc.progress()
     }
 
     /// Changes how long all homes must have held a dead record before it is forgotten, in milliseconds. Less than the time
     /// that an old message may take brings deleted data back: for tests.
-    pub fn set_reap_age_ms(&mut self, age_ms: u64) {
-        self.site.reap_age_ms = age_ms;
+    pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
+        self.site.gc_grace_ms = age_ms;
     }
 
     /// For tests of the fences: this node lets no updates end before a partition gets another first home.

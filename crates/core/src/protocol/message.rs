@@ -63,7 +63,7 @@ pub enum Message {
     /// Comparing copies.
     Entropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     /// Forgetting dead records.
-    Reaping(crate::protocol::reaping::ReapMessage),
+    TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
     /// Members of a group agree on its log.
     Raft(GroupId, Box<crate::raft::Message>),
     /// What the cluster group has decided.
@@ -111,7 +111,7 @@ impl Message {
             | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Presence(_) => Urgency::Client,
-            Self::Pull(_) | Self::PullReply(_) | Self::Entropy(_) | Self::Reaping(_) => Urgency::Background,
+            Self::Pull(_) | Self::PullReply(_) | Self::Entropy(_) | Self::TombstoneGc(_) => Urgency::Background,
         }
     }
 
@@ -124,7 +124,7 @@ impl Message {
             | Self::Write(_)
             | Self::Pull(_)
             | Self::Entropy(_)
-            | Self::Reaping(_)
+            | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Consistent(_) => true,
             Self::Forward(_)
@@ -160,7 +160,7 @@ impl Message {
             | Self::Pulse
             | Self::Gossip(_)
             | Self::Entropy(_)
-            | Self::Reaping(_)
+            | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Cluster(_)
             | Self::Presence(_)
@@ -186,7 +186,7 @@ impl Message {
             | Self::Pulse
             | Self::Gossip(_)
             | Self::Entropy(_)
-            | Self::Reaping(_)
+            | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Cluster(_)
             | Self::Presence(_)
@@ -401,9 +401,9 @@ pub struct Boot {
     pub settled: bool,
     /// It wants to hear the same of the receiver.
     pub asks: bool,
-    /// It works on an older disk, and must know what was reaped since before it has dealings with anybody.
+    /// It works on an older disk, and must know what was collected since before it has dealings with anybody.
     pub must_learn: bool,
-    /// The reap generations that it has promised, where there are any.
+    /// The GC generations that it has promised, where there are any.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
     /// Places of which its disk held hints or an unfinished copy, and since which epoch of each.
     pub kept_since: Vec<(PartitionId, BucketId, u64)>,
@@ -418,16 +418,16 @@ pub struct BootReply {
     pub highest_before: u64,
     /// The peer has heard of a boot that the node's disk knows nothing of.
     pub regressed: bool,
-    /// For a node that must learn them: the peer's reap generations.
-    pub reaped: Option<Generations>,
+    /// For a node that must learn them: the peer's GC generations.
+    pub collected: Option<Generations>,
 }
 
-/// What a node on an older disk is told of what was reaped since.
+/// What a node on an older disk is told of what was collected since.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Generations {
     /// Those above 0.
     pub known: Vec<(PartitionId, BucketId, u64)>,
-    /// Under which epoch of each place something was reaped last.
+    /// Under which epoch of each place something was collected last.
     pub epochs: Vec<(PartitionId, BucketId, u64)>,
     /// Places whose copy at the peer is being rebuilt: it may not know all of theirs.
     pub rebuilding: Vec<Place>,
@@ -464,6 +464,6 @@ pub struct PullReply {
     pub failed: bool,
     /// The peer serves clients, so a move is to go slowly.
     pub has_clients: bool,
-    /// How far reaping has come in the partition: who takes over the copy takes over what was promised of it.
+    /// How far tombstone GC has come in the partition: who takes over the copy takes over what was promised of it.
     pub generation: Generation,
 }

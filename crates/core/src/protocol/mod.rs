@@ -6,6 +6,6 @@ pub mod effect;
 pub mod message;
 pub mod metadata;
 pub mod presence;
-pub mod reaping;
+pub mod tombstone_gc;
 pub mod wire;
 pub mod work;

@@ -10,7 +10,7 @@ pub enum Work {
     /// Verifying what is on disk.
     Scrub,
     /// Forgetting dead records that all homes agree upon.
-    Reaping,
+    TombstoneGc,
     /// Copying partitions from other homes, for moves and rebuilds. A pause holds up moves alone.
     Transfers,
 }
@@ -21,7 +21,7 @@ impl Work {
         Self::Hints,
         Self::AntiEntropy,
         Self::Scrub,
-        Self::Reaping,
+        Self::TombstoneGc,
         Self::Transfers,
     ];
 
@@ -32,7 +32,7 @@ impl Work {
             Self::Hints => "hints",
             Self::AntiEntropy => "anti_entropy",
             Self::Scrub => "scrub",
-            Self::Reaping => "reaping",
+            Self::TombstoneGc => "reaping",
             Self::Transfers => "transfers",
         }
     }

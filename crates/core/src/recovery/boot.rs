@@ -27,7 +27,7 @@ pub struct Boots {
     settling: Option<Token>,
     /// That write is durable.
     settled: bool,
-    /// It waits until this node knows what was reaped since its disk was the one that it had.
+    /// It waits until this node knows what was collected since its disk was the one that it had.
     learning: bool,
     /// It goes on asking for that, although it has nothing that could be older.
     asks_generations: bool,
@@ -154,7 +154,7 @@ impl Boots {
             nonce: boot.nonce,
             highest_before: highest_before(&known, boot),
             regressed: !boot.settled && (is_foreign(&known, boot) || is_behind),
-            reaped: boot.must_learn.then(|| Generations {
+            collected: boot.must_learn.then(|| Generations {
                 known: numbers(site, |generation| generation.pinned),
                 epochs: numbers(site, |generation| generation.epoch.0),
                 rebuilding: unsure_of,
@@ -256,12 +256,12 @@ impl Boots {
         self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
     }
 
-    /// This node asks what was reaped, or no longer.
+    /// This node asks what was collected, or no longer.
     pub fn ask_generations(&mut self, asks: bool) {
         self.asks_generations = asks;
     }
 
-    /// Before it may settle, this node must know what was reaped: it asks.
+    /// Before it may settle, this node must know what was collected: it asks.
     pub fn learn(&mut self, site: &mut Site) {
         self.learning = true;
         let connected: Vec<NodeId> = site.peers.connected().collect();
@@ -314,7 +314,7 @@ fn highest_before(known: &PeerMemory, boot: &Boot) -> u64 {
     }
 }
 
-/// One number of each generation that this disk has promised to reaping.
+/// One number of each generation that this disk has promised to tombstone GC.
 fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, BucketId, u64)> {
     let promised = site
         .generations
@@ -325,10 +325,10 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
         .collect()
 }
 
-/// True if a node has promised what was reaped of a place: it is a home, and whoever becomes one takes over the promises with the copy;
+/// True if a node has promised what was collected of a place: it is a home, and whoever becomes one takes over the promises with the copy;
 /// or it may stand in for one, and could then.
-fn has_promised(node: NodeId, place: Place, reaped: Generation, site: &Site) -> bool {
-    let is_as_then = site.places.epoch_at(place) == reaped.epoch;
+fn has_promised(node: NodeId, place: Place, collected: Generation, site: &Site) -> bool {
+    let is_as_then = site.places.epoch_at(place) == collected.epoch;
     site.places.is_home(node, place) || (is_as_then && site.places.fallbacks(place).contains(&node))
 }
 
@@ -339,14 +339,14 @@ fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
         list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
     };
     let (known, kept_since) = (by_place(&boot.pinned), by_place(&boot.kept_since));
-    let mut reaped = site
+    let mut collected = site
         .generations
         .iter()
         .filter(|entry| site.places.is_home(site.id, *entry.0));
-    reaped.any(|(place, generation)| {
+    collected.any(|(place, generation)| {
         let kept_then = kept_since.get(place).is_some_and(|since| *since <= generation.epoch.0);
         (kept_then || has_promised(peer, *place, *generation, site))
-            && known.get(place).copied().unwrap_or(0) < generation.reaped
+            && known.get(place).copied().unwrap_or(0) < generation.collected
     })
 }
 
@@ -428,11 +428,19 @@ mod tests {
 
     /// The ring has changed since the homes forgot something, so it does not say who stood in then.
     #[test]
-    fn a_disk_is_old_if_it_has_kept_hints_since_before_a_reaping_that_it_does_not_know() {
+    fn a_disk_is_old_if_it_has_kept_hints_since_before_a_tombstone_gc_that_it_does_not_know() {
         let mut site = alone();
         let (partition, bucket) = (PartitionId(3), BucketId(1));
-        let (pinned, reaped, epoch) = (2, 2, Epoch(7));
-        site.keep_generation(partition, bucket, Generation { pinned, reaped, epoch });
+        let (pinned, collected, epoch) = (2, 2, Epoch(7));
+        site.keep_generation(
+            partition,
+            bucket,
+            Generation {
+                pinned,
+                collected,
+                epoch,
+            },
+        );
         let is_old = |since, pinned| {
             let (kept_since, pinned) = (vec![(partition, bucket, since)], vec![(partition, bucket, pinned)]);
             is_behind(

@@ -10,8 +10,8 @@ use crate::base::time::{Hlc, HlcClock, Wall};
 use crate::model::causality::{Context, Dot, Record, Timestamp};
 use crate::model::storage::CleanMarker;
 
-/// Ranges of key epochs that are remembered as reaped; with more a new life begins, of which none was.
-const REAPED_RANGES_MAX: usize = 100_000;
+/// Ranges of key epochs that are remembered as collected; with more a new life begins, of which none was.
+const COLLECTED_RANGES_MAX: usize = 100_000;
 
 /// An actor that would have to count further stamps no more. No node stamps a key this often: a context that says so was forged,
 /// and one more would be too much for a counter.
@@ -39,8 +39,8 @@ pub struct Stamper {
     /// Counter of timestamps, which have no record of their own to count in.
     timestamps: u64,
     has_stamped: bool,
-    /// Key epochs of this life whose record was reaped, or whose entry was pruned: none of them stamps again.
-    reaped: Numbers,
+    /// Key epochs of this life whose record was collected, or whose entry was pruned: none of them stamps again.
+    collected: Numbers,
     /// Key epochs that stamped for other homes: what they stamped may be known here in part. If this node becomes a home itself, it does not
     /// go on with them.
     stood_in: Numbers,
@@ -60,7 +60,7 @@ impl Stamper {
             key_epoch: 0,
             timestamps: 0,
             has_stamped: false,
-            reaped: Numbers::default(),
+            collected: Numbers::default(),
             stood_in: Numbers::default(),
             stamps_in_memory: false,
             may_resume: false,
@@ -111,9 +111,9 @@ impl Stamper {
     /// What a clean stop writes.
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
-        // Which key epochs were reaped is not kept, and records in memory are not either: a client's context may bring back a part
+        // Which key epochs were collected is not kept, and records in memory are not either: a client's context may bring back a part
         // of what these actors had stamped. The next boot goes on with a life of which nothing is gone.
-        let is_whole = self.reaped.is_empty() && self.stood_in.is_empty() && !self.stamps_in_memory;
+        let is_whole = self.collected.is_empty() && self.stood_in.is_empty() && !self.stamps_in_memory;
         let actor_epoch = if is_whole {
             self.actor_epoch
         } else {
@@ -129,7 +129,7 @@ impl Stamper {
 
     /// The next dot for a key of which `seen` is all that this replica knows. An actor continues only on a record that
     /// holds an entry of it: otherwise an older, handed-off dot of our own could be covered by the new one (riak_kv #679).
-    /// One that was reaped or pruned never does: a client's context may bring back a part of what it had stamped, and the next
+    /// One that was collected or pruned never does: a client's context may bring back a part of what it had stamped, and the next
     /// number after that part was used.
     pub fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
         self.has_stamped = true;
@@ -137,7 +137,7 @@ impl Stamper {
             let is_of_this_actor_epoch = actor.node == self.node && actor.actor_epoch == self.actor_epoch;
             // Behind a forged gap each new dot is one more entry. Pruning takes them out once another actor has replaced them.
             let is_sound = || seen.highest(*actor) < COUNTER_MAX && seen.entries_of(*actor) < CONTEXT_ENTRIES_MAX;
-            is_of_this_actor_epoch && !self.reaped.contains(actor.key_epoch) && is_sound()
+            is_of_this_actor_epoch && !self.collected.contains(actor.key_epoch) && is_sound()
         };
         let continued = match lineage {
             Lineage::Kept(last) => last.map(|dot| dot.actor).filter(mine),
@@ -214,8 +214,8 @@ impl Stamper {
         self.key_epoch > 0
     }
 
-    /// A record was reaped: the actors that stamped it stamp no more.
-    pub fn note_reaped(&mut self, record: &Record) {
+    /// A record was collected: the actors that stamped it stamp no more.
+    pub fn note_collected(&mut self, record: &Record) {
         let Record::Siblings(record) = record else { return };
         let actors = record.seen.vector().iter().map(|entry| entry.0);
         for actor in actors.chain(record.seen.dots().iter().map(|dot| dot.actor)) {
@@ -229,17 +229,17 @@ impl Stamper {
             return;
         }
         if actor.actor_epoch == self.actor_epoch {
-            self.reaped.insert(actor.key_epoch);
+            self.collected.insert(actor.key_epoch);
         } else if self.may_resume {
             // The life before the stop would go on without knowing: it is over.
             self.has_stamped = true;
         }
     }
 
-    /// True if too many key epochs of this life were reaped to go on remembering them: a new one is due.
+    /// True if too many key epochs of this life were collected to go on remembering them: a new one is due.
     #[must_use]
     pub fn is_worn(&self) -> bool {
-        self.reaped.ranges() + self.stood_in.ranges() > REAPED_RANGES_MAX
+        self.collected.ranges() + self.stood_in.ranges() > COLLECTED_RANGES_MAX
     }
 }
 
@@ -333,17 +333,17 @@ mod tests {
         assert!(!used.resume(&marker));
     }
 
-    /// Reaped after two writes; then a client that had read between them put with its old context at another home. The
+    /// Collected after two writes; then a client that had read between them put with its old context at another home. The
     /// actor went on from there: its second dot named two writes, and a context that had seen the first covered the second.
     #[test]
-    fn an_actor_whose_record_was_reaped_never_stamps_again() {
+    fn an_actor_whose_record_was_collected_never_stamps_again() {
         let mut stamper = stamper();
         let mut record = SiblingsRecord::default();
         let first = stamper.next_dot(&record.seen, Lineage::Record);
         record.seen.insert(first);
         let after_first = record.seen.clone();
         record.seen.insert(stamper.next_dot(&record.seen, Lineage::Record));
-        stamper.note_reaped(&Record::Siblings(record));
+        stamper.note_collected(&Record::Siblings(record));
         assert_ne!(stamper.next_dot(&after_first, Lineage::Record).actor, first.actor);
     }
 

@@ -1,4 +1,4 @@
-//! How fast the work that nobody waits for may go: delivering hints, comparing trees, scrubbing, reaping, copying.
+//! How fast the work that nobody waits for may go: delivering hints, comparing trees, scrubbing, tombstone GC, copying.
 //! An operator can pause each, bound its rate or ask for a run now (`Input::Control`).
 //! Settings live as long as the process.
 
@@ -156,8 +156,8 @@ pub struct Background {
     pub anti_entropy: Pace,
     /// Scrub.
     pub scrub: Pace,
-    /// Reaping.
-    pub reaping: Pace,
+    /// Tombstone GC.
+    pub tombstone_gc: Pace,
     /// Moves and rebuilds.
     pub transfers: Pace,
 }
@@ -169,7 +169,7 @@ impl Default for Background {
             hints: Pace::at(8 << 20),
             anti_entropy: Pace::at(8 << 20),
             scrub: Pace::at(4 << 20),
-            reaping: Pace::at(4 << 20),
+            tombstone_gc: Pace::at(4 << 20),
             transfers: Pace::at(TRANSFER_RATE),
         }
     }
@@ -183,7 +183,7 @@ impl Background {
             Work::Hints => &self.hints,
             Work::AntiEntropy => &self.anti_entropy,
             Work::Scrub => &self.scrub,
-            Work::Reaping => &self.reaping,
+            Work::TombstoneGc => &self.tombstone_gc,
             Work::Transfers => &self.transfers,
         }
     }
@@ -194,7 +194,7 @@ impl Background {
             &mut self.hints,
             &mut self.anti_entropy,
             &mut self.scrub,
-            &mut self.reaping,
+            &mut self.tombstone_gc,
             &mut self.transfers,
         ] {
             pace.is_yielding = is_yielding;
@@ -207,7 +207,7 @@ impl Background {
             Work::Hints => &mut self.hints,
             Work::AntiEntropy => &mut self.anti_entropy,
             Work::Scrub => &mut self.scrub,
-            Work::Reaping => &mut self.reaping,
+            Work::TombstoneGc => &mut self.tombstone_gc,
             Work::Transfers => &mut self.transfers,
         };
         if change.paused == Some(true) {

@@ -21,7 +21,7 @@ pub enum Account {
     Stamped,
     /// What it merges or keeps as a hint, until the store answers.
     Merged,
-    /// Pages of rebuilds and moves, and what reaping changes, until the store answers.
+    /// Pages of rebuilds and moves, and what tombstone GC changes, until the store answers.
     Copied,
     /// Reads of this replica that wait for the store.
     Reads,

@@ -20,7 +20,7 @@ pub enum Change {
     /// Merge registers whose timestamps were stamped by the operation (Redis updates).
     Registers(Registers),
     /// Remove the record if it still hashes to this: then all homes hold the same.
-    Reap(u128),
+    Gc(u128),
     /// Take the entries of lives that are over out of its context, if it still hashes to this.
     Fold(u128, Arc<ActorEpochs>),
 }
@@ -34,7 +34,7 @@ impl Change {
             Self::Merge(record) | Self::TakePut(record) => record.weight(),
             Self::Put(put) => put.payload.bytes() + of_base(&put.base),
             Self::Registers(update) => update.registers.payload.bytes() + of_base(&update.base),
-            Self::Reap(_) | Self::Fold(..) => 0,
+            Self::Gc(_) | Self::Fold(..) => 0,
         }
     }
 

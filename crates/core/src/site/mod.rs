@@ -141,15 +141,15 @@ pub struct Site {
     pub out: Outbox,
     /// What this node's copies are worth.
     pub holdings: Holdings,
-    /// Reap generations.
+    /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all homes must have held a dead record before it is forgotten, in milliseconds.
-    pub reap_age_ms: u64,
+    pub gc_grace_ms: u64,
     /// What contexts may hold.
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node's disk is an older one, and it is not known yet what was reaped since: it stamps and keeps nothing.
+    /// This node's disk is an older one, and it is not known yet what was collected since: it stamps and keeps nothing.
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
@@ -199,7 +199,7 @@ impl Site {
             out: Outbox::new(),
             holdings: Holdings::default(),
             generations: BTreeMap::new(),
-            reap_age_ms: crate::base::limits::REAP_AGE_MS,
+            gc_grace_ms: crate::base::limits::GC_GRACE_MS,
             context_limits: ContextLimits::default(),
             long_context: None,
             is_unsettled: false,
@@ -406,26 +406,34 @@ impl Site {
         self.ask_store(StoreOp::PutMeta(Meta::Holding(partition, bucket, holding)))
     }
 
-    /// How far reaping has come in a place.
+    /// How far tombstone GC has come in a place.
     #[must_use]
     pub fn generation(&self, partition: PartitionId, bucket: BucketId) -> Generation {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
-    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that reaps under this epoch or a
+    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that collects under this epoch or a
     /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
     pub fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.places.epoch_at(place));
         if own.epoch != epoch {
-            let reaped = 0;
-            self.keep_generation(place.0, place.1, Generation { epoch, reaped, ..own });
+            let collected = 0;
+            self.keep_generation(
+                place.0,
+                place.1,
+                Generation {
+                    epoch,
+                    collected,
+                    ..own
+                },
+            );
         }
     }
 
     /// Keeps a generation durably; the answer comes under the token.
     pub fn keep_generation(&mut self, partition: PartitionId, bucket: BucketId, generation: Generation) -> Token {
         self.generations.insert((partition, bucket), generation);
-        self.ask_store(StoreOp::PutMeta(Meta::Reaped(partition, bucket, generation)))
+        self.ask_store(StoreOp::PutMeta(Meta::Collected(partition, bucket, generation)))
     }
 
     /// Queues for a key's lock; true if it is held at once, else `Event::LockGranted` or `Event::Carried` comes.

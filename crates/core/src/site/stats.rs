@@ -72,8 +72,8 @@ pub struct Stats {
     /// Records read to count trees.
     pub entropy_records_counted: u64,
     /// Records removed because all homes had agreed to.
-    pub reaped_records: u64,
-    /// Records put aside because the other homes had reaped what this disk still held.
+    pub collected_records: u64,
+    /// Records put aside because the other homes had collected what this disk still held.
     pub quarantined_records: u64,
     /// Records rid of the entries of lives that are over.
     pub folded_contexts: u64,

@@ -210,14 +210,14 @@ fn write_and_delete(cluster: &mut Cluster, key: &str) {
     cluster.ask(node, delete(DEFAULT, key, PutContext::Seen(seen)));
 }
 
-/// A walk that was asked for did not begin while reaping was paused.
+/// A walk that was asked for did not begin while tombstone GC was paused.
 #[test]
-fn paused_reaping_forgets_what_is_dead_when_a_run_is_asked_for_and_then_rests() {
+fn paused_tombstone_gc_forgets_what_is_dead_when_a_run_is_asked_for_and_then_rests() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
-        node.set_reap_age_ms(1_000);
+        node.set_gc_grace_ms(1_000);
     }
-    pause(&mut cluster, Work::Reaping);
+    pause(&mut cluster, Work::TombstoneGc);
     let left = |cluster: &Cluster| cluster.disks.values().map(|disk| disk.records.len()).sum::<usize>();
     for round in 1..=2 {
         for key in ["one", "two", "three"] {
@@ -226,7 +226,7 @@ fn paused_reaping_forgets_what_is_dead_when_a_run_is_asked_for_and_then_rests() 
         cluster.run_for_ms(400_000);
         assert_eq!(left(&cluster), 9, "paused, round {round}");
         for node in cluster.names.clone() {
-            cluster.control(node, Work::Reaping, RUN);
+            cluster.control(node, Work::TombstoneGc, RUN);
         }
         cluster.run_for_ms(30_000);
         assert_eq!(left(&cluster), 0, "asked for, round {round}");
@@ -235,7 +235,7 @@ fn paused_reaping_forgets_what_is_dead_when_a_run_is_asked_for_and_then_rests() 
 
 /// A walk under way went on through a pause.
 #[test]
-fn a_walk_stands_still_while_reaping_is_paused() {
+fn a_walk_stands_still_while_tombstone_gc_is_paused() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     for number in 0..KEYS {
@@ -245,51 +245,57 @@ fn a_walk_stands_still_while_reaping_is_paused() {
         bytes_per_second: Some(1_000),
         ..RUN
     };
-    cluster.nodes.get_mut(&node).expect("one").set_reap_age_ms(1_000);
-    cluster.control(node, Work::Reaping, slowly);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
+    cluster.control(node, Work::TombstoneGc, slowly);
     let left = |cluster: &Cluster| cluster.disks[&node].records.len();
     cluster.run_until(|cluster| left(cluster) < KEYS);
-    pause(&mut cluster, Work::Reaping);
+    pause(&mut cluster, Work::TombstoneGc);
     cluster.run_for_ms(5_000);
     let part = left(&cluster);
-    let walks = |cluster: &Cluster| cluster.nodes[&node].reaping().walks;
+    let walks = |cluster: &Cluster| cluster.nodes[&node].tombstone_gc().walks;
     assert!(part > 0 && walks(&cluster) == 0, "it is under way");
     cluster.run_for_ms(400_000);
     assert_eq!((left(&cluster), walks(&cluster)), (part, 0));
 }
 
-/// What a walk found beyond what may be on its way at a time was left to the next walk, which paused reaping does not have.
+/// What a walk found beyond what may be on its way at a time was left to the next walk, which paused tombstone GC does not have.
 #[test]
-fn paused_reaping_forgets_more_than_has_room_at_a_time() {
+fn paused_tombstone_gc_forgets_more_than_has_room_at_a_time() {
     let mut cluster = Cluster::with_partitions(1, 1_024);
     let node = cluster.names[0];
-    cluster.nodes.get_mut(&node).expect("one").set_reap_age_ms(1_000);
-    pause(&mut cluster, Work::Reaping);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
+    pause(&mut cluster, Work::TombstoneGc);
     for number in 0..KEYS {
         write_and_delete(&mut cluster, &format!("k{number}"));
     }
-    cluster.control(node, Work::Reaping, RUN);
+    cluster.control(node, Work::TombstoneGc, RUN);
     cluster.run_for_ms(60_000);
     assert_eq!(cluster.disks[&node].records.len(), 0);
-    assert!(cluster.nodes[&node].reaping().walks > 1, "they had room");
+    assert!(cluster.nodes[&node].tombstone_gc().walks > 1, "they had room");
 }
 
-/// What the lead had dropped was left to the next walk, which paused reaping does not have.
+/// What the lead had dropped was left to the next walk, which paused tombstone GC does not have.
 #[test]
-fn paused_reaping_forgets_what_was_dropped_as_a_home_was_away_for_a_moment() {
+fn paused_tombstone_gc_forgets_what_was_dropped_as_a_home_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
-        node.set_reap_age_ms(1_000);
+        node.set_gc_grace_ms(1_000);
     }
-    pause(&mut cluster, Work::Reaping);
+    pause(&mut cluster, Work::TombstoneGc);
     for number in 0..20 {
         write_and_delete(&mut cluster, &format!("k{number}"));
     }
     cluster.run_for_ms(400_000);
     for node in cluster.names.clone() {
-        cluster.control(node, Work::Reaping, RUN);
+        cluster.control(node, Work::TombstoneGc, RUN);
     }
-    let under_way = |cluster: &Cluster| cluster.nodes.values().map(|node| node.reaping().records).sum::<usize>();
+    let under_way = |cluster: &Cluster| {
+        cluster
+            .nodes
+            .values()
+            .map(|node| node.tombstone_gc().records)
+            .sum::<usize>()
+    };
     assert!(under_way(&cluster) > 0);
     cluster.cut(cluster.names[2]);
     cluster.mend();
@@ -297,37 +303,37 @@ fn paused_reaping_forgets_what_was_dropped_as_a_home_was_away_for_a_moment() {
     cluster.run_for_ms(60_000);
     let left: usize = cluster.disks.values().map(|disk| disk.records.len()).sum();
     assert_eq!(left, 0, "of {dropped} that were dropped");
-    let is_going = |node: &NodeId| cluster.nodes[node].is_run_going(Work::Reaping);
+    let is_going = |node: &NodeId| cluster.nodes[node].is_run_going(Work::TombstoneGc);
     assert!(!cluster.names.iter().any(is_going));
 }
 
 /// A page that could not be read was left to the next walk.
 #[test]
-fn paused_reaping_forgets_what_could_not_be_read_for_a_while() {
+fn paused_tombstone_gc_forgets_what_could_not_be_read_for_a_while() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
-    cluster.nodes.get_mut(&node).expect("one").set_reap_age_ms(1_000);
-    pause(&mut cluster, Work::Reaping);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
+    pause(&mut cluster, Work::TombstoneGc);
     write_and_delete(&mut cluster, "k");
     cluster.run_for_ms(10_000);
     let disk = cluster.disks.get_mut(&node).expect("a disk");
     disk.unreadable = disk.records.keys().cloned().collect();
-    cluster.control(node, Work::Reaping, RUN);
+    cluster.control(node, Work::TombstoneGc, RUN);
     cluster.run_for_ms(5_000);
     cluster.disks.get_mut(&node).expect("a disk").unreadable.clear();
     cluster.run_for_ms(30_000);
     assert_eq!(cluster.disks[&node].records.len(), 0);
-    assert!(!cluster.nodes[&node].is_run_going(Work::Reaping));
+    assert!(!cluster.nodes[&node].is_run_going(Work::TombstoneGc));
 }
 
 /// The head of a hash can go only after its fields, and was left to the next walk.
 #[test]
-fn paused_reaping_forgets_a_deleted_hash_with_its_head() {
+fn paused_tombstone_gc_forgets_a_deleted_hash_with_its_head() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
-        node.set_reap_age_ms(1_000);
+        node.set_gc_grace_ms(1_000);
     }
-    pause(&mut cluster, Work::Reaping);
+    pause(&mut cluster, Work::TombstoneGc);
     let node = cluster.names[0];
     let hash = Command::Update(UpdateKey {
         target: target(REDIS, "hash"),
@@ -340,7 +346,7 @@ fn paused_reaping_forgets_a_deleted_hash_with_its_head() {
     cluster.run_for_ms(400_000);
     assert_eq!(left(&cluster), 6, "a head and a field at each home");
     for node in cluster.names.clone() {
-        cluster.control(node, Work::Reaping, RUN);
+        cluster.control(node, Work::TombstoneGc, RUN);
     }
     cluster.run_for_ms(60_000);
     assert_eq!(left(&cluster), 0);
@@ -348,19 +354,19 @@ fn paused_reaping_forgets_a_deleted_hash_with_its_head() {
 
 /// Walks followed upon the one that was asked for while what it had found was on its way.
 #[test]
-fn paused_reaping_walks_once_when_a_run_is_asked_for() {
+fn paused_tombstone_gc_walks_once_when_a_run_is_asked_for() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
-    cluster.nodes.get_mut(&node).expect("one").set_reap_age_ms(700_000);
-    pause(&mut cluster, Work::Reaping);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(700_000);
+    pause(&mut cluster, Work::TombstoneGc);
     write_and_delete(&mut cluster, "k");
-    cluster.control(node, Work::Reaping, RUN);
+    cluster.control(node, Work::TombstoneGc, RUN);
     cluster.run_for_ms(690_000);
-    assert_eq!(cluster.nodes[&node].reaping().walks, 1);
-    assert_eq!(cluster.nodes[&node].reaping().records, 1, "it is on its way");
+    assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 1);
+    assert_eq!(cluster.nodes[&node].tombstone_gc().records, 1, "it is on its way");
     cluster.run_for_ms(700_000);
     assert_eq!(cluster.disks[&node].records.len(), 0);
-    assert_eq!(cluster.nodes[&node].reaping().walks, 1);
+    assert_eq!(cluster.nodes[&node].tombstone_gc().walks, 1);
 }
 
 /// A pass that was nearly through was taken for the run.
@@ -489,7 +495,7 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     for node in [fallback, homes[1], others[1]] {
         cluster.cut(node);
     }
-    // Its disk is an older one, and without those two it does not learn what was reaped.
+    // Its disk is an older one, and without those two it does not learn what was collected.
     let boot = BootState {
         incarnation: 9,
         lineage: vec![21, 22],

@@ -203,13 +203,13 @@ fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
 
 /// The walk found the value expired. The clock was set right, the value was visible again, and minutes later it was removed.
 #[test]
-fn what_had_expired_by_a_fast_clock_is_not_reaped_after_that_was_set_right() {
+fn what_had_expired_by_a_fast_clock_is_not_collected_after_that_was_set_right() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     context_of(cluster.ask(node, put_for_ten_minutes()));
     cluster.clocks_off.insert(node, HOUR_MS);
-    cluster.control(node, Work::Reaping, RUN);
-    cluster.run_until(|cluster| cluster.nodes[&node].reaping().records == 1);
+    cluster.control(node, Work::TombstoneGc, RUN);
+    cluster.run_until(|cluster| cluster.nodes[&node].tombstone_gc().records == 1);
     cluster.clocks_off.clear();
     cluster.run_for_ms(300_000);
     assert_eq!(values(&cluster.get(node, REDIS, "k")), ["v"]);

@@ -18,7 +18,7 @@ use torc_core::node::Node;
 use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
-use torc_core::protocol::reaping::ReapMessage;
+use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::work::{PaceChange, Work};
 
 pub use crate::ask::{delete, get, keys, put, target};
@@ -558,7 +558,7 @@ impl Cluster {
             if matches!(envelope.message, Message::Raft(..) | Message::Cluster(_)) && self.uninformed.contains(&to) {
                 continue;
             }
-            let is_fold = matches!(envelope.message, Message::Reaping(ReapMessage::Fold { .. }));
+            let is_fold = matches!(envelope.message, Message::TombstoneGc(GcMessage::Fold { .. }));
             if is_fold && self.misses_folds.contains(&to) {
                 continue;
             }

@@ -203,7 +203,7 @@ fn a_walk_gets_past_a_large_hash_that_was_cleared() {
     }
 }
 
-/// A page ended where a cursor of SCAN can stand, which is not inside a hash: with millions of fields that nobody had reaped
+/// A page ended where a cursor of SCAN can stand, which is not inside a hash: with millions of fields that nobody had collected
 /// yet, SCAN, KEYS and DBSIZE ran into their deadline.
 #[test]
 fn a_walk_gets_past_a_hash_of_many_deleted_fields_page_by_page() {

@@ -291,7 +291,7 @@ fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_
     let context = cluster.put(NodeId(1), DEFAULT, "k", "v", None);
     cluster.ask(NodeId(1), delete(DEFAULT, "k", PutContext::Seen(context)));
     cluster.run_in_steps(200, 900_000);
-    assert_eq!(held(&cluster, NodeId(3)), 0, "it was reaped");
+    assert_eq!(held(&cluster, NodeId(3)), 0, "it was collected");
     cluster.cut(NodeId(3));
     cluster.decide(|_| Command::Drop(DEFAULT));
     let actor_epoch = cluster.nodes[&NodeId(1)].actor_epoch();

@@ -11,11 +11,11 @@ use crate::cluster::{Cluster, DEFAULT, put};
 const RECORDS: usize = 500;
 
 /// A boot under this life with a whole copy, which knows of a forgetting or does not.
-fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, reaped: u64) -> BootState {
+fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collected: u64) -> BootState {
     let holdings = cluster.all_complete(node);
     let generation = Generation {
         pinned,
-        reaped,
+        collected,
         epoch: Epoch::default(),
     };
     let generations = holdings.iter().map(|(place, _)| (place.0, place.1, generation));

@@ -74,10 +74,10 @@ fn a_walk_that_was_slowed_down_goes_on_at_the_new_rate() {
         let seen = cluster.put(node, DEFAULT, &key, "v", None);
         cluster.ask(node, delete(DEFAULT, &key, PutContext::Seen(seen)));
     }
-    cluster.nodes.get_mut(&node).expect("one").set_reap_age_ms(1_000);
+    cluster.nodes.get_mut(&node).expect("one").set_gc_grace_ms(1_000);
     let slowly = PaceChange { run_now: true, ..at(1) };
-    cluster.control(node, Work::Reaping, slowly);
-    assert_goes_on(&mut cluster, node, Work::Reaping, |cluster| {
+    cluster.control(node, Work::TombstoneGc, slowly);
+    assert_goes_on(&mut cluster, node, Work::TombstoneGc, |cluster| {
         cluster.disks[&node].records.is_empty()
     });
 }

@@ -53,7 +53,8 @@ pub struct FaultSet {
     /// How long all homes must have held a dead record before it is forgotten, in milliseconds. Less than usual is unsafe: an
     /// old message that is still under way may bring deleted data back.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reap_age_ms: Option<u32>,
+    #[serde(rename = "reap_age_ms")]
+    pub gc_grace_ms: Option<u32>,
 }
 
 impl FaultSet {

@@ -51,6 +51,6 @@ pub use reply::{HttpReply, names as header_names};
 pub use route::{NodeRequest, Planned, Route, limits_of, route, too_large};
 pub use status::{
     ActorView, AntiEntropyView, BlockView, CacheView, ClockView, HintsForView, HintsView, HotKey, PeerQueue,
-    QueuesView, ReapingView, ScalingView, ScrubView, StatusView, StoreView, TransferView, WaitView,
+    QueuesView, ScalingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView,
 };
 pub use warnings::with_warning;

@@ -18,7 +18,8 @@ pub struct StatusView {
     /// The verification of everything on disk.
     pub scrub: ScrubView,
     /// How deleted and expired records are forgotten.
-    pub reaping: ReapingView,
+    #[serde(rename = "reaping")]
+    pub tombstone_gc: TombstoneGcView,
     /// The cluster group.
     pub group: GroupView,
     /// The groups of consistent buckets.
@@ -128,15 +129,16 @@ pub struct ScrubView {
     pub mended: u64,
 }
 
-/// Reaping.
+/// Tombstone GC.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
-pub struct ReapingView {
+pub struct TombstoneGcView {
     /// A run that an operator asked for is not over.
     pub run_going: bool,
     /// Dead records found and on their way to be forgotten, of partitions that this node leads.
     pub waiting: u64,
     /// Records forgotten here since the start.
-    pub reaped: u64,
+    #[serde(rename = "reaped")]
+    pub collected: u64,
     /// Records removed since the start because this node's disk was older than what the other homes had forgotten.
     pub quarantined: u64,
     /// Whole walks over the partitions that this node leads, since the start.

@@ -20,7 +20,8 @@ enum Work {
     /// Verifying what is on disk
     Scrub,
     /// Forgetting deleted and expired records
-    Reaping,
+    #[value(name = "reaping")]
+    TombstoneGc,
     /// Copying partitions from other nodes, for moves and rebuilds
     Transfers,
 }
@@ -31,7 +32,7 @@ impl Work {
             Self::Hints => "/v1/admin/hints",
             Self::AntiEntropy => "/v1/admin/anti_entropy",
             Self::Scrub => "/v1/admin/scrub",
-            Self::Reaping => "/v1/admin/reaping",
+            Self::TombstoneGc => "/v1/admin/reaping",
             Self::Transfers => "/v1/admin/transfers",
         }
     }

@@ -21,10 +21,10 @@ pub mod moving;
 pub mod outcomes;
 pub mod quorums;
 pub mod reading_first;
-pub mod reaping;
 pub mod request_ids;
 pub mod resurrection;
 pub mod scrubbing;
+pub mod tombstone_gc;
 
 use std::any::Any;
 use std::fmt;

@@ -42,7 +42,7 @@ impl Scenario {
             n,
             ..Bucket::consistent(BUCKET, "strong")
         }];
-        (self.dcs, self.partitions, self.reaping, self.victim) = (1, chance.pick(&[1, 2]), None, None);
+        (self.dcs, self.partitions, self.tombstone_gc, self.victim) = (1, chance.pick(&[1, 2]), None, None);
         self.network = draw_network(chance, is_calm);
         self.network.tail_us_max = self.network.tail_us_max.min(8_000_000);
         self.drift_ppm_max = chance.pick(&[0, DRIFT_PPM_MAX]);

@@ -107,7 +107,7 @@ pub struct PutStory {
     /// Every copy that was promised is gone by a fault that no store can survive.
     pub is_void: bool,
     /// It was dead, and a home has forgotten it for good.
-    pub is_reaped: bool,
+    pub is_collected: bool,
     /// More homes have forgotten it than a read quorum can bridge.
     pub is_quorum_void: bool,
     /// Homes that held it, lost it and knew that they had lost something.
@@ -142,7 +142,7 @@ impl PutStory {
             dots: BTreeSet::new(),
             timestamps: BTreeSet::new(),
             is_void: false,
-            is_reaped: false,
+            is_collected: false,
             is_quorum_void: false,
             lost_by: BTreeSet::new(),
             seen_by: Vec::new(),
@@ -356,18 +356,18 @@ impl History {
         for key in self.keys.iter_mut().filter(|key| key.homes == [host]) {
             key.lost_at_us = Some(world.now_us);
             for &id in &key.puts {
-                self.puts[id].is_reaped = false;
+                self.puts[id].is_collected = false;
             }
         }
     }
 
     /// A home has forgotten a dead record: nothing of it is promised any more, but that it does not come back.
-    pub fn on_reaped(&mut self, name: &RecordKey, record: &Record) {
+    pub fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
             if self.holds(id, Some(record)) {
                 let put = &mut self.puts[id];
-                put.is_reaped = true;
+                put.is_collected = true;
                 put.is_void = true;
                 put.is_quorum_void = true;
             }
@@ -381,7 +381,7 @@ impl History {
         for id in self.keys[key].puts.clone() {
             if self.holds(id, changed.before.as_deref()) && !self.holds(id, Some(&changed.after)) {
                 let put = &mut self.puts[id];
-                put.is_reaped = true;
+                put.is_collected = true;
                 put.is_void = true;
                 put.is_quorum_void = true;
             }

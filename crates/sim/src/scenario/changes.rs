@@ -14,7 +14,7 @@ use crate::scenario::{FaultKind, Scenario, draw_network};
 /// In all runs from this seed on, partitions move beside all faults.
 pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
 /// Those of them in which clients also delete their keys, and nodes forget them.
-pub const REAPING_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
+pub const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 /// From this seed up to those of consistent buckets, the ring changes and nothing else goes wrong.
 pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// Of its own, so that it moves nothing else.
@@ -127,7 +127,7 @@ impl Scenario {
         self.partitions = self.partitions.min(4);
         self.hostile_us = self.hostile_us.min(30_000_000);
         self.rest_us = 1_000_000;
-        if let Some(plan) = &mut self.reaping {
+        if let Some(plan) = &mut self.tombstone_gc {
             plan.away = plan.away.filter(|_| chance.percent(50)).map(|_| chance.index(hosts));
             plan.faulty_us = plan.faulty_us.min(300_000_000);
         }
@@ -170,7 +170,7 @@ impl Scenario {
         self.faults.clear();
         self.victim = None;
         self.has_leavers = false;
-        self.reaping = None;
+        self.tombstone_gc = None;
         self.contexts = ContextLimits::default();
         self.skew_ms_max = 0;
         self.drift_ppm_max = 0;

@@ -8,11 +8,11 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::chance::Chance;
-use crate::scenario::changes::{CALM_SEEDS_FROM, Deed, MOVING_SEEDS_FROM, REAPING_SEEDS, RingPlan};
-use crate::scenario::{FaultKind, ReapingPlan, Scenario};
+use crate::scenario::changes::{CALM_SEEDS_FROM, Deed, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
+use crate::scenario::{FaultKind, GcPlan, Scenario};
 
 /// Partitions move while writes wait in the queues of the stores.
-pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..REAPING_SEEDS.start;
+pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
 /// Keys are deleted and forgotten while older writes are still in the network.
 pub const OVERTAKEN_SEEDS: Range<u64> = 1_900_000_000..CALM_SEEDS_FROM;
 /// Disks are slow, and nodes have room for very few writes: they refuse those of others, and make their own wait.
@@ -51,7 +51,7 @@ impl Scenario {
         self.compares_late = true;
         self.hostile_us = 40_000_000;
         self.load.think_us_max = 20_000;
-        self.reaping = None;
+        self.tombstone_gc = None;
         self.ring = Some(RingPlan {
             gap_us: (500_000, 2_000_000),
             late_us_max: 1_000_000,
@@ -71,7 +71,7 @@ impl Scenario {
         self.load.think_us_max = 400_000;
         self.load.request_ids = 0;
         self.ring = None;
-        self.reaping = Some(ReapingPlan {
+        self.tombstone_gc = Some(GcPlan {
             every_us: 2_000_000,
             faulty_us: 0,
             away: None,

@@ -13,7 +13,7 @@ use torc_core::model::quorum::QuorumSize;
 use crate::chance::Chance;
 use crate::consistent;
 use crate::consistent::plan::GroupPlan;
-use crate::scenario::changes::{REAPING_SEEDS, RingPlan};
+use crate::scenario::changes::{GC_SEEDS, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -130,7 +130,7 @@ pub struct LoadPlan {
 
 /// How dead records are forgotten in a run. It takes minutes, so not every run is about it.
 #[derive(Clone, Debug)]
-pub struct ReapingPlan {
+pub struct GcPlan {
     /// Every host looks for what may be forgotten this often, in microseconds.
     pub every_us: u64,
     /// How long clients rest while faults go on, in microseconds.
@@ -188,7 +188,7 @@ pub struct Scenario {
     /// by themselves what is dead.
     pub rest_us: u64,
     /// Whether and how dead records are forgotten.
-    pub reaping: Option<ReapingPlan>,
+    pub tombstone_gc: Option<GcPlan>,
     /// Whether and how the ring changes.
     pub ring: Option<RingPlan>,
     /// The run is about a consistent bucket.
@@ -220,15 +220,15 @@ impl Scenario {
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
         let mut contexts = Chance::new(seed, 11);
-        let mut reaping = Chance::new(seed, 7);
-        let reaping = (reaping.percent(15) || REAPING_SEEDS.contains(&seed)).then(|| ReapingPlan {
-            every_us: reaping.pick(&[2_000_000, 10_000_000]),
-            faulty_us: reaping.between(200, 600) * 1_000_000,
-            away: reaping.percent(40).then(|| reaping.index(nodes)),
-            hints_are_paused: reaping.percent(60),
+        let mut tombstone_gc = Chance::new(seed, 7);
+        let tombstone_gc = (tombstone_gc.percent(15) || GC_SEEDS.contains(&seed)).then(|| GcPlan {
+            every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
+            faulty_us: tombstone_gc.between(200, 600) * 1_000_000,
+            away: tombstone_gc.percent(40).then(|| tombstone_gc.index(nodes)),
+            hints_are_paused: tombstone_gc.percent(60),
             keys_live_on: contexts.percent(60),
         });
-        let contexts = draw_contexts(&mut contexts, reaping.is_some());
+        let contexts = draw_contexts(&mut contexts, tombstone_gc.is_some());
         let mut clears = Chance::new(seed, CLEARS_STREAM);
         let is_calm = faults.is_empty();
         let network = draw_network(&mut chance, is_calm);
@@ -262,7 +262,7 @@ impl Scenario {
                 think_us_max: chance.pick(&[20_000, 200_000, 1_000_000]),
                 heartbeat_us: chance.pick(&[1, 1_000, 20_000, 50_000]),
                 // What a request may be repeated for is kept for ten minutes.
-                request_ids: chance.pick(&[0, 20, 60]) * u64::from(reaping.is_none()),
+                request_ids: chance.pick(&[0, 20, 60]) * u64::from(tombstone_gc.is_none()),
                 strict: chance.pick(&[0, 40, 100]),
                 own_quorums: chance.pick(&[0, 0, 30]),
                 ttl: chance.pick(&[0, 0, 25]),
@@ -288,7 +288,7 @@ impl Scenario {
             faults,
             hostile_us,
             rest_us: Chance::new(seed, REST_STREAM).pick(&[60, 60, 300, 1_200]) * 1_000_000,
-            reaping,
+            tombstone_gc,
             ring: None,
             group: None,
             compares_late: false,

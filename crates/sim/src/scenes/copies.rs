@@ -12,9 +12,9 @@ use crate::world::lifecycle::Death;
 
 pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     let mut set = Set::new(seed, &[A, GIVER]);
-    let reap = |set: &mut Set| {
+    let gc = |set: &mut Set| {
         for _ in 0..20 {
-            set.world.reap(A);
+            set.world.gc(A);
             set.pass_ms(10_000);
         }
     };
@@ -24,10 +24,10 @@ pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     set.kill(TAKER);
     set.decide(|expected| Command::CallOff { expected });
     set.ask(A, set.to_write(None, All), &[]);
-    reap(&mut set);
+    gc(&mut set);
     assert!(set.holds(TAKER) && set.holds(A), "the tombstone outlasts the value");
     set.start(TAKER);
-    reap(&mut set);
+    gc(&mut set);
     assert_eq!([A, GIVER, TAKER].map(|host| set.holds(host)), [false; 3]);
 }
 

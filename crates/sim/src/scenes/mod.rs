@@ -28,10 +28,7 @@ const SCENES: &[(Mutant, Scene)] = &[
     ),
     (Mutant::ArrivedTwice, fences::the_leader_dies_and_a_step_comes_again),
     (Mutant::WritesOnOldRing, fences::a_former_home_starts_on_a_restored_disk),
-    (
-        Mutant::ReapBesideFormer,
-        copies::a_key_is_deleted_beside_an_aborted_copy,
-    ),
+    (Mutant::GcBesideFormer, copies::a_key_is_deleted_beside_an_aborted_copy),
     (Mutant::FormerJoins, copies::the_giver_is_wanted_back_at_once),
     (
         Mutant::OwnDotAgain,

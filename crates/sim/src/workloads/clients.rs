@@ -381,7 +381,7 @@ impl Clients {
             let r = history.keys[key].answers(size, Some(host), dcs);
             return (Command::Get(Get { target, options }), Part::Get { key, r, strict });
         }
-        let plan = world.scenario.reaping.as_ref();
+        let plan = world.scenario.tombstone_gc.as_ref();
         let is_deleted = plan.is_some_and(|plan| !plan.keys_live_on || key.is_multiple_of(2));
         let is_cleaning = is_deleted && world.now_us + CLEANING_US >= self.until_us;
         let token = if is_cleaning {

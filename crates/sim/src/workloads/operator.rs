@@ -20,10 +20,10 @@ use crate::world::{Alarm, Event, World};
 const STREAM: u64 = 32;
 /// How often the operator and the stewards look at the cluster, in microseconds.
 const TEND_US: u64 = 250_000;
-/// Shortest and longest time between two deeds while clients rest, in microseconds: reaping needs minutes without a change.
+/// Shortest and longest time between two deeds while clients rest, in microseconds: tombstone GC needs minutes without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 
-/// How long a host is away that was caught in a move, in microseconds: longer than reaping takes.
+/// How long a host is away that was caught in a move, in microseconds: longer than tombstone GC takes.
 const CAUGHT_US: u64 = 230_000_000;
 
 /// How long a removed node may go on running in the calm, in microseconds.
@@ -225,7 +225,7 @@ impl Operator {
     /// Shortly before clients delete their keys, a host that is no home of what it holds goes away for minutes. Or its disk is
     /// copied, and comes back when the keys are forgotten.
     fn catch(&mut self, world: &mut World) {
-        if self.has_caught || world.scenario.reaping.is_none() || world.now_us < world.scenario.hostile_us / 2 {
+        if self.has_caught || world.scenario.tombstone_gc.is_none() || world.now_us < world.scenario.hostile_us / 2 {
             return;
         }
         let holds_for_others = |host: &usize| {

@@ -467,7 +467,7 @@ impl Disk {
                 batch.delivered.extend(self.hints.remove(&name));
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Reaped(..),
+                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Collected(..),
             )
             | Entry::Log(_)
             | Entry::Boot(_)
@@ -513,7 +513,7 @@ impl Disk {
                 return;
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Reaped(..),
+                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Collected(..),
             )
             | Entry::Log(_)
             | Entry::Boot(_)

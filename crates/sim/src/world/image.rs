@@ -38,7 +38,7 @@ pub struct Image {
     pub trees: Vec<u8>,
     /// Records kept for other hosts.
     pub hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
-    /// Reap generations.
+    /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// Logs of groups.
     pub logs: BTreeMap<GroupId, GroupLog>,
@@ -80,7 +80,7 @@ impl Image {
             Entry::Meta(Meta::Delivered(home, key)) => {
                 self.hints.remove(&(*home, key.clone()));
             }
-            Entry::Meta(Meta::Reaped(partition, bucket, generation)) => {
+            Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);
             }
             Entry::Meta(Meta::Holding(partition, bucket, holding)) => {

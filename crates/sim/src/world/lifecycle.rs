@@ -239,10 +239,10 @@ impl World {
     }
 
     /// A host looks at once for what may be forgotten.
-    pub fn reap(&mut self, host: usize) {
+    pub fn gc(&mut self, host: usize) {
         self.control(
             host,
-            Work::Reaping,
+            Work::TombstoneGc,
             PaceChange {
                 run_now: true,
                 ..PaceChange::default()

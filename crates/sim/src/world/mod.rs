@@ -165,7 +165,7 @@ pub enum Alarm {
     /// A client that leaves its keys for good, and which of its waits this is.
     Leaver(usize, u64),
     /// Operators look for what may be forgotten.
-    Reap,
+    Gc,
     /// The ring changes.
     Ring,
     /// The operator and the stewards look at the cluster.

@@ -170,7 +170,7 @@ fn kind_of(message: &Message) -> u64 {
         Message::Pulse => 12,
         Message::Gossip(_) => 13,
         Message::Entropy(_) => 14,
-        Message::Reaping(_) => 15,
+        Message::TombstoneGc(_) => 15,
         Message::Raft(group, _) => 16 ^ (group.0 << 8),
         Message::Cluster(_) => 17,
         Message::Consistent(_) => 18,

@@ -105,7 +105,7 @@ fn a_node_that_has_cleared_out_takes_no_late_answer() {
     is_clean(1_000_000_003);
 }
 
-/// A taker found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for reaping.
+/// A taker found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for tombstone GC.
 #[test]
 fn a_taker_may_begin_its_copy_anew() {
     is_clean(1_500_000_022);

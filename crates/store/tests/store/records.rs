@@ -93,7 +93,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     };
     let generation = Generation {
         pinned: 9,
-        reaped: 8,
+        collected: 8,
         epoch: Epoch(7),
     };
     let hint = |number: u64, text: &[u8]| HintMemory {
@@ -112,7 +112,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
         Meta::Hint(Box::new(hint(2, b"delivered"))),
         Meta::Hint(Box::new(hint(1, b"changed"))),
         Meta::Delivered(NodeId(8), key(2)),
-        Meta::Reaped(PartitionId(300), BucketId(70_000), generation),
+        Meta::Collected(PartitionId(300), BucketId(70_000), generation),
         Meta::Holding(PartitionId(1), BucketId(1), Some(Holding::Rebuilding)),
         Meta::Holding(PartitionId(2), BucketId(1), Some(Holding::Rebuilding)),
         Meta::Holding(PartitionId(1), BucketId(1), Some(Holding::Complete)),

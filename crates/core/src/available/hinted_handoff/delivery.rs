@@ -45,7 +45,7 @@ impl Hints {
         }
         self.look_at = site.now.time.plus_ms(LOOK_MS);
         self.drop_strays(site);
-        let age_ms = site.reap_age_ms;
+        let age_ms = site.gc_grace_ms;
         self.sent_at.retain(|_, at| at.plus_ms(age_ms) > site.now.time);
         let has_some = |(&home, hints): (&NodeId, &BTreeMap<RecordKey, Hint>)| {
             let mut hints = hints.iter();

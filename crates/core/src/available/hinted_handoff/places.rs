@@ -1,4 +1,4 @@
-//! Hints by place: what reaping, moves and boots must know of them.
+//! Hints by place: what tombstone GC, moves and boots must know of them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ impl Hints {
     #[must_use]
     pub fn is_clear(&self, place: Place, site: &Site) -> bool {
         let sent_at = self.sent_at.get(&place).copied().unwrap_or(self.started);
-        let may_be_taken_until = sent_at.max(self.started).plus_ms(site.reap_age_ms);
+        let may_be_taken_until = sent_at.max(self.started).plus_ms(site.gc_grace_ms);
         !self.has_for(place, site) && may_be_taken_until <= site.now.time
     }
 
@@ -47,11 +47,11 @@ impl Hints {
 
     /// This node works on an older disk: what it kept then may long have been delivered, since been deleted, and forgotten
     /// by all homes. Nothing of places where they have forgotten anything is delivered again.
-    pub fn drop_old(&mut self, is_reaped: impl Fn(Place) -> bool, site: &mut Site) {
-        self.drop_if(|place, hint| hint.is_old && is_reaped(place), site);
+    pub fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
+        self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
 
-    /// Drops hints of places that don't name this node, since reaping would not ask for them. Their bucket was dropped; or this
+    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Their bucket was dropped; or this
     /// node has delivered them, has said so, and works on an older disk now.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
         let (ring, own) = (Arc::clone(site.places.ring()), site.id);

@@ -37,7 +37,7 @@ impl Purpose {
         match self {
             Self::Stamp => Account::Stamped,
             Self::Merge | Self::Repair => Account::Merged,
-            Self::Rebuild | Self::Reap => Account::Copied,
+            Self::Rebuild | Self::Gc => Account::Copied,
         }
     }
 }
@@ -59,7 +59,7 @@ impl Replica {
             }
             Purpose::Merge | Purpose::Repair => has_room || active(Mutant::MergesUnbounded),
             // Whoever asks for these waits for the ones before.
-            Purpose::Rebuild | Purpose::Reap => true,
+            Purpose::Rebuild | Purpose::Gc => true,
         }
     }
 

@@ -318,7 +318,7 @@ impl Replica {
             let Some(held) = self.held.find_mut(&key) else { continue };
             let is_damaged = matches!(held.current, Current::Damaged);
             let is_leftover = is_damaged
-                && job.purpose == Purpose::Reap
+                && job.purpose == Purpose::Gc
                 && site.holdings.clearing().contains(&site.places.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
@@ -390,9 +390,9 @@ impl Replica {
                     let old = current.as_deref();
                     deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
                     if let Some(old) = old {
-                        site.stamper.note_reaped(old);
+                        site.stamper.note_collected(old);
                     }
-                    site.stats.reaped_records += 1;
+                    site.stats.collected_records += 1;
                     if key.is_partition_head() {
                         self.cleared.forget(&key);
                     }

@@ -37,7 +37,7 @@ pub enum Purpose {
     /// A page of a rebuild: the copy is complete only once all of them are durable.
     Rebuild,
     /// All homes have agreed that the record may go.
-    Reap,
+    Gc,
 }
 
 /// A write that waits for its records or for its commit.
@@ -144,12 +144,9 @@ impl Replica {
     }
 
     /// Removes records that are still exactly what was agreed upon; nobody waits.
-    pub fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        let changes = records
-            .into_iter()
-            .map(|(key, hash)| (key, Change::Reap(hash)))
-            .collect();
-        self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
+    pub fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        let changes = records.into_iter().map(|(key, hash)| (key, Change::Gc(hash))).collect();
+        self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
     /// Takes the entries of lives that are over out of records that are still exactly what was agreed upon; nobody waits.
@@ -158,7 +155,7 @@ impl Replica {
             .into_iter()
             .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(actor_epochs))))
             .collect();
-        self.write(None, Purpose::Reap, changes, Space::NotNeeded, site);
+        self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
     /// Stamps a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
@@ -253,7 +250,7 @@ pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> b
 pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let clearing = site.holdings.clearing();
     let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.places.place_of(&change.0));
-    !clearing.is_empty() && purpose != Purpose::Reap && changes.first().is_some_and(is_there)
+    !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
 }
 
 /// True if this life may have stamped a dot for the record.
@@ -270,7 +267,7 @@ pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
         Change::Registers(registers) => {
             Some(registers.registers.timestamp).filter(|timestamp| *timestamp != Timestamp::ZERO)
         }
-        Change::Put(_) | Change::Reap(_) | Change::Fold(..) => None,
+        Change::Put(_) | Change::Gc(_) | Change::Fold(..) => None,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::protocol::message::{
 use crate::protocol::presence;
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, cluster, command, counted, gossip, handshake, lists, outcome, raft,
-    reaping, v1,
+    tombstone_gc, v1,
 };
 
 const WRITE_DONE: u32 = 1;
@@ -91,7 +91,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             nonce: reply.nonce,
             highest_before: counted(reply.highest_before)?,
             regressed: reply.regressed,
-            reaped: unpack_generations(&reply)?,
+            collected: unpack_generations(&reply)?,
         }),
         v1::Body::Pull(pull) => Message::Pull(Pull {
             epoch: Epoch(pull.epoch),
@@ -109,14 +109,14 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             has_clients: reply.has_clients,
             generation: Generation {
                 pinned: counted(reply.pinned)?,
-                reaped: counted(reply.reaped)?,
-                epoch: Epoch(counted(reply.reaped_epoch)?),
+                collected: counted(reply.collected)?,
+                epoch: Epoch(counted(reply.collected_epoch)?),
             },
         }),
         v1::Body::Pulse(_) => Message::Pulse,
         v1::Body::Gossip(packed) => Message::Gossip(gossip::unpack(&packed)?),
         v1::Body::Entropy(packed) => Message::Entropy(anti_entropy::unpack(*packed)?),
-        v1::Body::Reaping(packed) => Message::Reaping(reaping::unpack(&packed)?),
+        v1::Body::TombstoneGc(packed) => Message::TombstoneGc(tombstone_gc::unpack(&packed)?),
         v1::Body::Raft(packed) => {
             let (group, message) = raft::unpack(&packed)?;
             Message::Raft(group, Box::new(message))
@@ -195,13 +195,13 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             is_failed: reply.failed,
             has_clients: reply.has_clients,
             pinned: reply.generation.pinned,
-            reaped: reply.generation.reaped,
-            reaped_epoch: reply.generation.epoch.0,
+            collected: reply.generation.collected,
+            collected_epoch: reply.generation.epoch.0,
         }),
         Message::Pulse => v1::Body::Pulse(v1::Pulse {}),
         Message::Gossip(message) => v1::Body::Gossip(gossip::pack(message)),
         Message::Entropy(message) => v1::Body::Entropy(Box::new(anti_entropy::pack(message))),
-        Message::Reaping(message) => v1::Body::Reaping(Box::new(reaping::pack(message))),
+        Message::TombstoneGc(message) => v1::Body::TombstoneGc(Box::new(tombstone_gc::pack(message))),
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
         Message::Cluster(message) => v1::Body::Cluster(Box::new(cluster::pack(message))),
         Message::Consistent(message) => v1::Body::Consistent(packed::to_bytes(1, message)),
@@ -390,23 +390,23 @@ fn unpack_numbers(list: &Bytes) -> Result<Vec<(PartitionId, BucketId, u64)>, Wir
 }
 
 fn pack_boot_reply(reply: &BootReply) -> v1::BootReply {
-    let reaped = reply.reaped.as_ref();
+    let collected = reply.collected.as_ref();
     v1::BootReply {
         nonce: reply.nonce,
         highest_before: reply.highest_before,
         regressed: reply.regressed,
-        says_reaped: reaped.is_some(),
-        generation_list: pack_numbers(reaped.map_or(&[][..], |reaped| &reaped.known[..])),
-        epoch_list: pack_numbers(reaped.map_or(&[][..], |reaped| &reaped.epochs[..])),
-        rebuilding_list: pack_numbers(&reaped.map_or_else(Vec::new, |reaped| {
-            let places = reaped.rebuilding.iter();
+        says_collected: collected.is_some(),
+        generation_list: pack_numbers(collected.map_or(&[][..], |collected| &collected.known[..])),
+        epoch_list: pack_numbers(collected.map_or(&[][..], |collected| &collected.epochs[..])),
+        rebuilding_list: pack_numbers(&collected.map_or_else(Vec::new, |collected| {
+            let places = collected.rebuilding.iter();
             places.map(|&(partition, bucket)| (partition, bucket, 0)).collect()
         })),
     }
 }
 
 fn unpack_generations(reply: &v1::BootReply) -> Result<Option<Generations>, WireError> {
-    if !reply.says_reaped {
+    if !reply.says_collected {
         return Ok(None);
     }
     Ok(Some(Generations {

@@ -21,16 +21,16 @@ mod lists;
 mod message;
 mod outcome;
 mod raft;
-mod reaping;
 #[cfg(test)]
 mod tests;
+mod tombstone_gc;
 mod v1;
 
 pub use frame::{
     Frame, FrameDecoder, HEADER_BYTES, HELLO_BYTES_MAX, VERSION, encode_frame, encode_hello_frame, encode_reply_frame,
 };
 
-/// A number that nodes count up: how often one started, how often something was reaped. None gets past this by counting; one
+/// A number that nodes count up: how often one started, how often something was collected. None gets past this by counting; one
 /// that is higher would be the last for ever, since numbers are never used again.
 fn counted(number: u64) -> Result<u64, WireError> {
     const COUNTED_MAX: u64 = 1 << 62;

@@ -91,7 +91,7 @@ fn a_number_that_nobody_counts_to_is_no_number_of_a_boot() {
             nonce: 1,
             highest_before,
             regressed: false,
-            reaped: None,
+            collected: None,
         };
         let mut bytes = BytesMut::new();
         let message = Message::BootReply(reply);

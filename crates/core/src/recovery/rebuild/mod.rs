@@ -377,8 +377,8 @@ impl Rebuild {
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
-    if is_newcomer && (given.pinned > own.pinned || given.reaped > own.reaped) {
-        let last = if given.reaped > own.reaped { given } else { own };
+    if is_newcomer && (given.pinned > own.pinned || given.collected > own.collected) {
+        let last = if given.collected > own.collected { given } else { own };
         let pinned = given.pinned.max(own.pinned);
         site.keep_generation(partition, bucket, Generation { pinned, ..last });
     }

@@ -379,7 +379,7 @@ fn status() -> Value {
     hints.extend([("homes", list(&for_home)), ("run_going", truth())]);
     let mut anti_entropy = wholes(&["exchanges", "keys_repaired", "bytes", "trees", "trees_counted"]);
     anti_entropy.extend([("running", truth()), ("run_going", truth())]);
-    let mut reaping = wholes(&["waiting", "reaped", "quarantined", "walks"]);
+    let mut tombstone_gc = wholes(&["waiting", "reaped", "quarantined", "walks"]);
     let block = object(
         &[
             ("node", text()),
@@ -388,7 +388,7 @@ fn status() -> Value {
         ],
         &[],
     );
-    reaping.extend([("blocked_by", list(&block)), ("run_going", truth())]);
+    tombstone_gc.extend([("blocked_by", list(&block)), ("run_going", truth())]);
     let hot_key = object(&[("bucket", text()), ("key", text()), ("requests", whole())], &[]);
     object(
         &[
@@ -397,7 +397,7 @@ fn status() -> Value {
             ("dirty_ranges", whole()),
             ("anti_entropy", object(&anti_entropy, &[])),
             ("scrub", scrub()),
-            ("reaping", object(&reaping, &[])),
+            ("reaping", object(&tombstone_gc, &[])),
             ("group", reference("Group")),
             ("groups", list(&reference("BucketGroup"))),
             ("moves", reference("Moves")),

@@ -345,7 +345,7 @@ pub static RESOURCES: &[Resource] = &[
         prefix: "/v1/admin/reaping",
         tail: Tail::Nothing,
         operations: &pace(
-            Work::Reaping,
+            Work::TombstoneGc,
             "How the forgetting of deleted records goes at this node.",
             "Pauses the forgetting of deleted records at this node, bounds the rate at which they are looked for, or looks at once.",
         ),

@@ -12,7 +12,7 @@ use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
 use crate::http::{
     AntiEntropyView, BlockView, BucketView, BucketsView, ClusterView, FaultSet, FsyncFault, HintsView, HotKey,
-    HttpReply, NodeRequest, PaceView, PeerQueue, ReapingView, RingView, Route, StatusView, TransferView, WaitView,
+    HttpReply, NodeRequest, PaceView, PeerQueue, RingView, Route, StatusView, TombstoneGcView, TransferView, WaitView,
     inspect_context,
 };
 
@@ -114,13 +114,13 @@ fn the_shells_documents_are_as_documented() {
             key: "a%20b".into(),
             requests: 9,
         }],
-        reaping: ReapingView {
+        tombstone_gc: TombstoneGcView {
             blocked_by: vec![BlockView {
                 node: "n2".into(),
                 reason: "away",
                 since: "2026-01-01T00:00:00.000Z".into(),
             }],
-            ..ReapingView::default()
+            ..TombstoneGcView::default()
         },
         ..StatusView::default()
     };

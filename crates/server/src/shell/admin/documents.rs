@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use http::Method;
-use torc_core::available::reaping::Block;
+use torc_core::available::tombstone_gc::Block;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{CONTEXT_ENTRIES_MAX, OPERATIONS_MAX};
 use torc_core::base::time::Wall;
@@ -14,7 +14,7 @@ use torc_core::protocol::work::Work;
 use torc_frontends::http::{
     ActorView, AntiEntropyView, BlockView, BucketGroupView, BucketView, BucketsView, CacheView, ClockView, ClusterView,
     GroupView, HintsForView, HintsView, HotKey, HttpReply, MovesView, NodeRequest, PaceView, PeerQueue, Problem,
-    QueuesView, ReapingView, RingView, ScrubView, StatusView, StoreView, TransferView, WaitView, inspect_context,
+    QueuesView, RingView, ScrubView, StatusView, StoreView, TombstoneGcView, TransferView, WaitView, inspect_context,
     may_stop, percent_encode_into, rfc3339,
 };
 
@@ -124,9 +124,9 @@ fn anti_entropy(engine: &Engine) -> AntiEntropyView {
     }
 }
 
-fn reaping(shell: &Shell, engine: &Engine) -> ReapingView {
+fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
     let node = engine.node();
-    let (progress, stats) = (node.reaping(), node.stats());
+    let (progress, stats) = (node.tombstone_gc(), node.stats());
     let now = engine.now();
     let blocks = progress.blocks.into_iter().map(|(peer, block, since)| BlockView {
         node: name(&shell.common.ring(), peer),
@@ -138,10 +138,10 @@ fn reaping(shell: &Shell, engine: &Engine) -> ReapingView {
             now.wall.0.saturating_sub(now.time.0.saturating_sub(since.0) / 1_000),
         )),
     });
-    ReapingView {
-        run_going: node.is_run_going(Work::Reaping),
+    TombstoneGcView {
+        run_going: node.is_run_going(Work::TombstoneGc),
         waiting: progress.records as u64,
-        reaped: stats.reaped_records,
+        collected: stats.collected_records,
         quarantined: stats.quarantined_records,
         walks: progress.walks,
         blocked_by: blocks.collect(),
@@ -232,7 +232,7 @@ fn status(shell: &Shell) -> StatusView {
         dirty_ranges: engine.node().entropy().dirty_ranges as u64,
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
-        reaping: reaping(shell, &engine),
+        tombstone_gc: tombstone_gc(shell, &engine),
         scaling: crate::shell::admin::scaling::view(shell),
         hot_keys: hot_keys(shell, &engine),
         group: GroupView::of(node),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use torc_core::base::limits::REAP_AGE_MS;
+use torc_core::base::limits::GC_GRACE_MS;
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::http::{FaultSet, FsyncFault, Problem};
 use torc_store::FsyncFault as StoreFault;
@@ -31,7 +31,7 @@ pub fn set(shell: &Shell, faults: FaultSet) -> Result<(), Problem> {
         running_max: faults.running_max.map_or(usual.running_max, |most| most as usize),
         ..usual
     });
-    engine.set_reap_age_ms(faults.reap_age_ms.map_or(REAP_AGE_MS, u64::from));
+    engine.set_gc_grace_ms(faults.gc_grace_ms.map_or(GC_GRACE_MS, u64::from));
     engine.links.set_faults(links);
     let mut disk = engine.store().faults();
     disk.fsync = match faults.fsync {

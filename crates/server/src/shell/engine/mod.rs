@@ -337,8 +337,8 @@ impl Engine {
     }
 
     /// Changes how long all homes must have held a dead record before it is forgotten, in milliseconds.
-    pub fn set_reap_age_ms(&mut self, age_ms: u64) {
-        self.node.set_reap_age_ms(age_ms);
+    pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
+        self.node.set_gc_grace_ms(age_ms);
     }
 
     /// A store effect is answered.

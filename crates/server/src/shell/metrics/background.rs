@@ -11,7 +11,7 @@ pub(super) fn background(node: &Node, now: Time, exposition: &mut Exposition) {
     hints(node, exposition);
     anti_entropy(node, exposition);
     scrub(node, exposition);
-    reaping(node, now, exposition);
+    tombstone_gc(node, now, exposition);
     rebuilds(node, exposition);
     paces(node, exposition);
 }
@@ -161,16 +161,20 @@ fn scrub(node: &Node, exposition: &mut Exposition) {
     }
 }
 
-fn reaping(node: &Node, now: Time, exposition: &mut Exposition) {
+fn tombstone_gc(node: &Node, now: Time, exposition: &mut Exposition) {
     let stats = node.stats();
-    let reaping = node.reaping();
-    let blocked_us = reaping.blocks.iter().map(|block| now.0.saturating_sub(block.2.0)).max();
+    let tombstone_gc = node.tombstone_gc();
+    let blocked_us = tombstone_gc
+        .blocks
+        .iter()
+        .map(|block| now.0.saturating_sub(block.2.0))
+        .max();
     let blocked_s = blocked_us.unwrap_or(0) as f64 / 1e6;
     for (name, help, value) in [
         (
             "torc_reaped_records",
             "Deleted and expired records forgotten here, because all homes had agreed",
-            stats.reaped_records,
+            stats.collected_records,
         ),
         (
             "torc_quarantined_records",
@@ -184,7 +188,7 @@ fn reaping(node: &Node, now: Time, exposition: &mut Exposition) {
         (
             "torc_reaping_waiting_records",
             "Dead records found and on their way to be forgotten",
-            reaping.records as f64,
+            tombstone_gc.records as f64,
         ),
         (
             "torc_reaping_blocked_seconds",

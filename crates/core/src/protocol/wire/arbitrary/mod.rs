@@ -1,7 +1,7 @@
 //! Strategies for everything that nodes say to one another.
 
 mod raft;
-mod reaping;
+mod tombstone_gc;
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
 };
-use crate::protocol::wire::arbitrary::reaping::reaping;
+use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
 
 fn epoch() -> impl Strategy<Value = Epoch> {
     any::<u64>().prop_map(Epoch)
@@ -386,23 +386,23 @@ fn message() -> impl Strategy<Value = Message> {
             reason
         })),
         (counted(), any::<(u64, Vec<u64>, bool, bool, bool)>(), generations()).prop_map(
-            |(incarnation, (nonce, lineage, settled, asks, must_learn), reaped)| Message::Boot(Boot {
+            |(incarnation, (nonce, lineage, settled, asks, must_learn), collected)| Message::Boot(Boot {
                 incarnation,
                 nonce,
                 lineage,
                 settled,
                 asks,
                 must_learn,
-                pinned: reaped.known,
-                kept_since: reaped.epochs,
+                pinned: collected.known,
+                kept_since: collected.epochs,
             })
         ),
         (counted(), any::<(u64, bool)>(), prop::option::of(generations())).prop_map(
-            |(highest_before, (nonce, regressed), reaped)| Message::BootReply(BootReply {
+            |(highest_before, (nonce, regressed), collected)| Message::BootReply(BootReply {
                 nonce,
                 highest_before,
                 regressed,
-                reaped,
+                collected,
             })
         ),
         (op(), any::<u64>(), range(), any::<Vec<u64>>()).prop_map(|(op, epoch, range, held)| {
@@ -422,7 +422,7 @@ fn message() -> impl Strategy<Value = Message> {
             any::<(bool, bool)>(),
             (counted(), counted(), counted().prop_map(Epoch)),
         )
-            .prop_map(|(op, records, next, (partial, failed), (pinned, reaped, epoch))| {
+            .prop_map(|(op, records, next, (partial, failed), (pinned, collected, epoch))| {
                 Message::PullReply(PullReply {
                     op,
                     records,
@@ -430,13 +430,17 @@ fn message() -> impl Strategy<Value = Message> {
                     partial,
                     failed,
                     has_clients: op.0.is_multiple_of(2),
-                    generation: Generation { pinned, reaped, epoch },
+                    generation: Generation {
+                        pinned,
+                        collected,
+                        epoch,
+                    },
                 })
             }),
         Just(Message::Pulse),
         gossip_message().prop_map(Message::Gossip),
         entropy().prop_map(Message::Entropy),
-        reaping().prop_map(Message::Reaping),
+        tombstone_gc().prop_map(Message::TombstoneGc),
         (any::<u64>(), raft::message()).prop_map(|(group, message)| Message::Raft(GroupId(group), Box::new(message))),
         raft::cluster_message().prop_map(Message::Cluster),
     ]

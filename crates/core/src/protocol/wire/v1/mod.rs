@@ -64,7 +64,7 @@ pub(super) enum Body {
     #[prost(message, tag = "23")]
     Entropy(Box<Entropy>),
     #[prost(message, tag = "24")]
-    Reaping(Box<Reaping>),
+    TombstoneGc(Box<TombstoneGc>),
     #[prost(message, tag = "25")]
     Raft(Box<Raft>),
     #[prost(message, tag = "26")]
@@ -376,7 +376,7 @@ pub(super) struct BootReply {
     #[prost(bool, tag = "3")]
     pub(super) regressed: bool,
     #[prost(bool, tag = "4")]
-    pub(super) says_reaped: bool,
+    pub(super) says_collected: bool,
     #[prost(bytes = "bytes", tag = "5")]
     pub(super) generation_list: Bytes,
     #[prost(bytes = "bytes", tag = "6")]
@@ -414,9 +414,9 @@ pub(super) struct PullReply {
     #[prost(uint64, tag = "6")]
     pub(super) pinned: u64,
     #[prost(uint64, tag = "7")]
-    pub(super) reaped: u64,
+    pub(super) collected: u64,
     #[prost(uint64, tag = "8")]
-    pub(super) reaped_epoch: u64,
+    pub(super) collected_epoch: u64,
     #[prost(bool, tag = "9")]
     pub(super) has_clients: bool,
 }
@@ -477,7 +477,7 @@ pub(super) struct Entropy {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Reaping {
+pub(super) struct TombstoneGc {
     #[prost(uint32, tag = "1")]
     pub(super) kind: u32,
     #[prost(fixed64, tag = "2")]

@@ -383,7 +383,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::Pulse
         | Message::Gossip(_)
         | Message::Entropy(_)
-        | Message::Reaping(_)
+        | Message::TombstoneGc(_)
         | Message::Raft(..)
         | Message::Cluster(_) => None,
     }

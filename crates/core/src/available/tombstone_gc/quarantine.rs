@@ -1,5 +1,5 @@
 //! A node that works on an older disk than it had (a restored backup) may hold records that were deleted since, and that
-//! all homes have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the reap
+//! all homes have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the collect
 //! generations of the other homes; what it holds of places whose generation it had not reached are leftovers.
 //!
 //! ```text
@@ -26,7 +26,7 @@ pub struct Quarantine {
     unknown: BTreeMap<Place, BTreeSet<NodeId>>,
     /// Places of which others have said that they have a generation.
     heard: BTreeSet<Place>,
-    /// Places whose records here are older than what was reaped, with the generation to take over.
+    /// Places whose records here are older than what was collected, with the generation to take over.
     behind: BTreeMap<Place, Generation>,
     /// Places of which this node kept hints when it started.
     kept: BTreeSet<Place>,
@@ -76,31 +76,31 @@ impl Quarantine {
         }
     }
 
-    /// True while this node does not know what was reaped.
+    /// True while this node does not know what was collected.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.is_open
     }
 
-    /// Homes that have yet to say what was reaped, while it matters.
+    /// Homes that have yet to say what was collected, while it matters.
     #[must_use]
     pub fn waits_for(&self) -> BTreeSet<NodeId> {
         self.unknown.values().flatten().copied().collect()
     }
 
-    /// Another home says what was reaped.
-    pub fn on_generations(&mut self, from: NodeId, reaped: &Generations, leftovers: &mut Leftovers, site: &Site) {
+    /// Another home says what was collected.
+    pub fn on_generations(&mut self, from: NodeId, collected: &Generations, leftovers: &mut Leftovers, site: &Site) {
         // It is asked again once this node knows who is a home today.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.places.ring_epoch().number {
             return;
         }
-        let epochs: BTreeMap<Place, Epoch> = reaped
+        let epochs: BTreeMap<Place, Epoch> = collected
             .epochs
             .iter()
             .map(|&(p, b, epoch)| ((p, b), Epoch(epoch)))
             .collect();
-        for &(partition, bucket, generation) in &reaped.known {
+        for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
             // Of a place with one home nobody else can say what it holds: those who stand in for it have promised as well.
             if !site.places.is_home(from, place) {
@@ -111,14 +111,21 @@ impl Quarantine {
             let known = known.unwrap_or(site.generation(partition, bucket)).pinned;
             if generation > known && is_concerned(place, site) {
                 let epoch = epochs.get(&place).copied().unwrap_or_default();
-                let (pinned, reaped) = (generation, generation);
-                self.behind.insert(place, Generation { pinned, reaped, epoch });
+                let (pinned, collected) = (generation, generation);
+                self.behind.insert(
+                    place,
+                    Generation {
+                        pinned,
+                        collected,
+                        epoch,
+                    },
+                );
                 if !self.is_new {
                     leftovers.add(place, Extent::Records);
                 }
             }
         }
-        let rebuilding: BTreeSet<Place> = reaped.rebuilding.iter().copied().collect();
+        let rebuilding: BTreeSet<Place> = collected.rebuilding.iter().copied().collect();
         self.unknown.retain(|place, homes| {
             let was_there = theirs >= site.places.epoch_at(*place).0 && homes.remove(&from);
             let is_known = was_there && !rebuilding.contains(place);
@@ -128,7 +135,7 @@ impl Quarantine {
 
     /// True if another home has said that something of the place was forgotten.
     #[must_use]
-    pub fn is_reaped(&self, place: Place) -> bool {
+    pub fn is_collected(&self, place: Place) -> bool {
         self.heard.contains(&place)
     }
 

@@ -1,4 +1,4 @@
-//! Reaping: a deleted or expired record is forgotten once every home holds exactly it, and nothing older is outstanding
+//! Tombstone GC: a deleted or expired record is forgotten once every home holds exactly it, and nothing older is outstanding
 //! anywhere; a record that lives is rid of the entries of lives that are over by the same proof.
 //! Nothing is forgotten for its age alone. See `docs/reaping.md`.
 
@@ -16,7 +16,7 @@ use crate::base::id::{ActorEpoch, NodeId, Place, Token};
 use crate::base::time::Time;
 use crate::model::causality::ActorEpochs;
 use crate::model::storage::{StoreError, StoreReply};
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::work::Work;
 use crate::site::Site;
 use crate::site::background::Runs;
@@ -28,7 +28,7 @@ use home::{Ending, HomeSide, say};
 use lead::{Lead, Questions};
 use walk::{Candidate, Walk};
 
-/// Reaping draws its numbers from a generator of its own, so that what it does moves no other choice.
+/// Tombstone GC draws its numbers from a generator of its own, so that what it does moves no other choice.
 const SEED: u64 = 0x7265_6170_696e_6731;
 /// How soon a walk may go on when there is no room for what it found, in milliseconds.
 const FULL_MS: u64 = 10_000;
@@ -39,9 +39,9 @@ const AGAIN_MAX: u8 = 4;
 /// How soon a walk that may not go on asks again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 
-/// What an operator may know of reaping.
+/// What an operator may know of tombstone GC.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ReapingProgress {
+pub struct GcProgress {
     /// Dead records on their way to be forgotten.
     pub records: usize,
     /// Whole walks over the partitions that this node leads.
@@ -52,12 +52,12 @@ pub struct ReapingProgress {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Reaping {
+pub struct TombstoneGc {
     home: HomeSide,
     lead: Lead,
     walk: Walk,
     /// What this node says to itself.
-    own: VecDeque<ReapMessage>,
+    own: VecDeque<GcMessage>,
     runs: Runs,
     /// How often the run at hand has walked once more, and not for want of room.
     again: u8,
@@ -65,7 +65,7 @@ pub struct Reaping {
     again_at: Time,
 }
 
-impl Reaping {
+impl TombstoneGc {
     /// Nothing is on its way.
     #[must_use]
     pub fn new(seed: u64, now: Time) -> Self {
@@ -88,8 +88,8 @@ impl Reaping {
 
     /// For operators.
     #[must_use]
-    pub fn progress(&self) -> ReapingProgress {
-        ReapingProgress {
+    pub fn progress(&self) -> GcProgress {
+        GcProgress {
             records: self.lead.records(),
             walks: self.walk.walks,
             blocks: self.lead.blocks().collect(),
@@ -111,7 +111,7 @@ impl Reaping {
     /// Goes on with what is due.
     pub fn go_on(&mut self, copies: &mut impl Copies, site: &mut Site) {
         let now = site.now.time;
-        let pace = *site.background.pace(Work::Reaping);
+        let pace = *site.background.pace(Work::TombstoneGc);
         if !self.walk.is_walking() && self.lead.is_idle() {
             if std::mem::take(&mut self.lead.has_left_some) && self.again < AGAIN_MAX {
                 self.again += 1;
@@ -153,7 +153,7 @@ impl Reaping {
     }
 
     /// A peer says something.
-    pub fn on_message(&mut self, from: NodeId, message: ReapMessage, copies: &mut impl Copies, site: &mut Site) {
+    pub fn on_message(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {
         self.hear(from, message, copies, site);
         self.hear_own(copies, site);
     }
@@ -191,7 +191,7 @@ impl Reaping {
         self.home.on_tick(site.now.time);
         self.lead.on_tick(site);
         if site.stamper.is_worn() {
-            site.new_actor_epoch("too many records of the life before were reaped to tell them apart");
+            site.new_actor_epoch("too many records of the life before were collected to tell them apart");
         }
     }
 
@@ -227,9 +227,9 @@ impl Reaping {
         self.go_on(copies, site);
     }
 
-    fn hear(&mut self, from: NodeId, message: ReapMessage, copies: &mut impl Copies, site: &mut Site) {
+    fn hear(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {
         match message {
-            ReapMessage::Ask {
+            GcMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -245,7 +245,7 @@ impl Reaping {
                     self.answer(from, answer, site);
                 }
             }
-            ReapMessage::Answer {
+            GcMessage::Answer {
                 op,
                 differing,
                 unable,
@@ -256,7 +256,7 @@ impl Reaping {
                 let questions = lead.on_answer(from, op, &differing, unable, generation, actor_epoch, site);
                 self.ask(questions, copies, site);
             }
-            ReapMessage::Outstanding {
+            GcMessage::Outstanding {
                 op,
                 partition,
                 bucket,
@@ -268,7 +268,7 @@ impl Reaping {
                     self.home.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
                     let actor_epoch = site.stamper.settled_actor_epoch();
-                    Some(ReapMessage::Clear {
+                    Some(GcMessage::Clear {
                         op,
                         is_clear,
                         actor_epoch,
@@ -278,7 +278,7 @@ impl Reaping {
                     self.answer(from, answer, site);
                 }
             }
-            ReapMessage::Clear {
+            GcMessage::Clear {
                 op,
                 is_clear,
                 actor_epoch,
@@ -286,7 +286,7 @@ impl Reaping {
                 let questions = self.lead.on_clear(from, op, is_clear, actor_epoch, site);
                 self.ask(questions, copies, site);
             }
-            ReapMessage::Reap {
+            GcMessage::Gc {
                 partition,
                 bucket,
                 generation,
@@ -295,10 +295,10 @@ impl Reaping {
                 let place = (partition, bucket);
                 let dead = self.home.on_agreed(from, place, generation, &spared, site);
                 if !dead.is_empty() {
-                    copies.reap(dead, site);
+                    copies.gc(dead, site);
                 }
             }
-            ReapMessage::Fold {
+            GcMessage::Fold {
                 partition,
                 bucket,
                 generation,
@@ -321,7 +321,7 @@ impl Reaping {
         self.hear_own(copies, site);
     }
 
-    fn answer(&mut self, to: NodeId, message: ReapMessage, site: &mut Site) {
+    fn answer(&mut self, to: NodeId, message: GcMessage, site: &mut Site) {
         if to == site.id {
             self.own.push_back(message);
         } else {
@@ -350,7 +350,7 @@ fn carry_out_alone(goal: Ending, found: Vec<Candidate>, copies: &mut impl Copies
     let actor_epochs: ActorEpochs = actors.map(|actor| (actor.node, nobody)).collect();
     let entries = found.into_iter().map(|found| (found.key, found.hash)).collect();
     match goal {
-        Ending::Reap => copies.reap(entries, site),
+        Ending::Gc => copies.gc(entries, site),
         Ending::Fold => copies.fold(entries, &Arc::new(actor_epochs), site),
     }
 }
@@ -378,6 +378,6 @@ pub(crate) mod tests {
 
         fn fold(&mut self, _: Vec<(RecordKey, u128)>, _: &Arc<ActorEpochs>, _: &mut Site) {}
 
-        fn reap(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
+        fn gc(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
     }
 }

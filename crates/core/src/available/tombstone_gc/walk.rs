@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::available::reaping::copies::Copies;
-use crate::available::reaping::dead::is_dead;
-use crate::available::reaping::home::{ENTRIES_MAX, Ending};
+use crate::available::tombstone_gc::copies::Copies;
+use crate::available::tombstone_gc::dead::is_dead;
+use crate::available::tombstone_gc::home::{ENTRIES_MAX, Ending};
 use crate::base::id::{ActorId, NodeId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -114,7 +114,7 @@ impl Walk {
                 return begins;
             };
             let homes = site.places.homes(place);
-            let is_away = |home: &&Home| !site.is_reachable(home.node) && !active(Mutant::ReapWithoutAHome);
+            let is_away = |home: &&Home| !site.is_reachable(home.node) && !active(Mutant::GcWithoutAHome);
             if let Some(home) = homes.iter().find(is_away) {
                 away(home.node);
                 continue;
@@ -151,7 +151,7 @@ impl Walk {
         // What can't be read is for the scrub to find; the walk goes on with the next place.
         let Some(page) = page else { return Vec::new() };
         let bytes: usize = page.records.iter().map(|entry| entry.1.weight()).sum();
-        let pause_us = site.background.reaping.microseconds_for(bytes as u64);
+        let pause_us = site.background.tombstone_gc.microseconds_for(bytes as u64);
         self.due = Time(site.now.time.0.saturating_add(pause_us));
         let mut batches = Vec::new();
         let mut place = None;
@@ -169,7 +169,7 @@ impl Walk {
             let head: Option<&LwwRecord> = head.and_then(|head| head.1.as_lww());
             let cleared = copies.cleared_at(key);
             let (goal, idle) = if is_dead(key, record, head, cleared, wall) {
-                (Ending::Reap, Vec::new())
+                (Ending::Gc, Vec::new())
             } else {
                 let idle = idle_actors(record, site);
                 if idle.is_empty() {
@@ -178,7 +178,7 @@ impl Walk {
                 (Ending::Fold, idle)
             };
             let found = match goal {
-                Ending::Reap => &mut self.dead,
+                Ending::Gc => &mut self.dead,
                 Ending::Fold => &mut self.long,
             };
             found.push(Candidate {
@@ -198,7 +198,7 @@ impl Walk {
             None => {}
         }
         // A batch is of one page, so that it is of one place.
-        for (goal, found) in [(Ending::Reap, &mut self.dead), (Ending::Fold, &mut self.long)] {
+        for (goal, found) in [(Ending::Gc, &mut self.dead), (Ending::Fold, &mut self.long)] {
             if let Some(place) = place
                 && !found.is_empty()
             {

@@ -1,4 +1,4 @@
-//! What reaping must know of this node's copies, and of what it keeps for others.
+//! What tombstone GC must know of this node's copies, and of what it keeps for others.
 
 use std::sync::Arc;
 
@@ -19,5 +19,5 @@ pub trait Copies {
     /// Folds the contexts of records that still hash to this.
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);
     /// Removes records that still hash to this.
-    fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
+    fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
 }

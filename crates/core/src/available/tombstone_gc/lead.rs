@@ -1,8 +1,8 @@
-//! The side of reaping that the first home of each partition has: it finds dead records, and leads them to their end; and
+//! The side of tombstone GC that the first home of each partition has: it finds dead records, and leads them to their end; and
 //! records that live, whose contexts it has folded in the same steps.
 //!
 //! ```text
-//! found ─all homes hold exactly this─▶ aging ─185 s─▶ clearing ─nobody keeps hints─▶ pinning ─all homes have─▶ reaped, or folded
+//! found ─all homes hold exactly this─▶ aging ─185 s─▶ clearing ─nobody keeps hints─▶ pinning ─all homes have─▶ collected, or folded
 //!   ▲ a home was away, or holds something else: dropped, and found again by the next walk
 //! ```
 
@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smallvec::SmallVec;
 
-use crate::available::reaping::home::Ending;
-use crate::available::reaping::walk::Candidate;
+use crate::available::tombstone_gc::home::Ending;
+use crate::available::tombstone_gc::walk::Candidate;
 use crate::base::id::{ActorEpoch, ActorId, Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
@@ -19,7 +19,7 @@ use crate::base::time::{Time, Wall};
 use crate::model::causality::ActorEpochs;
 use crate::model::causality::bounds::is_over;
 use crate::model::key::RecordKey;
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
 /// Batches on their way at a time.
@@ -84,7 +84,7 @@ pub enum Block {
 }
 
 /// Questions to be sent.
-pub(super) type Questions = Vec<(NodeId, ReapMessage)>;
+pub(super) type Questions = Vec<(NodeId, GcMessage)>;
 
 /// See the module.
 #[derive(Debug)]
@@ -160,7 +160,7 @@ impl Lead {
 
     /// Dead records on their way.
     pub(super) fn records(&self) -> usize {
-        let dead = self.batches.iter().filter(|batch| batch.goal == Ending::Reap);
+        let dead = self.batches.iter().filter(|batch| batch.goal == Ending::Gc);
         dead.map(|batch| batch.entries.len()).sum()
     }
 
@@ -238,7 +238,7 @@ impl Lead {
             .homes
             .iter()
             .copied()
-            .filter(|&node| !active(Mutant::ReapWithoutAHome) || site.is_reachable(node))
+            .filter(|&node| !active(Mutant::GcWithoutAHome) || site.is_reachable(node))
             .collect();
         if let Some(&away) = homes.iter().find(|&&node| !site.is_reachable(node)) {
             self.block(away, Block::Away, site.now.time);
@@ -250,7 +250,7 @@ impl Lead {
         batch.is_refused = false;
         batch.due = site.now.time.plus_ms(ANSWER_MS);
         for &node in &homes {
-            let ask = ReapMessage::Ask {
+            let ask = GcMessage::Ask {
                 op: batch.op,
                 partition: batch.place.0,
                 bucket: batch.place.1,
@@ -287,14 +287,14 @@ impl Lead {
         let (partition, bucket) = batch.place;
         let known = batch.highest.max(site.generation(partition, bucket).pinned);
         batch.generation = known.saturating_add(1);
-        if batch.keepers.is_empty() || active(Mutant::ReapWithHint) {
+        if batch.keepers.is_empty() || active(Mutant::GcWithHint) {
             return self.pin(batch, site, questions);
         }
         batch.op = self.next_op();
         batch.waiting = batch.keepers.clone();
         batch.is_refused = false;
         for &node in &batch.keepers {
-            let ask = ReapMessage::Outstanding {
+            let ask = GcMessage::Outstanding {
                 op: batch.op,
                 partition,
                 bucket,
@@ -376,16 +376,15 @@ impl Lead {
                 }
                 batch.stage = Stage::Aging;
                 batch.since = now;
-                batch.due = if active(Mutant::ReapEarly) {
+                batch.due = if active(Mutant::GcEarly) {
                     now
                 } else {
-                    now.plus_ms(site.reap_age_ms)
+                    now.plus_ms(site.gc_grace_ms)
                 };
             }
             Stage::Pinning { generation } => {
                 // The head of a hash goes once its fields are gone.
-                self.has_left_some |=
-                    batch.goal == Ending::Reap && batch.entries.iter().any(|entry| entry.0.is_field());
+                self.has_left_some |= batch.goal == Ending::Gc && batch.entries.iter().any(|entry| entry.0.is_field());
                 if !tell(batch, generation, TELLS, site, &mut questions) {
                     self.batches.remove(at);
                 }
@@ -438,7 +437,7 @@ impl Lead {
     /// A peer went away: who knows on which disk it comes back. Its batches are begun anew by the next walk.
     pub(super) fn on_peer_down(&mut self, node: NodeId) {
         self.actor_epochs.remove(&node);
-        if active(Mutant::ReapWithoutAHome) {
+        if active(Mutant::GcWithoutAHome) {
             return;
         }
         let before = self.batches.len();
@@ -447,7 +446,7 @@ impl Lead {
         self.has_left_some |= self.batches.len() < before;
     }
 
-    /// This node is in the way of reaping.
+    /// This node is in the way of tombstone GC.
     pub(super) fn block(&mut self, node: NodeId, block: Block, now: Time) {
         let entry = self.blocks.entry(node).or_insert((block, now));
         if entry.0 != block {
@@ -499,13 +498,13 @@ fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &m
         let (partition, bucket) = batch.place;
         let spared = batch.differing.iter().copied().collect();
         let agreed = match batch.goal {
-            Ending::Reap => ReapMessage::Reap {
+            Ending::Gc => GcMessage::Gc {
                 partition,
                 bucket,
                 generation,
                 spared,
             },
-            Ending::Fold => ReapMessage::Fold {
+            Ending::Fold => GcMessage::Fold {
                 partition,
                 bucket,
                 generation,
@@ -544,15 +543,14 @@ mod tests {
             hash: 0,
             idle: Vec::new(),
         };
-        lead.add(PLACE, Ending::Reap, vec![found], site);
+        lead.add(PLACE, Ending::Gc, vec![found], site);
         let batch = lead.batches.back_mut().expect("added");
         batch.op = OpId(u64::from(number));
         batch.stage = Stage::Aging;
     }
 
     fn pinning(questions: &Questions) -> usize {
-        let is_pinning =
-            |message: &ReapMessage| matches!(message, ReapMessage::Ask { generation, .. } if *generation > 0);
+        let is_pinning = |message: &GcMessage| matches!(message, GcMessage::Ask { generation, .. } if *generation > 0);
         questions.iter().filter(|(_, message)| is_pinning(message)).count()
     }
 

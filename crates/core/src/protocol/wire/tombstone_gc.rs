@@ -1,11 +1,11 @@
-//! Reaping to its prost form and back; lists as in `entropy`.
+//! Tombstone GC to its prost form and back; lists as in `entropy`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::base::cursor::Cursor;
 use crate::base::id::{ActorEpoch, BucketId, NodeId, OpId, PartitionId};
 use crate::model::causality::ActorEpochs;
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::wire::anti_entropy::{numbers, push_numbers, small, u128_of};
 use crate::protocol::wire::{WireError, counted, lists, v1};
 
@@ -13,17 +13,17 @@ const ASK: u32 = 1;
 const ANSWER: u32 = 2;
 const OUTSTANDING: u32 = 3;
 const CLEAR: u32 = 4;
-const REAP: u32 = 5;
+const GC: u32 = 5;
 const FOLD: u32 = 6;
 
 /// Node and life.
 const ACTOR_EPOCH_BYTES: usize = 12;
 
 /// The prost form.
-pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
-    let mut packed = v1::Reaping::default();
+pub(super) fn pack(message: &GcMessage) -> v1::TombstoneGc {
+    let mut packed = v1::TombstoneGc::default();
     match message {
-        ReapMessage::Ask {
+        GcMessage::Ask {
             op,
             partition,
             bucket,
@@ -41,7 +41,7 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
                 .flat_map(|entry| entry.1.to_le_bytes())
                 .collect::<Bytes>();
         }
-        ReapMessage::Answer {
+        GcMessage::Answer {
             op,
             differing,
             unable,
@@ -55,7 +55,7 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             packed.generation = *generation;
             packed.actor_epoch = actor_epoch.map(|actor_epoch| actor_epoch.0);
         }
-        ReapMessage::Outstanding {
+        GcMessage::Outstanding {
             op,
             partition,
             bucket,
@@ -67,7 +67,7 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             packed.bucket = bucket.0;
             packed.generation = *generation;
         }
-        ReapMessage::Clear {
+        GcMessage::Clear {
             op,
             is_clear,
             actor_epoch,
@@ -77,19 +77,19 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
             packed.actor_epoch = actor_epoch.map(|actor_epoch| actor_epoch.0);
             packed.is_refused = !is_clear;
         }
-        ReapMessage::Reap {
+        GcMessage::Gc {
             partition,
             bucket,
             generation,
             spared,
         } => {
-            packed.kind = REAP;
+            packed.kind = GC;
             packed.partition = u32::from(partition.0);
             packed.bucket = bucket.0;
             packed.generation = *generation;
             packed.number_list = push_numbers(spared);
         }
-        ReapMessage::Fold {
+        GcMessage::Fold {
             partition,
             bucket,
             generation,
@@ -108,7 +108,7 @@ pub(super) fn pack(message: &ReapMessage) -> v1::Reaping {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
+pub(super) fn unpack(packed: &v1::TombstoneGc) -> Result<GcMessage, WireError> {
     let op = OpId(packed.op);
     let partition = PartitionId(small(packed.partition)?);
     let bucket = BucketId(packed.bucket);
@@ -124,7 +124,7 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
             for key in keys {
                 entries.push((key, u128_of(&mut cursor)?));
             }
-            ReapMessage::Ask {
+            GcMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -132,31 +132,31 @@ pub(super) fn unpack(packed: &v1::Reaping) -> Result<ReapMessage, WireError> {
                 entries,
             }
         }
-        ANSWER => ReapMessage::Answer {
+        ANSWER => GcMessage::Answer {
             op,
             differing: numbers(&packed.number_list)?,
             unable: packed.is_refused,
             generation,
             actor_epoch: packed.actor_epoch.map(ActorEpoch),
         },
-        OUTSTANDING => ReapMessage::Outstanding {
+        OUTSTANDING => GcMessage::Outstanding {
             op,
             partition,
             bucket,
             generation,
         },
-        CLEAR => ReapMessage::Clear {
+        CLEAR => GcMessage::Clear {
             op,
             is_clear: !packed.is_refused,
             actor_epoch: packed.actor_epoch.map(ActorEpoch),
         },
-        REAP => ReapMessage::Reap {
+        GC => GcMessage::Gc {
             partition,
             bucket,
             generation,
             spared: numbers(&packed.number_list)?,
         },
-        FOLD => ReapMessage::Fold {
+        FOLD => GcMessage::Fold {
             partition,
             bucket,
             generation,

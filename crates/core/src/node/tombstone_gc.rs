@@ -1,17 +1,17 @@
-//! Where reaping meets the replica and the hints.
+//! Where tombstone GC meets the replica and the hints.
 
 use std::sync::Arc;
 
 use super::Node;
 use crate::available::hinted_handoff::Hints;
-use crate::available::reaping::Copies;
 use crate::available::replica::Replica;
+use crate::available::tombstone_gc::Copies;
 use crate::base::id::{NodeId, Place, Token};
 use crate::base::time::Hlc;
 use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 use crate::model::storage::StoreReply;
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
 /// What this node holds for itself and for others.
@@ -37,35 +37,35 @@ impl Copies for Held<'_> {
         self.replica.fold(records, actor_epochs, site);
     }
 
-    fn reap(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        self.replica.reap(records, site);
+    fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        self.replica.gc(records, site);
     }
 }
 
 impl Node {
-    pub(super) fn go_on_reaping(&mut self) {
+    pub(super) fn go_on_with_gc(&mut self) {
         let mut held = Held {
             replica: &mut self.replica,
             hints: &self.hints,
         };
-        self.reaping.go_on(&mut held, &mut self.site);
+        self.tombstone_gc.go_on(&mut held, &mut self.site);
     }
 
-    pub(super) fn on_reap_message(&mut self, from: NodeId, message: ReapMessage) {
+    pub(super) fn on_gc_message(&mut self, from: NodeId, message: GcMessage) {
         let mut held = Held {
             replica: &mut self.replica,
             hints: &self.hints,
         };
-        self.reaping.on_message(from, message, &mut held, &mut self.site);
+        self.tombstone_gc.on_message(from, message, &mut held, &mut self.site);
     }
 
-    /// A store effect is answered; gives it back if neither reaping nor the removal of leftovers has asked for it.
-    pub(super) fn on_stored_for_reaping(&mut self, token: Token, reply: StoreReply) -> Option<StoreReply> {
+    /// A store effect is answered; gives it back if neither tombstone GC nor the removal of leftovers has asked for it.
+    pub(super) fn on_stored_for_gc(&mut self, token: Token, reply: StoreReply) -> Option<StoreReply> {
         let mut held = Held {
             replica: &mut self.replica,
             hints: &self.hints,
         };
-        let reply = self.reaping.on_stored(token, reply, &mut held, &mut self.site)?;
+        let reply = self.tombstone_gc.on_stored(token, reply, &mut held, &mut self.site)?;
         self.leftovers.on_stored(token, reply, &mut held, &mut self.site)
     }
 
@@ -85,7 +85,7 @@ impl Node {
         }
     }
 
-    /// Places of which this node can't say what was reaped.
+    /// Places of which this node can't say what was collected.
     pub(super) fn unsure_of(&self) -> Vec<Place> {
         if self.quarantine.is_open() {
             return self.site.places.own_places();
@@ -95,16 +95,17 @@ impl Node {
 
     /// Settles once everything is known.
     pub(super) fn go_on_settling(&mut self) {
-        let Some(reaped) = self.quarantine.take_known(&self.leftovers, &self.site) else {
+        let Some(collected) = self.quarantine.take_known(&self.leftovers, &self.site) else {
             return;
         };
         let was_behind = self.site.is_unsettled;
         if was_behind {
             // First: whoever starts again once the generations are known would take them for hints of today.
             let quarantine = &self.quarantine;
-            self.hints.drop_old(|place| quarantine.is_reaped(place), &mut self.site);
+            self.hints
+                .drop_old(|place| quarantine.is_collected(place), &mut self.site);
         }
-        for ((partition, bucket), known) in reaped {
+        for ((partition, bucket), known) in collected {
             let place = (partition, bucket);
             if known.pinned <= self.site.generation(partition, bucket).pinned {
                 continue;

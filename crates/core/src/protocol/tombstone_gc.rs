@@ -5,9 +5,9 @@ use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
 use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 
-/// A message of reaping.
+/// A message of tombstone GC.
 #[derive(Clone, PartialEq, Debug)]
-pub enum ReapMessage {
+pub enum GcMessage {
     /// Do you hold exactly these, durably, and no field under a head among them?
     Ask {
         /// Given back.
@@ -55,7 +55,7 @@ pub enum ReapMessage {
         actor_epoch: Option<ActorEpoch>,
     },
     /// All homes have pinned: forget what is still exactly that.
-    Reap {
+    Gc {
         /// The partition.
         partition: PartitionId,
         /// The bucket.

@@ -1,13 +1,13 @@
-//! Any message of reaping, for the tests of the wire.
+//! Any message of tombstone GC, for the tests of the wire.
 
 use proptest::prelude::*;
 
 use crate::base::id::{ActorEpoch, BucketId, NodeId, PartitionId};
 use crate::model::causality::arbitrary::record_key;
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::wire::arbitrary::{counted, op};
 
-pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
+pub(crate) fn tombstone_gc() -> impl Strategy<Value = GcMessage> {
     let partition = || any::<u16>().prop_map(PartitionId);
     let bucket = || any::<u32>().prop_map(BucketId);
     let numbers = || prop::collection::vec(any::<u16>(), 0..5);
@@ -19,7 +19,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
     );
     prop_oneof![
         (op(), partition(), bucket(), counted(), entries).prop_map(|(op, partition, bucket, generation, entries)| {
-            ReapMessage::Ask {
+            GcMessage::Ask {
                 op,
                 partition,
                 bucket,
@@ -29,7 +29,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
         }),
         (op(), numbers(), (any::<bool>(), counted()), actor_epoch()).prop_map(
             |(op, differing, (unable, generation), actor_epoch)| {
-                ReapMessage::Answer {
+                GcMessage::Answer {
                     op,
                     differing,
                     unable,
@@ -39,20 +39,20 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
             }
         ),
         (op(), partition(), bucket(), counted()).prop_map(|(op, partition, bucket, generation)| {
-            ReapMessage::Outstanding {
+            GcMessage::Outstanding {
                 op,
                 partition,
                 bucket,
                 generation,
             }
         }),
-        (op(), any::<bool>(), actor_epoch()).prop_map(|(op, is_clear, actor_epoch)| ReapMessage::Clear {
+        (op(), any::<bool>(), actor_epoch()).prop_map(|(op, is_clear, actor_epoch)| GcMessage::Clear {
             op,
             is_clear,
             actor_epoch
         }),
         (partition(), bucket(), counted(), numbers()).prop_map(|(partition, bucket, generation, spared)| {
-            ReapMessage::Reap {
+            GcMessage::Gc {
                 partition,
                 bucket,
                 generation,
@@ -61,7 +61,7 @@ pub(crate) fn reaping() -> impl Strategy<Value = ReapMessage> {
         }),
         (partition(), bucket(), counted(), numbers(), actor_epochs).prop_map(
             |(partition, bucket, generation, spared, actor_epochs)| {
-                ReapMessage::Fold {
+                GcMessage::Fold {
                     partition,
                     bucket,
                     generation,

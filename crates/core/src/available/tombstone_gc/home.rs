@@ -1,12 +1,12 @@
-//! The side of reaping that every home has: it says whether it holds records exactly so, pins them, and forgets them when
-//! all homes have. Its generations are durable: whoever has a lower one than another home had when records were reaped
+//! The side of tombstone GC that every home has: it says whether it holds records exactly so, pins them, and forgets them when
+//! all homes have. Its generations are durable: whoever has a lower one than another home had when records were collected
 //! works on an older disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::available::reaping::copies::Copies;
+use crate::available::tombstone_gc::copies::Copies;
 use crate::base::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -15,7 +15,7 @@ use crate::model::causality::codec::record_hash;
 use crate::model::key::{FIELD_PREFIX, RecordKey};
 use crate::model::storage::{Generation, Range, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::Message;
-use crate::protocol::reaping::ReapMessage;
+use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
 /// Entries of one question, at most.
@@ -29,7 +29,7 @@ const PIN_MS: u64 = 30_000;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
     /// They are dead, and are forgotten.
-    Reap,
+    Gc,
     /// They live, and their contexts are rid of the entries of lives that are over.
     Fold,
 }
@@ -89,7 +89,7 @@ impl HomeSide {
         generation: u64,
         entries: Vec<(RecordKey, u128)>,
         site: &mut Site,
-    ) -> Option<ReapMessage> {
+    ) -> Option<GcMessage> {
         let (partition, bucket) = place;
         let is_sound = entries.len() <= ENTRIES_MAX
             && entries.iter().all(|entry| {
@@ -156,7 +156,7 @@ impl HomeSide {
         reply: StoreReply,
         copies: &impl Copies,
         site: &mut Site,
-    ) -> Result<Option<(NodeId, ReapMessage)>, StoreReply> {
+    ) -> Result<Option<(NodeId, GcMessage)>, StoreReply> {
         if reply == StoreReply::Done {
             // Facts become durable in order: the last speaks for those before it.
             self.unsaved.retain(|_, last| *last != token);
@@ -166,7 +166,7 @@ impl HomeSide {
             let actor_epoch = site.stamper.settled_actor_epoch();
             return Ok(Some((
                 asker,
-                ReapMessage::Clear {
+                GcMessage::Clear {
                     op,
                     is_clear,
                     actor_epoch,
@@ -210,7 +210,7 @@ impl HomeSide {
     }
 
     /// Everything was looked at: answer, or make the generation durable first.
-    fn looked(&mut self, check: Check, site: &mut Site) -> Option<ReapMessage> {
+    fn looked(&mut self, check: Check, site: &mut Site) -> Option<GcMessage> {
         let (partition, bucket) = check.place;
         let own = site.generation(partition, bucket);
         if check.generation == 0 {
@@ -229,7 +229,7 @@ impl HomeSide {
         None
     }
 
-    fn pin(&mut self, check: Check, is_durable: bool, site: &Site) -> ReapMessage {
+    fn pin(&mut self, check: Check, is_durable: bool, site: &Site) -> GcMessage {
         let own = site.generation(check.place.0, check.place.1).pinned;
         if !is_durable || own != check.generation {
             return answer_to(&check, true, own, site);
@@ -255,11 +255,11 @@ impl HomeSide {
         place: Place,
         generation: u64,
         site: &mut Site,
-    ) -> Option<ReapMessage> {
+    ) -> Option<GcMessage> {
         let own = site.generation(place.0, place.1);
         if own.pinned >= generation && !self.unsaved.contains_key(&place) {
             let actor_epoch = site.stamper.settled_actor_epoch();
-            return Some(ReapMessage::Clear {
+            return Some(GcMessage::Clear {
                 op,
                 is_clear: true,
                 actor_epoch,
@@ -292,13 +292,13 @@ impl HomeSide {
         let Some(pin) = self.pins.remove(&place) else {
             return Vec::new();
         };
-        let reaped = Generation {
+        let collected = Generation {
             pinned: site.generation(place.0, place.1).pinned,
-            reaped: generation,
+            collected: generation,
             epoch: site.places.epoch_at(place),
         };
         // Facts and commits become durable in order: nothing is forgotten before this is known.
-        site.keep_generation(place.0, place.1, reaped);
+        site.keep_generation(place.0, place.1, collected);
         let is_spared = |at: usize| spared.contains(&(at as u16));
         let agreed = pin.entries.into_iter().enumerate().filter(|(at, _)| !is_spared(*at));
         agreed.map(|entry| entry.1).collect()
@@ -316,8 +316,8 @@ impl HomeSide {
 }
 
 /// This home can't take part now.
-pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapMessage {
-    ReapMessage::Answer {
+pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> GcMessage {
+    GcMessage::Answer {
         op,
         differing: Vec::new(),
         unable: true,
@@ -326,8 +326,8 @@ pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> ReapM
     }
 }
 
-fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> ReapMessage {
-    ReapMessage::Answer {
+fn answer_to(check: &Check, unable: bool, generation: u64, site: &Site) -> GcMessage {
+    GcMessage::Answer {
         op: check.op,
         differing: check.differing.iter().copied().collect(),
         unable,
@@ -360,14 +360,14 @@ fn fields_of(head: &RecordKey) -> (Bytes, Bytes) {
 }
 
 /// Says something to a node that is not this one.
-pub(super) fn say(to: NodeId, message: ReapMessage, site: &mut Site) {
-    site.send(&[to], Message::Reaping(message));
+pub(super) fn say(to: NodeId, message: GcMessage, site: &mut Site) {
+    site.send(&[to], Message::TombstoneGc(message));
 }
 
 /// True if a planted bug lets a node forget what has expired by its own clock alone, or fold what it alone holds.
 pub(super) fn decides_alone(goal: Ending) -> bool {
     match goal {
-        Ending::Reap => active(Mutant::ExpiryDecidedLocally),
+        Ending::Gc => active(Mutant::ExpiryDecidedLocally),
         Ending::Fold => active(Mutant::FoldAlone),
     }
 }
@@ -375,7 +375,7 @@ pub(super) fn decides_alone(goal: Ending) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::available::reaping::tests::NoCopies;
+    use crate::available::tombstone_gc::tests::NoCopies;
     use crate::base::id::{BucketId, PartitionId};
     use crate::protocol::effect::Effect;
     use crate::site::tests::alone;
@@ -403,10 +403,11 @@ mod tests {
         assert_eq!(tokens.len(), 2);
         for (token, (asker, op)) in tokens.into_iter().zip([first, second]) {
             let answer = home.on_stored(token, StoreReply::Done, &NoCopies, &mut site);
-            let is_clear = |message: &ReapMessage| matches!(message, ReapMessage::Clear { op: of, is_clear: true, .. } if *of == op);
+            let is_clear =
+                |message: &GcMessage| matches!(message, GcMessage::Clear { op: of, is_clear: true, .. } if *of == op);
             assert!(matches!(answer, Ok(Some((to, message))) if to == asker && is_clear(&message)));
         }
         let known = home.on_clear(NodeId(8), OpId(3), place, 5, &mut site);
-        assert!(matches!(known, Some(ReapMessage::Clear { is_clear: true, .. })));
+        assert!(matches!(known, Some(GcMessage::Clear { is_clear: true, .. })));
     }
 }

@@ -35,7 +35,7 @@ fn holders(cluster: &Cluster, bucket: &str, key: &str) -> usize {
     homes.iter().filter(|home| !home["record"].is_null()).count()
 }
 
-fn reaping(cluster: &Cluster, node: usize) -> Value {
+fn tombstone_gc(cluster: &Cluster, node: usize) -> Value {
     cluster[node].json("/v1/status")["reaping"].clone()
 }
 
@@ -77,7 +77,7 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
     eventually("all of it counts as forgotten", Duration::from_secs(60), || {
         look_now(&cluster, 0..3);
         let forgotten: u64 = (0..3)
-            .map(|node| reaping(&cluster, node)["reaped"].as_u64().expect("a number"))
+            .map(|node| tombstone_gc(&cluster, node)["reaped"].as_u64().expect("a number"))
             .sum();
         forgotten >= 3 * 14
     });
@@ -88,7 +88,7 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
     eventually("the node that is away is named", Duration::from_secs(30), || {
         look_now(&cluster, 0..2);
         (0..2).any(|node| {
-            let blocked = reaping(&cluster, node)["blocked_by"].clone();
+            let blocked = tombstone_gc(&cluster, node)["blocked_by"].clone();
             blocked[0]["node"] == cluster[2].name.as_str() && blocked[0]["reason"] == "away"
         })
     });
@@ -132,7 +132,7 @@ fn an_old_backup_of_a_node_does_not_bring_back_what_all_homes_have_forgotten() {
     eventually(
         "it has put aside what it should not have",
         Duration::from_secs(30),
-        || reaping(&cluster, 2)["quarantined"].as_u64() >= Some(1),
+        || tombstone_gc(&cluster, 2)["quarantined"].as_u64() >= Some(1),
     );
     // Comparing copies spreads what only one of them has.
     std::thread::sleep(Duration::from_secs(8));
@@ -180,7 +180,7 @@ fn the_space_of_what_was_deleted_comes_back() {
         }
         eventually("all is forgotten", Duration::from_secs(120), || {
             look_now(&cluster, 0..1);
-            reaping(&cluster, 0)["reaped"].as_u64() >= Some(u64::from(round * KEYS))
+            tombstone_gc(&cluster, 0)["reaped"].as_u64() >= Some(u64::from(round * KEYS))
         });
         // A merge may be due after any one round. If nothing came back, tables would only grow.
         let now = tables_bytes(&cluster);
