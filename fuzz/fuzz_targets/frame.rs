@@ -50,18 +50,18 @@ fn repeat_handshake(frame: Frame) {
     assert_eq!(FrameDecoder::new().next_frame(&mut bytes), Ok(Some(frame)));
 }
 
-/// The fuzzer can't guess checksums: they are mended, so that it gets at what is behind them.
+/// The fuzzer can't guess checksums: they are repaired, so that it gets at what is behind them.
 fn with_checksums(stream: &[u8]) -> Vec<u8> {
-    let mut mended = stream.to_vec();
+    let mut repaired = stream.to_vec();
     let mut at = 0;
-    while let Some(header) = mended.get(at..at + HEADER_BYTES) {
+    while let Some(header) = repaired.get(at..at + HEADER_BYTES) {
         let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
-        let Some(body) = mended.get(at + HEADER_BYTES..(at + HEADER_BYTES).saturating_add(length)) else {
+        let Some(body) = repaired.get(at + HEADER_BYTES..(at + HEADER_BYTES).saturating_add(length)) else {
             break;
         };
         let checksum = crc_fast::checksum(crc_fast::CrcAlgorithm::Crc32Iscsi, body) as u32;
-        mended[at + 4..at + 8].copy_from_slice(&checksum.to_le_bytes());
+        repaired[at + 4..at + 8].copy_from_slice(&checksum.to_le_bytes());
         at += HEADER_BYTES + length;
     }
-    mended
+    repaired
 }

@@ -271,7 +271,7 @@ impl Run {
                 Some(Alarm::Gc) => self.look_for_dead(),
                 Some(Alarm::Ring) => self.operator.change_ring(&mut self.world),
                 Some(Alarm::Tend) => self.operator.tend(&mut self.world),
-                Some(Alarm::Mend(index)) => self.faults.mend(index, &mut self.world),
+                Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
             }
             self.look()?;
             if self.world.trace.steps() > STEPS_MAX {
@@ -461,7 +461,7 @@ impl Run {
         }
     }
 
-    /// Everybody reads all that it has on disk. In half of the runs nobody asks for it: then reads alone must mend.
+    /// Everybody reads all that it has on disk. In half of the runs nobody asks for it: then reads alone must repair.
     fn scrub_everything(&mut self) -> Result<(), Violation> {
         if self.world.scenario.seed.is_multiple_of(2) {
             return Ok(());
@@ -517,7 +517,7 @@ impl Run {
         bounds::check_rest(&self.world)?;
         liveness::check_rest(&self.world)?;
         hints::check_rest(&self.world)?;
-        convergence::check_mended(&self.history, &self.world)?;
+        convergence::check_repaired(&self.history, &self.world)?;
         let n = self.world.scenario.copies(&self.world.scenario.buckets[1]);
         for (key, shown) in shown.iter().enumerate() {
             let read = StrictRead {

@@ -88,7 +88,7 @@ fn write_tables(shared: &Shared, part: &Part) -> bool {
     true
 }
 
-/// What is stored in the log. A record that is lost there goes into the table as a damaged one, which the other replicas mend.
+/// What is stored in the log. A record that is lost there goes into the table as a damaged one, which the other replicas repair.
 fn read(shared: &Shared, part: &Part, name: &[u8], place: Spot) -> io::Result<Option<Bytes>> {
     part.segment.read(place).or_else(|error| {
         let path = shared.log.path(part.segment.number);

@@ -1,5 +1,5 @@
 //! `cargo xtask bench`: Torc against Debian's Redis at the same durability, three Torc nodes at quorum, one that has five
-//! times more data than memory, three that mend what differs between them, one with more threads, three of which one is
+//! times more data than memory, three that repair what differs between them, one with more threads, three of which one is
 //! killed, and a consistent bucket against etcd.
 //!
 //! Runs alternate (Redis, Torc, Redis, Torc, …), so that a machine that slows down slows both; what is compared are
@@ -61,7 +61,7 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `dist`.
     #[arg(long, value_name = "FILE")]
     program: Option<PathBuf>,
-    /// Keys of the nodes that mend.
+    /// Keys of the nodes that repair.
     #[arg(long, default_value_t = 1_000_000)]
     repair_keys: u64,
 }
@@ -128,7 +128,7 @@ pub struct Results {
     pub memory: Vec<Comparison>,
     /// One node that is loaded while clients read.
     pub loading: Option<loading::Loading>,
-    /// Three nodes that mend.
+    /// Three nodes that repair.
     pub repair: Option<Repair>,
     /// One node with one, two and three shards.
     pub shards: Vec<Sharded>,

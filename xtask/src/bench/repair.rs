@@ -1,5 +1,5 @@
 //! Three nodes with a million keys each, of which some differ: what it costs to compare them while they are equal, to find
-//! and mend a few that differ, and to serve clients while many are mended.
+//! and repair a few that differ, and to serve clients while many are repaired.
 
 use std::time::{Duration, Instant};
 
@@ -14,12 +14,12 @@ use crate::server::{Durability, Kind, Server};
 
 /// How many keys are made to differ, one after the other.
 const DIFFERING: [u64; 4] = [10, 100, 1_000, 10_000];
-/// How many differ while clients are served: enough that mending them outlasts a run.
+/// How many differ while clients are served: enough that repairing them outlasts a run.
 const MANY: u64 = 100_000;
 /// Operations of those clients in a second, and their connections.
 const RATE: u64 = 2_000;
 const CONNECTIONS: usize = 64;
-/// How long nodes that have nothing to mend are watched at a time, and how often with and without anti-entropy.
+/// How long nodes that have nothing to repair are watched at a time, and how often with and without anti-entropy.
 const IDLE: Duration = Duration::from_secs(30);
 const IDLE_PAIRS: u32 = 2;
 /// What is waited for has happened by then.
@@ -33,8 +33,9 @@ pub struct Repair {
     /// Nothing differs.
     pub idle: Idle,
     /// Some differ.
-    pub mended: Vec<Mended>,
-    /// Clients, while nothing is mended.
+    #[serde(rename = "mended")]
+    pub repaired: Vec<Repaired>,
+    /// Clients, while nothing is repaired.
     pub without: Vec<Measurement>,
     /// Clients, while much is.
     pub with: Vec<Foreground>,
@@ -53,9 +54,9 @@ pub struct Idle {
     pub bytes_per_second_paused: f64,
 }
 
-/// Some keys were missing at one node, and were mended.
+/// Some keys were missing at one node, and were repaired.
 #[derive(Debug, Serialize)]
-pub struct Mended {
+pub struct Repaired {
     /// How many.
     pub differing: u64,
     /// From the end of the cut until all were.
@@ -66,13 +67,14 @@ pub struct Mended {
     pub bytes_idle: u64,
 }
 
-/// Clients while keys are mended.
+/// Clients while keys are repaired.
 #[derive(Debug, Serialize)]
 pub struct Foreground {
     /// What they saw.
     pub clients: Measurement,
-    /// Keys that were mended meanwhile, in a second.
-    pub mended_per_second: f64,
+    /// Keys that were repaired meanwhile, in a second.
+    #[serde(rename = "mended_per_second")]
+    pub repaired_per_second: f64,
 }
 
 /// Measures all of it on one cluster.
@@ -95,15 +97,15 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
         idle.cpu_paused * 100.0,
         idle.bytes_per_second_paused
     );
-    let mut mended = Vec::new();
+    let mut repaired = Vec::new();
     for differing in DIFFERING {
         nodes.make_differ(&generator, differing, &format!("missed{differing}:"))?;
-        let one = nodes.mend(differing, &idle)?;
+        let one = nodes.repair(differing, &idle)?;
         println!(
-            "{differing} of {keys} keys differ: mended in {:.1} s, {} bytes between the nodes, {} of them as when idle",
+            "{differing} of {keys} keys differ: repaired in {:.1} s, {} bytes between the nodes, {} of them as when idle",
             one.seconds, one.bytes, one.bytes_idle
         );
-        mended.push(one);
+        repaired.push(one);
     }
     let (mut without, mut with) = (Vec::new(), Vec::new());
     for pair in 0..bench.pairs {
@@ -115,25 +117,25 @@ pub fn measure(bench: &Bench, keys: u64, results: &mut Results) -> anyhow::Resul
         let started = Instant::now();
         let clients = generator.measure_at(&server, CONNECTIONS, RATE)?;
         let in_time = nodes.total("keys_repaired")? - before;
-        let mended_per_second = in_time as f64 / started.elapsed().as_secs_f64();
+        let repaired_per_second = in_time as f64 / started.elapsed().as_secs_f64();
         if in_time >= MANY {
-            bail!("all {MANY} keys were mended before the clients had ended");
+            bail!("all {MANY} keys were repaired before the clients had ended");
         }
         println!(
-            "{RATE} operations/s: p99 {:.0} µs alone, {:.0} µs while {mended_per_second:.0} keys/s are mended",
+            "{RATE} operations/s: p99 {:.0} µs alone, {:.0} µs while {repaired_per_second:.0} keys/s are repaired",
             alone.p99_us, clients.p99_us
         );
         without.push(alone);
         with.push(Foreground {
             clients,
-            mended_per_second,
+            repaired_per_second,
         });
         nodes.wait_until_equal()?;
     }
     results.repair = Some(Repair {
         keys,
         idle,
-        mended,
+        repaired,
         without,
         with,
     });
@@ -185,19 +187,19 @@ impl<'a> Nodes<'a> {
         })
     }
 
-    fn mend(&self, differing: u64, idle: &Idle) -> anyhow::Result<Mended> {
-        let (mended, bytes) = (self.total("keys_repaired")?, self.bytes_between()?);
+    fn repair(&self, differing: u64, idle: &Idle) -> anyhow::Result<Repaired> {
+        let (repaired, bytes) = (self.total("keys_repaired")?, self.bytes_between()?);
         let started = Instant::now();
-        while self.total("keys_repaired")? < mended + differing {
+        while self.total("keys_repaired")? < repaired + differing {
             if started.elapsed() > WAIT_MAX {
-                bail!("{differing} keys are not mended after {} s", WAIT_MAX.as_secs());
+                bail!("{differing} keys are not repaired after {} s", WAIT_MAX.as_secs());
             }
             std::thread::sleep(Duration::from_millis(50));
         }
         let (seconds, bytes) = (started.elapsed().as_secs_f64(), self.bytes_between()? - bytes);
         self.wait_until_equal()?;
         let bytes_idle = idle.bytes_per_second * self.server.pids.len() as f64 * seconds;
-        Ok(Mended {
+        Ok(Repaired {
             differing,
             seconds,
             bytes,
@@ -261,12 +263,12 @@ impl<'a> Nodes<'a> {
     /// Waits until a whole round of comparisons of every node has found nothing.
     fn wait_until_equal(&self) -> anyhow::Result<()> {
         let started = Instant::now();
-        let (mut mended, mut since) = (self.total("keys_repaired")?, Instant::now());
+        let (mut repaired, mut since) = (self.total("keys_repaired")?, Instant::now());
         loop {
             std::thread::sleep(Duration::from_millis(500));
             let now = self.total("keys_repaired")?;
-            if now != mended || self.is_counting_or_dirty()? {
-                (mended, since) = (now, Instant::now());
+            if now != repaired || self.is_counting_or_dirty()? {
+                (repaired, since) = (now, Instant::now());
             }
             if since.elapsed() > Duration::from_secs(12) {
                 return Ok(());

@@ -140,8 +140,8 @@ fn append_repair(text: &mut String, repair: &Repair) {
         idle.cpu_paused * 100.0,
         idle.bytes_per_second_paused
     );
-    text.push_str("| keys that differ | mended in s | bytes between the nodes | of them as when idle | the rest, per key |\n|--:|--:|--:|--:|--:|\n");
-    for row in &repair.mended {
+    text.push_str("| keys that differ | repaired in s | bytes between the nodes | of them as when idle | the rest, per key |\n|--:|--:|--:|--:|--:|\n");
+    for row in &repair.repaired {
         let rest = row.bytes.saturating_sub(row.bytes_idle);
         let _ = writeln!(
             text,
@@ -153,7 +153,7 @@ fn append_repair(text: &mut String, repair: &Repair) {
             rest / row.differing
         );
     }
-    text.push_str("\n| clients, operations/s | p50 µs alone, mending | p99 µs alone, mending | ratio | mended, keys/s |\n|--:|--:|--:|--:|--:|\n");
+    text.push_str("\n| clients, operations/s | p50 µs alone, repairing | p99 µs alone, repairing | ratio | repaired, keys/s |\n|--:|--:|--:|--:|--:|\n");
     for (alone, with) in repair.without.iter().zip(&repair.with) {
         let clients = &with.clients;
         let _ = writeln!(
@@ -166,7 +166,7 @@ fn append_repair(text: &mut String, repair: &Repair) {
             alone.p99_us,
             clients.p99_us,
             clients.p99_us / alone.p99_us,
-            with.mended_per_second
+            with.repaired_per_second
         );
     }
 }

@@ -1,5 +1,5 @@
 //! One client: writes, deletes and reads keys that nobody else writes, at any node, and judges every answer by what it
-//! knows. Half of the clients ask for `strict` and are owed their own writes at once, the others when all is mended.
+//! knows. Half of the clients ask for `strict` and are owed their own writes at once, the others when all is repaired.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -108,7 +108,7 @@ impl Writer {
         }
     }
 
-    /// Everything is mended: every key must be answered, and nothing may be missing.
+    /// Everything is repaired: every key must be answered, and nothing may be missing.
     pub fn check_everything(&mut self) {
         self.strict = true;
         for key in 0..self.keys.len() {

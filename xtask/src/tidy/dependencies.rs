@@ -81,7 +81,7 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
         let is_ours = ALLOWED.iter().any(|(known, _)| *known == dependency);
         if is_ours && !allowed.contains(&dependency) {
             let what = format!("`{name}` depends on `{dependency}`");
-            let mend = format!(
+            let fix = format!(
                 "`{name}` may depend on: {}",
                 if allowed.is_empty() {
                     "nothing of ours".to_owned()
@@ -89,30 +89,30 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
                     allowed.join(", ")
                 }
             );
-            violations.push(Violation::error(source, line, RULE, what, mend));
+            violations.push(Violation::error(source, line, RULE, what, fix));
         }
         if matches!(name, "torc-core" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
             let what = format!("the core depends on `{dependency}`");
-            let mend = "time, chance and the world reach the core as inputs; move this to the shell";
-            violations.push(Violation::error(source, line, RULE, what, mend));
+            let fix = "time, chance and the world reach the core as inputs; move this to the shell";
+            violations.push(Violation::error(source, line, RULE, what, fix));
         }
         let features = details.get("features").and_then(|features| features.as_array());
         let has_mutants = features.is_some_and(|list| list.iter().any(|feature| feature.as_str() == Some("mutants")));
         if has_mutants {
             let what = format!("`{name}` always turns on the planted bugs of `{dependency}`");
-            let mend = "only the feature `mutants` of torc-sim or xtask may turn on another crate's `mutants`";
-            violations.push(Violation::error(source, line, "mutants", what, mend));
+            let fix = "only the feature `mutants` of torc-sim or xtask may turn on another crate's `mutants`";
+            violations.push(Violation::error(source, line, "mutants", what, fix));
         }
     }
     if name == "torc" && source.text.contains("/mutants") {
         let line = line_of(source, "mutants");
-        let mend = "the server must not be able to contain a planted bug; drop the feature";
+        let fix = "the server must not be able to contain a planted bug; drop the feature";
         violations.push(Violation::error(
             source,
             line,
             "mutants",
             "the server has a feature with planted bugs",
-            mend,
+            fix,
         ));
     }
     if manifest
@@ -121,13 +121,13 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
         .and_then(|on| on.as_bool())
         != Some(true)
     {
-        let mend = "add `[lints]` with `workspace = true`";
+        let fix = "add `[lints]` with `workspace = true`";
         violations.push(Violation::error(
             source,
             1,
             RULE,
             format!("`{name}` ignores the workspace's lints"),
-            mend,
+            fix,
         ));
     }
     violations

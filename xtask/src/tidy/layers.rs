@@ -54,8 +54,8 @@ fn check_layers(source: &Source) -> Vec<Violation> {
     let own = inside.split(['/', '.']).next().unwrap_or(inside);
     let Some(row) = LAYERS.iter().position(|row| row.contains(&own)) else {
         let what = format!("`{own}` is in no layer of the core");
-        let mend = "move it into a layer's folder, or give it a place in xtask/src/tidy/layers.rs";
-        return vec![Violation::error(source, 1, "layers", what, mend)];
+        let fix = "move it into a layer's folder, or give it a place in xtask/src/tidy/layers.rs";
+        return vec![Violation::error(source, 1, "layers", what, fix)];
     };
     let not_below = LAYERS[row..].iter().copied().flatten().filter(|other| **other != own);
     forbid(source, own, not_below)
@@ -84,8 +84,8 @@ fn forbid<'a>(source: &Source, own: &str, others: impl Iterator<Item = &'a &'a s
         let path = format!("crate::{other}");
         for place in named.iter().filter(|place| place.is_under(&path)) {
             let what = format!("`{own}` imports `{other}`");
-            let mend = "move what both need to a module below them, or let them meet in one above";
-            violations.push(Violation::error(source, place.line, "layers", what, mend));
+            let fix = "move what both need to a module below them, or let them meet in one above";
+            violations.push(Violation::error(source, place.line, "layers", what, fix));
         }
     }
     violations

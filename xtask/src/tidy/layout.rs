@@ -18,7 +18,7 @@ pub fn check(tree: &[Source]) -> Vec<Violation> {
 }
 
 fn module_doc(source: &Source) -> Option<Violation> {
-    const MEND: &str = "begin with `//!`: what it decides, what it assumes, the rule it keeps, in at most eight lines";
+    const FIX: &str = "begin with `//!`: what it decides, what it assumes, the rule it keeps, in at most eight lines";
     let lines = source.text.lines().take_while(|line| line.starts_with("//!")).count();
     match lines {
         0 => Some(Violation::error(
@@ -26,12 +26,12 @@ fn module_doc(source: &Source) -> Option<Violation> {
             1,
             "module-doc",
             "the file does not say what it is",
-            MEND,
+            FIX,
         )),
         1..=DOC_LINES_MAX => None,
         _ => {
             let what = format!("the module doc has {lines} lines");
-            Some(Violation::error(source, DOC_LINES_MAX + 1, "module-doc", what, MEND))
+            Some(Violation::error(source, DOC_LINES_MAX + 1, "module-doc", what, FIX))
         }
     }
 }

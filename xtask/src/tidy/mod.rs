@@ -1,6 +1,6 @@
 //! `cargo xtask tidy`: the rules of this tree that no compiler checks.
 //!
-//! Every rule is a function from the tree to the places that break it, each with its mend. A warning is printed; only
+//! Every rule is a function from the tree to the places that break it, each with its fix. A warning is printed; only
 //! an error fails the run. The tests show each rule a tree that breaks it.
 
 mod dependencies;
@@ -31,7 +31,7 @@ pub struct Violation {
     /// What is wrong there.
     pub what: String,
     /// What to do about it.
-    pub mend: String,
+    pub fix: String,
     /// Whether it fails the run.
     pub severity: Severity,
 }
@@ -51,15 +51,15 @@ impl Violation {
         line: usize,
         rule: &'static str,
         what: impl Into<String>,
-        mend: impl Into<String>,
+        fix: impl Into<String>,
     ) -> Self {
-        let (what, mend) = (what.into(), mend.into());
+        let (what, fix) = (what.into(), fix.into());
         Violation {
             path: source.path.clone(),
             line,
             rule,
             what,
-            mend,
+            fix,
             severity: Severity::Error,
         }
     }
@@ -73,8 +73,8 @@ impl fmt::Display for Violation {
         };
         write!(
             f,
-            "{}:{}: {severity} [{}]: {}\n    mend: {}",
-            self.path, self.line, self.rule, self.what, self.mend
+            "{}:{}: {severity} [{}]: {}\n    fix: {}",
+            self.path, self.line, self.rule, self.what, self.fix
         )
     }
 }
@@ -162,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_names_place_rule_and_mend() {
+    fn a_violation_names_place_rule_and_fix() {
         let source = Source::new("a.rs", "");
         let violation = Violation::error(&source, 7, "rule", "what", "how");
-        assert_eq!(violation.to_string(), "a.rs:7: error [rule]: what\n    mend: how");
+        assert_eq!(violation.to_string(), "a.rs:7: error [rule]: what\n    fix: how");
     }
 }

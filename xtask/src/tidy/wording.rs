@@ -28,8 +28,8 @@ fn check_file(source: &Source) -> Vec<Violation> {
     let no_tabs = NO_TABS.iter().any(|end| source.path.ends_with(end));
     // `lines` would hide a carriage return.
     for (at, line) in source.text.split('\n').enumerate() {
-        let mut report = |rule, what: String, mend: &str| {
-            violations.push(Violation::error(source, at + 1, rule, what, mend));
+        let mut report = |rule, what: String, fix: &str| {
+            violations.push(Violation::error(source, at + 1, rule, what, fix));
         };
         for marker in UNFINISHED.iter().filter(|marker| has_word(line, marker)) {
             report(

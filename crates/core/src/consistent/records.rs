@@ -102,7 +102,7 @@ pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     Some(page)
 }
 
-/// The same. Damaged records are noted, and so mended.
+/// The same. Damaged records are noted, and so repaired.
 pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     let page = page_in(reply, site)?;
     page.damaged.iter().for_each(|key| site.note_damage(key));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Node;
-use crate::available::coordinator::mend::Mend;
+use crate::available::coordinator::repair::Repair;
 use crate::available::coordinator::{Meta, Operation};
 use crate::base::id::{NodeId, OpId, Place};
 use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
@@ -17,7 +17,7 @@ use crate::protocol::effect::Notice;
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::{ask_page, fingerprint};
 use crate::recovery::scrub;
-use crate::site::damage::Mended;
+use crate::site::damage::Repaired;
 use crate::site::local::Origin;
 
 /// A page that a rebuilding peer has asked for.
@@ -104,15 +104,15 @@ impl Node {
         self.site.send(&[giving.to], Message::PullReply(reply));
     }
 
-    /// Mends damaged records from the other homes.
-    pub(super) fn mend(&mut self) {
+    /// Repairs damaged records from the other homes.
+    pub(super) fn repair(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {
             if self
                 .site
                 .bucket(key.bucket())
                 .is_some_and(|bucket| bucket.mode == Mode::Consistent)
             {
-                self.mend_in_group(&key);
+                self.repair_in_group(&key);
                 continue;
             }
             let Some(id) = self.operations.reserve(usize::MAX) else {
@@ -124,9 +124,9 @@ impl Node {
                 origin: Origin::Nobody,
                 deadline,
             };
-            match Mend::start(meta, key, &mut self.site) {
-                Some(mend) => {
-                    self.operations.insert(id, Operation::Mend(Box::new(mend)));
+            match Repair::start(meta, key, &mut self.site) {
+                Some(repair) => {
+                    self.operations.insert(id, Operation::Repair(Box::new(repair)));
                     self.site.deadlines.insert(deadline, id);
                 }
                 None => self.operations.remove(id),
@@ -135,15 +135,15 @@ impl Node {
     }
 
     /// The group copies the record from another member, and shows that it lacks records until then.
-    fn mend_in_group(&mut self, key: &RecordKey) {
+    fn repair_in_group(&mut self, key: &RecordKey) {
         let name = key.to_bytes();
-        let mended = if self.consistent.can_copy(&name, &name) {
+        let repaired = if self.consistent.can_copy(&name, &name) {
             self.consistent.on_damage(&name, &name, &mut self.site);
-            Mended::Readable
+            Repaired::Readable
         } else {
-            Mended::Never
+            Repaired::Never
         };
-        self.site.damage.on_mended(key, mended, self.site.now.time);
+        self.site.damage.on_repaired(key, repaired, self.site.now.time);
     }
 
     /// A file of the store is damaged: the copies that may have records in it count for nothing from now on, and once that

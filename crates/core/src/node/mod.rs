@@ -417,7 +417,7 @@ impl Node {
         });
         self.boots.go_on(&mut self.site);
         self.tombstone_gc.on_tick(&mut self.site);
-        self.mend();
+        self.repair();
         if now.time >= self.pulse_at {
             self.pulse_at = now.time.plus_ms(PULSE_MS);
             // Digests keep the others fresh.
@@ -437,7 +437,7 @@ impl Node {
             self.act_on_ring();
             if self.site.damage.is_pressing() {
                 self.scrub.on_damage(&self.site);
-                self.mend();
+                self.repair();
             }
             while let Some(command) = self.consistent.proposals.pop() {
                 self.group.propose(command, &mut self.site);

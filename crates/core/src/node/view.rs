@@ -259,7 +259,7 @@ impl Node {
         self.scrub.progress()
     }
 
-    /// Damaged records that are known and not mended yet.
+    /// Damaged records that are known and not repaired yet.
     #[must_use]
     pub fn damaged_records(&self) -> usize {
         self.site.damage.len()

@@ -1,5 +1,5 @@
 //! The scrub: reads everything on disk past every cache, a part at a time within a bound of bytes a second, for ever. A
-//! damaged record is noted and mended from the other homes; of damage beyond records the copies that may have records in
+//! damaged record is noted and repaired from the other homes; of damage beyond records the copies that may have records in
 //! it are marked as being rebuilt, durably, before the store gives the damaged file up.
 //!
 //! ```text

@@ -1,9 +1,9 @@
-//! Records known to be damaged on this node. Whoever meets one, a read, a write or a scrub, notes it here; each is mended
-//! from all other homes together (`coordinator/mend.rs`), again and again until that has worked. Until then it is unknown,
+//! Records known to be damaged on this node. Whoever meets one, a read, a write or a scrub, notes it here; each is repaired
+//! from all other homes together (`coordinator/repair.rs`), again and again until that has worked. Until then it is unknown,
 //! not absent: what it held may have been acknowledged.
 //!
 //! ```text
-//! noted ──▶ waiting ──due──▶ being mended ──it can be read──▶ forgotten
+//! noted ──▶ waiting ──due──▶ being repaired ──it can be read──▶ forgotten
 //!              ▲─────────────────────┘ a home was missing, or what all held was only now sent to be written
 //! ```
 
@@ -14,17 +14,17 @@ use crate::model::key::RecordKey;
 
 /// More are not remembered: the next scrub finds them again.
 const DAMAGED_MAX: usize = 10_000;
-/// Mends at one time.
-const MENDS_MAX: usize = 16;
-/// How long after a mend for which a home was missing the next one begins, in milliseconds.
+/// Repairs at one time.
+const REPAIRS_MAX: usize = 16;
+/// How long after a repair for which a home was missing the next one begins, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 
 /// How long after a repair was sent the record is looked at again, in milliseconds.
 const CONFIRM_MS: u64 = 1_000;
 
-/// What a mend came to.
+/// What a repair came to.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mended {
+pub enum Repaired {
     /// The record can be read.
     Readable,
     /// What all other homes hold is being written.
@@ -38,14 +38,14 @@ pub enum Mended {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     Waiting(Time),
-    BeingMended,
+    BeingRepaired,
 }
 
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Damage {
     records: BTreeMap<RecordKey, State>,
-    being_mended: usize,
+    being_repaired: usize,
     is_pressing: bool,
     found: u64,
 }
@@ -69,35 +69,35 @@ impl Damage {
         self.is_pressing = true;
     }
 
-    /// Records that are to be mended now.
+    /// Records that are to be repaired now.
     pub fn take_due(&mut self, now: Time) -> Vec<RecordKey> {
-        let room = MENDS_MAX - self.being_mended;
+        let room = REPAIRS_MAX - self.being_repaired;
         let is_due = |state: &State| matches!(state, State::Waiting(at) if *at <= now);
         let due = self.records.iter().filter(|(_, state)| is_due(state)).take(room);
         let due: Vec<RecordKey> = due.map(|(key, _)| key.clone()).collect();
         for key in &due {
-            self.records.insert(key.clone(), State::BeingMended);
+            self.records.insert(key.clone(), State::BeingRepaired);
         }
-        self.being_mended += due.len();
+        self.being_repaired += due.len();
         self.is_pressing = false;
         due
     }
 
-    /// A mend is over.
-    pub fn on_mended(&mut self, key: &RecordKey, mended: Mended, now: Time) {
+    /// A repair is over.
+    pub fn on_repaired(&mut self, key: &RecordKey, repaired: Repaired, now: Time) {
         let Some(state) = self.records.get_mut(key) else { return };
-        if *state == State::BeingMended {
-            self.being_mended -= 1;
+        if *state == State::BeingRepaired {
+            self.being_repaired -= 1;
             self.is_pressing = true;
         }
-        *state = State::Waiting(match mended {
-            Mended::Readable => {
+        *state = State::Waiting(match repaired {
+            Repaired::Readable => {
                 self.records.remove(key);
                 return;
             }
-            Mended::Sent => now.plus_ms(CONFIRM_MS),
-            Mended::HomeMissing => now.plus_ms(RETRY_MS),
-            Mended::Never => Time::NEVER,
+            Repaired::Sent => now.plus_ms(CONFIRM_MS),
+            Repaired::HomeMissing => now.plus_ms(RETRY_MS),
+            Repaired::Never => Time::NEVER,
         });
     }
 
@@ -160,15 +160,15 @@ mod tests {
     }
 
     #[test]
-    fn a_record_is_mended_until_that_has_worked() {
+    fn a_record_is_repaired_until_that_has_worked() {
         let mut damage = Damage::default();
         assert!(damage.note(&key(1)));
         assert!(!damage.note(&key(1)), "known already");
         assert_eq!(damage.take_due(Time(0)), [key(1)]);
-        damage.on_mended(&key(1), Mended::HomeMissing, Time(0));
+        damage.on_repaired(&key(1), Repaired::HomeMissing, Time(0));
         assert_eq!(damage.take_due(Time(0)), []);
         assert_eq!(damage.take_due(Time(0).plus_ms(RETRY_MS)), [key(1)]);
-        damage.on_mended(&key(1), Mended::Readable, Time(0));
+        damage.on_repaired(&key(1), Repaired::Readable, Time(0));
         assert!(damage.is_empty());
         assert!(damage.note(&key(1)), "damaged again");
     }
@@ -184,7 +184,7 @@ mod tests {
             damage.is_known_under(&key(2).with_sort_key(b"zzz")),
             "another field of it"
         );
-        damage.on_mended(&key(2).with_sort_key(b"field"), Mended::Readable, Time(0));
+        damage.on_repaired(&key(2).with_sort_key(b"field"), Repaired::Readable, Time(0));
         assert!(!damage.is_known_under(&key(2)));
         assert!(!damage.is_known_under(&key(4)), "nothing comes after it");
         assert!(
@@ -194,15 +194,15 @@ mod tests {
     }
 
     #[test]
-    fn few_are_mended_at_one_time_and_a_bound_is_remembered() {
+    fn few_are_repaired_at_one_time_and_a_bound_is_remembered() {
         let mut damage = Damage::default();
         for number in 0..100 {
             damage.note(&key(number));
         }
         let first = damage.take_due(Time(0));
-        assert_eq!(first.len(), MENDS_MAX);
+        assert_eq!(first.len(), REPAIRS_MAX);
         assert_eq!(damage.take_due(Time(0)), []);
-        damage.on_mended(&first[0], Mended::Readable, Time(0));
+        damage.on_repaired(&first[0], Repaired::Readable, Time(0));
         assert_eq!(damage.take_due(Time(0)).len(), 1);
         assert_eq!(damage.found(), 100);
     }

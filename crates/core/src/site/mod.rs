@@ -49,7 +49,7 @@ use crate::site::background::{Background, Traffic};
 use crate::site::backlog::Backlog;
 use crate::site::change::{Change, PutToStamp};
 use crate::site::circuit::Circuits;
-use crate::site::damage::{Damage, Mended};
+use crate::site::damage::{Damage, Repaired};
 use crate::site::event::Event;
 use crate::site::handovers::Handovers;
 use crate::site::holdings::Holdings;
@@ -528,7 +528,7 @@ impl Site {
         self.notice(Notice::ContextPruned { key, dropped });
     }
 
-    /// A record of this node is damaged: it is told once, and mended.
+    /// A record of this node is damaged: it is told once, and repaired.
     pub fn note_damage(&mut self, key: &RecordKey) {
         if self.damage.note(key) {
             self.stats.damaged_records += 1;
@@ -538,7 +538,7 @@ impl Site {
 
     /// The only copy of a damaged record is replaced by a write that needed nothing of it: what it held is lost.
     pub fn note_only_copy_replaced(&mut self, key: &RecordKey) {
-        self.damage.on_mended(key, Mended::Readable, self.now.time);
+        self.damage.on_repaired(key, Repaired::Readable, self.now.time);
         self.stats.lost_records += 1;
         self.notice(Notice::LostRecord { key: key.clone() });
     }

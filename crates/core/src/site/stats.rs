@@ -35,10 +35,10 @@ pub struct Stats {
     pub wrong_epoch: u64,
     /// Messages of gossip that came.
     pub gossip_messages: u64,
-    /// Damaged records found, each once until it is mended.
+    /// Damaged records found, each once until it is repaired.
     pub damaged_records: u64,
     /// Damaged records replaced by what the other homes hold.
-    pub mended_records: u64,
+    pub repaired_records: u64,
     /// Damaged records of which this node had the only copy, replaced by what a client wrote: what they held is lost.
     pub lost_records: u64,
     /// Files of the store that were given up, so that what they held is rebuilt.

@@ -19,7 +19,7 @@ fn a_home_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
         cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
     }
     cluster.failing.push(c);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(30_000);
     let sent = [a, b].map(|node| cluster.nodes[&node].stats().entropy_keys_repaired);
     assert!(sent.iter().sum::<u64>() > 0, "they did compare");
@@ -33,7 +33,7 @@ fn a_home_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     };
     cluster.cut(c);
     cluster.restart(c, boot);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(60_000);
     assert_eq!(
         cluster.disks[&c].records.len(),
@@ -54,7 +54,7 @@ fn far_fewer_questions_are_asked_than_keys_differ() {
     for number in 0..KEYS / 4 {
         cluster.put(a, DEFAULT, &format!("one-{number}"), "v", None);
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| cluster.disks[&c].records.len() == KEYS + KEYS / 4);
     let listings = cluster.listings;
     assert!(listings < KEYS / 8, "{listings} listings for {} keys", KEYS / 4);
@@ -76,7 +76,7 @@ fn a_large_hash_between_keys_that_differ_is_not_named() {
     for number in 0..KEYS / 4 {
         cluster.put(a, DEFAULT, &format!("one-{number}"), "v", None);
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| cluster.disks[&c].records.len() == KEYS + KEYS / 4);
     let named = cluster.named;
     assert!(named < KEYS, "{named} records named for {} that differ", KEYS / 4);
@@ -95,7 +95,7 @@ fn what_differs_on_disk_is_known_whatever_is_in_memory() {
     cluster.cut(c);
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.failing.push(c);
-    cluster.mend();
+    cluster.repair();
     for second in 0..30 {
         cluster.run_for_ms(1_000);
         assert!(cluster.nodes[&a].entropy().dirty_ranges > 0, "after {second} s");

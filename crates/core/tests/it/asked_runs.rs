@@ -44,7 +44,7 @@ fn with_one_behind() -> (Cluster, NodeId) {
     }
     restart(&mut cluster, c, 102);
     pause(&mut cluster, Work::AntiEntropy);
-    cluster.mend();
+    cluster.repair();
     (cluster, c)
 }
 
@@ -103,7 +103,7 @@ fn a_run_whose_questions_are_lost_asks_them_again() {
 
 /// What a comparison had found to differ was only taken for equal by the comparison after it, which a paused node does not have.
 #[test]
-fn a_run_that_has_mended_everything_knows_of_no_difference() {
+fn a_run_that_has_repaired_everything_knows_of_no_difference() {
     let (mut cluster, c) = with_one_behind();
     let dirty = |cluster: &Cluster| {
         cluster
@@ -129,7 +129,7 @@ fn a_run_goes_on_until_its_peers_have_counted_and_gives_up_if_they_never_do() {
     restart(&mut cluster, peers[0], 100);
     restart(&mut cluster, peers[1], 101);
     pause(&mut cluster, Work::AntiEntropy);
-    cluster.mend();
+    cluster.repair();
     let is_going = |cluster: &Cluster| cluster.nodes[&c].is_run_going(Work::AntiEntropy);
     cluster.control(c, Work::AntiEntropy, RUN);
     cluster.run_for_ms(300_000);
@@ -164,7 +164,7 @@ fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
     for number in 0..10 {
         cluster.ask(second, put(DEFAULT, &format!("only-{number}"), "v", None, one));
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(2_000);
     let slowly = PaceChange {
         bytes_per_second: Some(100_000),
@@ -174,7 +174,7 @@ fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
     let held = |cluster: &Cluster| cluster.disks[&behind].records.len();
     cluster.run_until(|cluster| held(cluster) > 0);
     cluster.cut(second);
-    cluster.mend();
+    cluster.repair();
     assert!(held(&cluster) < KEYS, "it is at the first");
     cluster.run_for_ms(120_000);
     assert_eq!(held(&cluster), KEYS + 10);
@@ -298,7 +298,7 @@ fn paused_tombstone_gc_forgets_what_was_dropped_as_a_home_was_away_for_a_moment(
     };
     assert!(under_way(&cluster) > 0);
     cluster.cut(cluster.names[2]);
-    cluster.mend();
+    cluster.repair();
     let dropped = 20 - under_way(&cluster);
     cluster.run_for_ms(60_000);
     let left: usize = cluster.disks.values().map(|disk| disk.records.len()).sum();
@@ -403,7 +403,7 @@ fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
         hints.sum()
     };
     assert_eq!(pending(&cluster), 1);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(10_000);
     cluster.silent.push(homes[2]);
     for &node in &others {
@@ -463,7 +463,7 @@ fn a_run_of_paused_hints_tries_more_than_twice() {
     pause(&mut cluster, Work::AntiEntropy);
     cluster.cut(homes[2]);
     cluster.ask(homes[0], put(DEFAULT, "k0", "v", None, ALL));
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(10_000);
     cluster.silent.push(homes[2]);
     let pending = |cluster: &Cluster| cluster.nodes[&others[0]].hints().pending();

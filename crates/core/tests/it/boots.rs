@@ -52,7 +52,7 @@ fn a_disk_that_was_replaced_by_an_older_copy_is_rebuilt_however_often_it_was_boo
     let [a, _, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.cut(c);
     cluster.restart(c, boot(&cluster, c, 2, &[102, 7]));
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(2_000);
     assert!(cluster.nodes[&c].rebuilding().is_empty(), "the disk that it was");
     let outcome = cluster.ask(a, put(DEFAULT, "k", "v", None, W_ALL));
@@ -61,7 +61,7 @@ fn a_disk_that_was_replaced_by_an_older_copy_is_rebuilt_however_often_it_was_boo
     cluster.disks.get_mut(&c).expect("a disk").records.clear();
     cluster.restart(c, boot(&cluster, c, 9, &[102, 21, 22, 23]));
     assert!(cluster.nodes[&c].rebuilding().is_empty(), "alone it can't know");
-    cluster.mend();
+    cluster.repair();
     assert!(!cluster.nodes[&c].rebuilding().is_empty(), "its peers do");
     cluster.run_for_ms(5_000);
     assert!(cluster.nodes[&c].rebuilding().is_empty());
@@ -100,7 +100,7 @@ fn a_node_on_an_old_disk_names_those_who_have_yet_to_say_what_was_deleted() {
     let told = cluster.nodes[&d].readiness().expect_err("n2 and n3 may know more");
     let is_named = |name: &str| told.contains("yet to say what that is") && told.contains(name);
     assert!(is_named("n2") && is_named("n3") && !is_named("n1"), "{told}");
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(10_000);
     assert_eq!(cluster.nodes[&d].readiness(), Ok(()));
 }
@@ -142,7 +142,7 @@ fn a_rebuild_that_cannot_read_its_own_disk_begins_again() {
     disk.unreadable = disk.records.keys().cloned().collect();
     disk.records.clear();
     cluster.restart(c, BootState::default());
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(20_000);
     assert!(!cluster.nodes[&c].rebuilding().is_empty(), "a record is missing");
     cluster.disks.get_mut(&c).expect("a disk").unreadable.clear();

@@ -123,7 +123,7 @@ fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
         ..BootState::default()
     };
     cluster.restart(node, boot);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(2_000);
     let ClientContext::Clock(written) = cluster.put(node, REDIS, "k", "v", None) else {
         panic!("an lww bucket")

@@ -57,7 +57,7 @@ fn a_put_after_a_clear_that_its_home_has_missed_is_stamped_above_it() {
     cluster.cut(away);
     let cleared = clear(&mut cluster, other);
     assert!(matches!(cleared, Outcome::Written(_)), "{cleared:?}");
-    cluster.mend();
+    cluster.repair();
     assert!(matches!(
         cluster.ask(away, put(REDIS, "k2", "new", None, STRICT)),
         Outcome::Written(_)
@@ -104,7 +104,7 @@ fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
         Outcome::Failed(failure) => assert_eq!(failure.certainty, Certainty::NotApplied),
         other => panic!("{other:?}"),
     }
-    cluster.mend();
+    cluster.repair();
     assert_eq!(values(&mut cluster, node, "k"), ["v"]);
 }
 

@@ -296,7 +296,7 @@ impl Cluster {
         self.deliver();
     }
 
-    pub fn mend(&mut self) {
+    pub fn repair(&mut self) {
         for node in std::mem::take(&mut self.down) {
             for other in self.names.clone() {
                 if other != node {

@@ -146,7 +146,7 @@ fn a_leader_that_is_cut_off_neither_reads_nor_writes() {
         }
         assert_eq!(cluster.outcome(request).map(reply), Some(Err(Certainty::NotApplied)));
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(500);
     assert_eq!(cluster.call(leader, "GET a"), Ok(Reply::bulk("2")));
 }
@@ -160,7 +160,7 @@ fn a_member_that_has_missed_too_much_copies_the_records_and_keeps_no_deleted_one
     for line in ["DEL a", &format!("MSET{pairs}"), "INCR b", "INCR b", "INCR b", "INCR b"] {
         cluster.call(leader, line).expect("a majority is there");
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| !cluster.copy(away).is_caught_up);
     assert_eq!(cluster.call(away, "INCR b"), Ok(Reply::Integer(5)));
     cluster.until_equal(away, leader);

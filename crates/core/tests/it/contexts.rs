@@ -32,7 +32,7 @@ fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
         ..BootState::default()
     };
     cluster.restart(node, boot);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(2_000);
 }
 

@@ -1,4 +1,4 @@
-//! Damaged records and damaged files: found by whoever meets them, mended from the other homes, never absent.
+//! Damaged records and damaged files: found by whoever meets them, repaired from the other homes, never absent.
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -38,7 +38,7 @@ fn damage(cluster: &mut Cluster, node: NodeId, key: &str) -> RecordKey {
 }
 
 #[test]
-fn a_scrub_finds_a_damaged_record_and_mends_it_from_the_other_homes() {
+fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_homes() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     for number in 0..50 {
@@ -47,14 +47,14 @@ fn a_scrub_finds_a_damaged_record_and_mends_it_from_the_other_homes() {
     let name = damage(&mut cluster, node, "key-7");
     cluster.control(node, Work::Scrub, RUN);
     cluster.run_for_ms(5_000);
-    assert!(cluster.disks[&node].damaged.is_empty(), "mended on disk");
+    assert!(cluster.disks[&node].damaged.is_empty(), "repaired on disk");
     let other = cluster.names[1];
     assert_eq!(
         cluster.disks[&node].records[&name],
         cluster.disks[&other].records[&name]
     );
     let stats = cluster.nodes[&node].stats();
-    assert_eq!((stats.damaged_records, stats.mended_records, stats.scrubs), (1, 1, 1));
+    assert_eq!((stats.damaged_records, stats.repaired_records, stats.scrubs), (1, 1, 1));
     let progress = cluster.nodes[&node].scrub();
     assert!(!progress.is_running && progress.ended.is_some(), "{progress:?}");
     assert_eq!((progress.records, progress.damaged), (50, 1));
@@ -64,7 +64,7 @@ fn a_scrub_finds_a_damaged_record_and_mends_it_from_the_other_homes() {
     );
 }
 
-/// A read at all homes failed at once when one home's record was damaged, mended nothing, and so failed for ever.
+/// A read at all homes failed at once when one home's record was damaged, repaired nothing, and so failed for ever.
 #[test]
 fn a_read_that_needs_the_damaged_home_fails_once_and_is_answered_soon_after() {
     let mut cluster = Cluster::new(3);
@@ -85,9 +85,9 @@ fn a_read_that_needs_the_damaged_home_fails_once_and_is_answered_soon_after() {
     );
 }
 
-/// Each waited for the other to say what it held, and none was ever mended.
+/// Each waited for the other to say what it held, and none was ever repaired.
 #[test]
-fn a_record_that_is_damaged_at_two_homes_is_mended_from_the_third() {
+fn a_record_that_is_damaged_at_two_homes_is_repaired_from_the_third() {
     let mut cluster = Cluster::new(3);
     let [node, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(node, DEFAULT, "k", "v", None);
@@ -98,7 +98,7 @@ fn a_record_that_is_damaged_at_two_homes_is_mended_from_the_third() {
     assert!(matches!(refused, Outcome::Failed(_)), "{refused:?}");
     cluster.run_for_ms(1_000);
     for home in [node, other] {
-        assert!(cluster.disks[&home].damaged.is_empty(), "{home:?} is mended");
+        assert!(cluster.disks[&home].damaged.is_empty(), "{home:?} is repaired");
     }
     let found = cluster.ask(third, get(DEFAULT, "k", R_ALL));
     assert!(
@@ -124,14 +124,14 @@ fn a_damaged_record_stays_unknown_while_another_home_is_away() {
     );
     let quorum = cluster.ask(other, get(DEFAULT, "k", Options::default()));
     assert!(matches!(quorum, Outcome::Failed(_)), "one answer counts: {quorum:?}");
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(12_000);
     assert!(cluster.disks[&node].damaged.is_empty());
 }
 
 /// Dots that only the damaged record held must not be stamped a second time.
 #[test]
-fn what_a_node_stamps_after_a_mend_it_stamps_under_a_new_actor() {
+fn what_a_node_stamps_after_a_repair_it_stamps_under_a_new_actor() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let before = cluster.put(node, DEFAULT, "k", "v", None);
@@ -204,7 +204,7 @@ fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
     cluster.control(node, Work::Hints, PAUSE);
     cluster.put(node, DEFAULT, "k", "v", None);
     cluster.loses_comparisons = true;
-    cluster.mend();
+    cluster.repair();
     cluster.slow_to_load = vec![node, other];
     let strict = Options {
         strict: true,
@@ -321,7 +321,7 @@ fn a_put_at_a_home_whose_copy_is_damaged_is_stamped_by_another_home() {
         assert_eq!(found.siblings.len(), 1);
         assert_eq!(found.siblings[0].value.data, "new");
         assert_ne!(found.siblings[0].dot.actor.node, home, "signed elsewhere");
-        assert!(cluster.disks[&home].damaged.is_empty(), "and mended meanwhile");
+        assert!(cluster.disks[&home].damaged.is_empty(), "and repaired meanwhile");
     }
 }
 
@@ -385,7 +385,7 @@ fn an_update_of_a_hash_with_a_damaged_record_is_run_whole_by_another_home() {
     }
 }
 
-/// It could never be written again: the node waited for another home to mend it, and there is none.
+/// It could never be written again: the node waited for another home to repair it, and there is none.
 #[test]
 fn the_only_copy_of_a_damaged_record_is_replaced_by_a_put_that_reads_nothing() {
     for bucket in [DEFAULT, REDIS] {
@@ -404,7 +404,7 @@ fn the_only_copy_of_a_damaged_record_is_replaced_by_a_put_that_reads_nothing() {
         assert_eq!(found.siblings[0].value.data, "new");
         let stats = cluster.nodes[&node].stats();
         assert_eq!(
-            (stats.damaged_records, stats.lost_records, stats.mended_records),
+            (stats.damaged_records, stats.lost_records, stats.repaired_records),
             (1, 1, 0)
         );
     }

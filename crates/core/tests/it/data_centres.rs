@@ -106,7 +106,7 @@ fn a_data_centre_that_is_alone_serves_local_quorums() {
         }
     }
     // What was written there alone reaches the other data centre.
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(60_000);
     for at in 0..12 {
         let found = cluster.get(cluster.names[5], WIDE, &format!("k{at}"));
@@ -137,7 +137,7 @@ fn a_put_is_stamped_near_where_it_was_asked() {
         near.iter().for_each(|&home| cluster.cut(home));
         let far = cluster.ask(asked, put(WIDE, &key, "far", None, write(QuorumSize::One, true)));
         assert!(matches!(far, Outcome::Written(_)), "{far:?}");
-        cluster.mend();
+        cluster.repair();
     }
 }
 

@@ -47,7 +47,7 @@ fn failed(outcome: Outcome) -> Failure {
 
 /// Everybody is back, and what was kept has been handed over.
 fn back_together(cluster: &mut Cluster) {
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(20_000);
     let pending: u64 = cluster.nodes.values().map(|node| node.hints().pending()).sum();
     assert_eq!(pending, 0);

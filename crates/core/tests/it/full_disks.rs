@@ -47,7 +47,7 @@ fn a_strict_read_writes_back_on_full_disks() {
     cluster.cut(c);
     cluster.put(a, DEFAULT, "k", "v", None);
     fill(&mut cluster);
-    cluster.mend();
+    cluster.repair();
     let strict = Options {
         read: Some(QuorumSize::One),
         strict: true,

@@ -87,7 +87,7 @@ fn without_a_majority_data_are_served_and_decisions_wait() {
     propose(&mut cluster, left, 7);
     cluster.run_for_ms(10_000);
     assert_eq!(capacity(&cluster, left), Some(1), "three of five are away");
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(10_000);
     propose(&mut cluster, left, 7);
     cluster.run_until(|cluster| cluster.names.iter().all(|node| capacity(cluster, *node) == Some(7)));
@@ -172,7 +172,7 @@ fn a_survivor_rescues_a_group_whose_majority_is_lost() {
         .for_each(|node| cluster.step(*node, Input::Rescue(lost.clone())));
     cluster.run_for_ms(2_000);
     cluster.rebalance();
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(5_000);
     assert_eq!(cluster.nodes[&left[0]].ring(), cluster.nodes[&left[1]].ring());
     assert_eq!(cluster.ring().members().len(), 2);
@@ -208,7 +208,7 @@ fn a_founder_on_a_disk_of_its_first_day_decides_nothing_by_itself() {
     cluster.run_for_ms(5_000);
     propose(&mut cluster, founder, 9);
     assert_eq!(capacity(&cluster, founder), Some(1));
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| capacity(cluster, founder) == Some(7));
 }
 

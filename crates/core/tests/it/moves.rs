@@ -231,7 +231,7 @@ fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped()
     });
     cluster.put(NodeId(1), BucketId(4), "k", "v", None);
     assert_eq!(cluster.get(NodeId(2), BucketId(4), "k").siblings.len(), 1);
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| held(cluster, NodeId(3)) == 1);
     cluster.decide(|_| Command::Drop(BucketId(4)));
     cluster.run_until(|cluster| cluster.names.iter().all(|node| held(cluster, *node) == 0));
@@ -295,7 +295,7 @@ fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_
     cluster.cut(NodeId(3));
     cluster.decide(|_| Command::Drop(DEFAULT));
     let actor_epoch = cluster.nodes[&NodeId(1)].actor_epoch();
-    cluster.mend();
+    cluster.repair();
     cluster.run_until(|cluster| cluster.nodes[&NodeId(3)].is_reachable(NodeId(1)));
     assert_eq!(cluster.nodes[&NodeId(1)].actor_epoch(), actor_epoch);
 }
@@ -402,7 +402,7 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     let read = cluster.begin(wiped, get(DEFAULT, "k", STRICT));
     let write = cluster.begin(wiped, put(DEFAULT, "new", "v", None, STRICT));
     cluster.run_for_ms(200);
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(3_000);
     let outcomes = [read, write].map(|request| cluster.outcome(request));
     assert!(

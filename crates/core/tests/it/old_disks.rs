@@ -53,7 +53,7 @@ fn what_comes_while_an_old_disk_is_cleared_stays() {
     for (node, boot) in boots {
         cluster.restart(node, boot);
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(20);
     assert!(cluster.nodes[&c].is_settling());
     cluster.run_for_ms(60_000);

@@ -40,7 +40,7 @@ fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster,
     cluster.cut(other);
     let outcome = cluster.ask(other, Command::Put(greater));
     assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
-    cluster.mend();
+    cluster.repair();
     (cluster, home)
 }
 

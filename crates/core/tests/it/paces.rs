@@ -57,7 +57,7 @@ fn a_comparison_that_was_slowed_down_goes_on_at_the_new_rate() {
     for number in 0..KEYS {
         cluster.put(first, DEFAULT, &format!("k{number}"), "v", None);
     }
-    cluster.mend();
+    cluster.repair();
     let slowly = PaceChange { run_now: true, ..at(1) };
     cluster.control(behind, Work::AntiEntropy, slowly);
     assert_goes_on(&mut cluster, behind, Work::AntiEntropy, |cluster| {
@@ -95,7 +95,7 @@ fn hints_that_were_slowed_down_go_on_at_the_new_rate() {
     for key in &keys {
         cluster.ask(homes[0], put(DEFAULT, key, "v", None, ALL));
     }
-    cluster.mend();
+    cluster.repair();
     let pending = |cluster: &Cluster| cluster.nodes[&others[0]].hints().pending();
     assert!(pending(&cluster) > 100, "the first ones have gone");
     assert_goes_on(&mut cluster, others[0], Work::Hints, |cluster| pending(cluster) == 0);

@@ -56,7 +56,7 @@ fn a_request_id_does_not_make_the_read_smaller() {
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.cut(c);
     cluster.put(a, DEFAULT, "k", "old", None);
-    cluster.mend();
+    cluster.repair();
     let all = Options {
         write: Some(QuorumSize::All),
         ..Options::default()

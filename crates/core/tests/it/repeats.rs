@@ -98,7 +98,7 @@ fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
         stamp_unheard(&mut cluster, first, &others, order(&key, "order-1"));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         written(&mut cluster, second, delete(DEFAULT, &key, PutContext::Seen(answer)));
-        cluster.mend();
+        cluster.repair();
         cluster.run_for_ms(60_000);
         assert_gone(&mut cluster, &key);
     }
@@ -113,7 +113,7 @@ fn a_delete_at_the_home_that_stamped_first_deletes_what_the_repeat_wrote() {
         stamp_unheard(&mut cluster, first, &others, order(&key, "order-1"));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         cluster.loses_comparisons = true;
-        cluster.mend();
+        cluster.repair();
         written(&mut cluster, first, delete(DEFAULT, &key, PutContext::Seen(answer)));
         cluster.loses_comparisons = false;
         cluster.run_for_ms(60_000);
@@ -134,7 +134,7 @@ fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
         };
         late.options.write = Some(QuorumSize::One);
         written(&mut cluster, first, Command::Put(late));
-        cluster.mend();
+        cluster.repair();
         cluster.run_for_ms(60_000);
         assert_gone(&mut cluster, &key);
     }
@@ -156,7 +156,7 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
             seen = written(&mut cluster, second, Command::Put(next));
         }
         written(&mut cluster, second, delete(DEFAULT, &key, PutContext::Seen(seen)));
-        cluster.mend();
+        cluster.repair();
         cluster.run_for_ms(60_000);
         assert_gone(&mut cluster, &key);
     }
@@ -187,7 +187,7 @@ fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
         for &node in &fallbacks {
             cluster.control(node, Work::Hints, RESUME);
         }
-        cluster.mend();
+        cluster.repair();
         cluster.run_for_ms(60_000);
         assert_gone(&mut cluster, &key);
     }

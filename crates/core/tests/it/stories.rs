@@ -153,7 +153,7 @@ fn both_sides_of_a_cut_write_with_w_of_one_and_both_values_are_found_after_it() 
         ..Options::default()
     };
     assert!(matches!(cluster.ask(c, get(DEFAULT, "k", all)), Outcome::Found(_)));
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(200);
     let all = Options {
         read: Some(QuorumSize::All),
@@ -167,13 +167,13 @@ fn both_sides_of_a_cut_write_with_w_of_one_and_both_values_are_found_after_it() 
 }
 
 #[test]
-fn a_read_mends_the_home_that_was_away() {
+fn a_read_repairs_the_home_that_was_away() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.cut(c);
     cluster.put(a, DEFAULT, "k", "v", None);
     assert!(cluster.disks[&c].records.is_empty());
-    cluster.mend();
+    cluster.repair();
     cluster.get(b, DEFAULT, "k");
     assert_eq!(cluster.disks[&c].records, cluster.disks[&a].records);
 }
@@ -320,7 +320,7 @@ fn a_request_that_two_homes_stamped_stands_once_though_a_fast_clock_wrote_at_one
         let outcome = cluster.ask(node, request());
         assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
     }
-    cluster.mend();
+    cluster.repair();
     cluster.run_for_ms(1_000);
     let all = Options {
         read: Some(QuorumSize::All),

@@ -123,10 +123,11 @@ pub struct ScrubView {
     pub bytes: u64,
     /// Damaged records and files that it has found.
     pub damaged: u64,
-    /// Damaged records that are known now and not mended.
+    /// Damaged records that are known now and not repaired.
     pub damaged_now: u64,
-    /// Damaged records mended since the start.
-    pub mended: u64,
+    /// Damaged records repaired since the start.
+    #[serde(rename = "mended")]
+    pub repaired: u64,
 }
 
 /// Tombstone GC.

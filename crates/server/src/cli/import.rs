@@ -195,7 +195,7 @@ fn merge(session: &mut Session, Target { bucket, origin, w }: &Target, entry: &E
     match session.patiently(|session| session.call(Intent::Write, Method::PUT, &path, &[], record.clone(), &[204])) {
         Ok(answer) => Ok(Merged::of_one(!answer.headers.contains_key("torc-skipped"))),
         Err(failure) => Err(failure.reworded(|why| {
-            format!("line {number} of {origin}: {why}; when that is mended import all again: what is merged already stays as it is")
+            format!("line {number} of {origin}: {why}; when that is repaired import all again: what is merged already stays as it is")
         })),
     }
 }

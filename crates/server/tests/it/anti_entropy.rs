@@ -47,7 +47,7 @@ fn a_node_that_was_away_gets_what_it_missed_without_any_read() {
         missed.chain(deleted).all(|key| are_equal(&held(&cluster, &key)))
     });
     // Those were samples: other keys may come after them.
-    eventually("all that it missed counts as mended", Duration::from_secs(30), || {
+    eventually("all that it missed counts as repaired", Duration::from_secs(30), || {
         let repaired: u64 = (0..3)
             .map(|node| cluster[node].json("/v1/status")["anti_entropy"]["keys_repaired"].as_u64())
             .map(|count| count.expect("a number"))
@@ -57,7 +57,7 @@ fn a_node_that_was_away_gets_what_it_missed_without_any_read() {
     for node in &cluster.nodes {
         node.admin("anti_entropy", r#"{"run_now":true}"#);
     }
-    eventually("nothing is left to mend", Duration::from_secs(30), || {
+    eventually("nothing is left to repair", Duration::from_secs(30), || {
         (0..3).all(|node| cluster[node].json("/v1/status")["dirty_ranges"] == 0)
     });
     eventually("it has counted all its trees", Duration::from_secs(30), || {
@@ -89,7 +89,7 @@ fn a_paused_comparison_waits_until_it_is_asked_for() {
     std::thread::sleep(Duration::from_secs(7));
     assert!(!are_equal(&held(&cluster, "k")), "nobody compares");
     cluster[2].admin("anti_entropy", r#"{"run_now":true}"#);
-    eventually("a run that was asked for mends", Duration::from_secs(20), || {
+    eventually("a run that was asked for repairs", Duration::from_secs(20), || {
         are_equal(&held(&cluster, "k"))
     });
 }

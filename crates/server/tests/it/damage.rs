@@ -1,4 +1,4 @@
-//! Flipped bits in the files of a stopped node: found, told, mended from the others, never served, never spread.
+//! Flipped bits in the files of a stopped node: found, told, repaired from the others, never served, never spread.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -10,7 +10,7 @@ use crate::harness::{Cluster, Settings, TORC, eventually, torc, torc_with};
 
 const COUNT: usize = 1_500;
 const CONSISTENT_COUNT: usize = 50;
-const MEND_TIME_MAX: Duration = Duration::from_secs(60);
+const REPAIR_TIME_MAX: Duration = Duration::from_secs(60);
 
 fn value(at: usize) -> Vec<u8> {
     // Not compressible, so that a flipped bit hits a value; every tenth in a blob file.
@@ -50,7 +50,7 @@ fn written() -> Cluster {
             .expect("an answer")
             .expect(204);
     }
-    eventually("tables are written", MEND_TIME_MAX, || {
+    eventually("tables are written", REPAIR_TIME_MAX, || {
         (0..3).all(|node| metric(&cluster, node, "torc_store_flushes_total") >= 1.0)
     });
     cluster
@@ -110,7 +110,7 @@ fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
 }
 
 #[test]
-fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_mended_from_the_others() {
+fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_repaired_from_the_others() {
     let mut cluster = written();
     cluster[1].stop();
     let tables: Vec<PathBuf> = files_with(&cluster[1].dir, "/tables/")
@@ -127,18 +127,18 @@ fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_mended_from_the_oth
     read_all(&cluster, 1);
     let settings = torc_with(&cluster, 1, &["admin", "scrub", "--run"], b"");
     assert!(settings.status.success(), "{settings:?}");
-    eventually("the scrub finds the damage", MEND_TIME_MAX, || {
+    eventually("the scrub finds the damage", REPAIR_TIME_MAX, || {
         cluster[1].json("/v1/status")["scrub"]["damaged"].as_u64() > Some(0)
             || metric(&cluster, 1, "torc_discarded_files_total") > 0.0
     });
-    eventually("all of it is mended", MEND_TIME_MAX, || {
+    eventually("all of it is repaired", REPAIR_TIME_MAX, || {
         let status = cluster[1].json("/v1/status");
         let is_whole = cluster[1].get("/readyz").status == 200;
         is_whole && status["scrub"]["running"] == false && status["scrub"]["damaged_now"] == 0
     });
     assert!(metric(&cluster, 1, "torc_discarded_files_total") >= 1.0);
     assert!(cluster[1].log().contains("is damaged"), "the log tells which file");
-    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the mended home answers too");
+    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired home answers too");
     // Never spread, and nothing comes back after a restart.
     cluster[1].stop();
     cluster[1].start();
@@ -148,7 +148,7 @@ fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_mended_from_the_oth
     assert!(found.is_string(), "when the last pass ended is kept: {found}");
     let again = torc_with(&cluster, 1, &["admin", "scrub", "--run"], b"");
     assert!(again.status.success());
-    eventually("another pass", MEND_TIME_MAX, || {
+    eventually("another pass", REPAIR_TIME_MAX, || {
         metric(&cluster, 1, "torc_scrubs_total") >= 1.0
     });
     assert_eq!(cluster[1].json("/v1/status")["scrub"]["damaged"], 0);
@@ -277,7 +277,7 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
         cluster.stop_all();
         cluster.start_all();
         cluster.await_ready();
-        eventually("the log is in tables", MEND_TIME_MAX, || {
+        eventually("the log is in tables", REPAIR_TIME_MAX, || {
             // An idle store keeps its segments.
             cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v").expect(204);
             files_with(&cluster[0].dir, ".log").len() == 1
@@ -293,7 +293,7 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
         .collect();
     assert!((1..10).contains(&lost.len()), "{lost:?}");
     assert!(torc(&cluster, &["admin", "scrub", "--run"]).status.success());
-    eventually("the log names the way out", MEND_TIME_MAX, || {
+    eventually("the log names the way out", REPAIR_TIME_MAX, || {
         cluster[0].log().contains("--rebuild=salvage")
     });
     // The second time there is nothing to do.
@@ -397,7 +397,7 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
     let fail = || {
         let failing = FailingReads::begin(cluster[1].pid(), &tables);
         // Strace may take hold only after a pass has read the tables.
-        eventually("a scrub meets the error", MEND_TIME_MAX, || {
+        eventually("a scrub meets the error", REPAIR_TIME_MAX, || {
             if cluster[1].json("/v1/status")["scrub"]["run_going"] == false {
                 let asked = torc_with(&cluster, 1, &["admin", "scrub", "--run", "--rate", "1GiB"], b"");
                 assert!(asked.status.success(), "{asked:?}");
@@ -407,7 +407,7 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
         failing
     };
     drop(fail());
-    eventually("the error has passed", MEND_TIME_MAX, || {
+    eventually("the error has passed", REPAIR_TIME_MAX, || {
         metric(&cluster, 1, "torc_store_unreadable_files") == 0.0
     });
     assert!(metric(&cluster, 1, "torc_store_read_errors_total") > 0.0);
@@ -416,13 +416,13 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
     assert!(warnings.contains("failed with an I/O error"), "{warnings}");
 
     let _failing = fail();
-    eventually("the table is replaced", MEND_TIME_MAX, || {
+    eventually("the table is replaced", REPAIR_TIME_MAX, || {
         let is_gone = tables.iter().all(|table| !table.exists());
         is_gone && metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200
     });
-    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the mended home answers too");
+    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired home answers too");
     let copied = (0..CONSISTENT_COUNT).map(|at| value(at).len()).sum::<usize>() as f64;
-    eventually("the consistent bucket is copied", MEND_TIME_MAX, || {
+    eventually("the consistent bucket is copied", REPAIR_TIME_MAX, || {
         metric(&cluster, 1, "torc_copied_bytes_total") >= copied
     });
 }

@@ -10,7 +10,7 @@ use crate::history::History;
 use crate::world::World;
 
 /// Judges a cluster whose every key was read.
-pub fn check_mended(history: &History, world: &World) -> Result<(), Violation> {
+pub fn check_repaired(history: &History, world: &World) -> Result<(), Violation> {
     for key in &history.keys {
         if let Some(home) = key
             .homes

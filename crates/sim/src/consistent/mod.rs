@@ -104,7 +104,7 @@ impl Run {
             match alarm {
                 Some(Alarm::Client(client, wait)) => self.clients.on_alarm(client, wait, &mut self.world),
                 Some(Alarm::Fault) => self.on_fault(),
-                Some(Alarm::Mend(index)) => self.faults.mend(index, &mut self.world),
+                Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
                 Some(Alarm::Ring) => self.change_ring(),
                 Some(Alarm::Tend) => self.tend(),
                 Some(Alarm::Redis(..) | Alarm::Crowd(_) | Alarm::Leaver(..) | Alarm::Gc) | None => {}

@@ -225,7 +225,7 @@ impl Village {
     }
 
     /// Loses no more than the weather does.
-    pub fn mend(&mut self, from: usize, to: usize) {
+    pub fn repair(&mut self, from: usize, to: usize) {
         self.cuts.remove(&(from, to));
     }
 

@@ -65,7 +65,7 @@ fn halves_grow_together(seed: u64) -> Result<(), Violation> {
     let ways: Vec<(usize, usize)> = ways.filter(|&(a, b)| (a < cut_at) != (b < cut_at)).collect();
     ways.iter().for_each(|&(a, b)| village.cut(a, b));
     village.go_on_for(40 * SECOND_US);
-    ways.iter().for_each(|&(a, b)| village.mend(a, b));
+    ways.iter().for_each(|&(a, b)| village.repair(a, b));
     village.go_on_for(HEALED_US);
     all_alive(&village, "liveness heals", seed)
 }

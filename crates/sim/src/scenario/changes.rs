@@ -141,7 +141,7 @@ impl Scenario {
         }
     }
 
-    /// Many writes miss a home, and little mends that: a move that reads too few homes finds nothing to cover up for it.
+    /// Many writes miss a home, and little repairs that: a move that reads too few homes finds nothing to cover up for it.
     fn let_copies_differ(&mut self) {
         self.compares_late = true;
         self.network.loss = 100;

@@ -66,7 +66,7 @@ pub fn a_fallback_that_has_stamped_becomes_the_home(seed: u64) {
     assert_eq!(set.get(TAKER, All, &[]), ["1", "2", "3"]);
 }
 
-/// The giver can't reach the home from which it could mend the record.
+/// The giver can't reach the home from which it could repair the record.
 pub fn a_record_of_the_giver_is_damaged(seed: u64) {
     move_what_one_home_has_missed(seed, |set| {
         let name = set.name();

@@ -90,7 +90,7 @@ pub fn presence_changes_on_a_bad_network(seed: u64) {
     set.world
         .step(0, Input::Presence(vec![("last".into(), Some("word".into()))]));
     set.pass_ms(5);
-    set.world.network.mend(0, 1);
+    set.world.network.repair(0, 1);
     set.pass_ms(6_000);
     assert_followed(&set, &tables);
 

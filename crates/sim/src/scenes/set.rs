@@ -283,7 +283,9 @@ impl Set {
         unreached.iter().for_each(|other| self.world.network.cut(host, *other));
         let request = self.world.request(host, command).expect("the host runs");
         self.pass_ms(50);
-        unreached.iter().for_each(|other| self.world.network.mend(host, *other));
+        unreached
+            .iter()
+            .for_each(|other| self.world.network.repair(host, *other));
         self.outcomes.remove(&request)
     }
 

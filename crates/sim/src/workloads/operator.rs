@@ -217,7 +217,7 @@ impl Operator {
         }
         world.dial();
         (0..world.hosts.len()).for_each(|host| self.run_steward(host, world));
-        if let Some(command) = self.mend(world).filter(|_| self.chance.percent(25)) {
+        if let Some(command) = self.repair(world).filter(|_| self.chance.percent(25)) {
             self.propose(command, world);
         }
     }
@@ -259,7 +259,7 @@ impl Operator {
     }
 
     /// Lost nodes are removed. In the calm, removed ones are switched off, and a change that can't end is taken back.
-    fn mend(&self, world: &mut World) -> Option<Command> {
+    fn repair(&self, world: &mut World) -> Option<Command> {
         let lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
         if let Some(host) = lost.filter(|host| !world.is_removed(*host)).min() {
             return Some(Command::Remove(world.hosts[host].id));
@@ -297,7 +297,7 @@ fn wish(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
     }
 }
 
-/// Nobody can mend the only copy of a record: where records are damaged, others stay.
+/// Nobody can repair the only copy of a record: where records are damaged, others stay.
 fn copies_min(world: &World) -> u64 {
     if world.scenario.keeps_three_voters() {
         return 3;

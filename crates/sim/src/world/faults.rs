@@ -89,10 +89,10 @@ impl Faults {
     }
 
     /// A fault ends.
-    pub fn mend(&mut self, index: usize, world: &mut World) {
+    pub fn repair(&mut self, index: usize, world: &mut World) {
         match self.ongoing[index].take() {
             None => {}
-            Some(Ongoing::Cut(ways)) => ways.iter().for_each(|&(from, to)| world.network.mend(from, to)),
+            Some(Ongoing::Cut(ways)) => ways.iter().for_each(|&(from, to)| world.network.repair(from, to)),
             Some(Ongoing::Severed(pairs)) => {
                 for (a, b) in pairs {
                     world.network.join(a, b);
@@ -123,7 +123,7 @@ impl Faults {
     pub fn stop(&mut self, world: &mut World) {
         world.network.calm();
         for index in 0..self.ongoing.len() {
-            self.mend(index, world);
+            self.repair(index, world);
         }
     }
 
@@ -223,7 +223,7 @@ impl Faults {
         let index = self.ongoing.len();
         self.ongoing.push(Some(ongoing));
         let at = world.now_us + self.chance.log_between(50_000, us_max);
-        world.schedule(at, Event::Outside(Alarm::Mend(index)));
+        world.schedule(at, Event::Outside(Alarm::Repair(index)));
     }
 
     /// Some or all of a host's peers.

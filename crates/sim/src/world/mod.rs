@@ -173,7 +173,7 @@ pub enum Alarm {
     /// The next fault begins.
     Fault,
     /// A fault ends; which one.
-    Mend(usize),
+    Repair(usize),
 }
 
 /// See the module.

@@ -74,7 +74,7 @@ impl Network {
     }
 
     /// Lets messages pass again.
-    pub fn mend(&mut self, from: usize, to: usize) {
+    pub fn repair(&mut self, from: usize, to: usize) {
         self.cuts.remove(&(from, to));
     }
 

@@ -144,8 +144,8 @@ fn of_two_nodes_a_silent_one_is_dead_after_three_suspicion_times_and_alive_when_
     );
     village.go_on_for(20 * SECOND_US);
     assert_eq!(village.belief(0, 1), Liveness::Dead);
-    village.mend(0, 1);
-    village.mend(1, 0);
+    village.repair(0, 1);
+    village.repair(1, 0);
     village.go_on_for(10 * SECOND_US);
     assert!(all_alive(&village), "{:?}", village.turns);
 }
@@ -162,7 +162,7 @@ fn a_cluster_that_was_cut_in_two_is_whole_again_soon_after() {
     for &(a, b) in &ways {
         assert_eq!(village.belief(a, b), Liveness::Dead, "each half calls the other dead");
     }
-    ways.iter().for_each(|&(a, b)| village.mend(a, b));
+    ways.iter().for_each(|&(a, b)| village.repair(a, b));
     village.go_on_for(20 * SECOND_US);
     assert!(all_alive(&village));
 }
@@ -178,8 +178,8 @@ fn a_node_whose_links_come_and_go_does_not_come_and_go_with_them() {
         }
         village.go_on_for(8 * SECOND_US);
         for other in [0, 1, 3, 4] {
-            village.mend(2, other);
-            village.mend(other, 2);
+            village.repair(2, other);
+            village.repair(other, 2);
         }
         village.go_on_for(4 * SECOND_US);
     }

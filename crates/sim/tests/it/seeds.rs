@@ -197,7 +197,7 @@ fn the_last_decision_is_asked_of_a_running_node() {
 /// Two homes were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not
 /// clear out, so the partition never got new homes.
 #[test]
-fn a_damaged_record_that_nobody_can_mend_holds_up_no_move() {
+fn a_damaged_record_that_nobody_can_repair_holds_up_no_move() {
     is_clean(1_000_003_579);
 }
 

@@ -248,7 +248,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     assert_eq!(all(&tables), long);
 }
 
-/// Such a record was merely unreadable. Nobody mended it, no scrub got past it, and no merge succeeded any more.
+/// Such a record was merely unreadable. Nobody repaired it, no scrub got past it, and no merge succeeded any more.
 #[test]
 fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
     let (_dir, tables) = new(&[]);

@@ -418,12 +418,12 @@ impl Exchange {
                 there.push((key, mine));
             }
         }
-        self.mend(here, there, session, site);
+        self.repair(here, there, session, site);
     }
 
     /// Nobody waits for these writes; they carry an operation all the same, since what one home holds must not replace a
     /// damaged record. Writes of operations are numbered from 1: the answers to number 0 concern nobody.
-    fn mend(
+    fn repair(
         &mut self,
         here: Vec<(RecordKey, Arc<Record>)>,
         there: Vec<(RecordKey, Arc<Record>)>,

@@ -256,7 +256,7 @@ impl Entropy {
         self.round_at = site.now.time.plus_ms(ROUND_MS);
     }
 
-    /// What a run is to compare it must have found equal, also what it has mended: some of that may not have arrived.
+    /// What a run is to compare it must have found equal, also what it has repaired: some of that may not have arrived.
     fn needs_another_pass(&mut self, site: &Site) -> bool {
         let (counted, trees) = site.trees.progress();
         if counted < trees {
@@ -309,7 +309,7 @@ impl Entropy {
             } => {
                 let equal = Answers::on_digests(from, op, group, level, &digests, site);
                 if level == Level::Roots {
-                    // The peer has mended what this node knew to differ, which itself may be paused.
+                    // The peer has repaired what this node knew to differ, which itself may be paused.
                     for partition in equal.into_iter().map(PartitionId) {
                         self.dirty.remove(&(TreeId { partition, group }, from));
                     }
@@ -419,7 +419,7 @@ impl Entropy {
     }
 }
 
-/// True if it is the turn of the home with the lower id, or of the other one, to begin a comparison of a partition: it mends
+/// True if it is the turn of the home with the lower id, or of the other one, to begin a comparison of a partition: it repairs
 /// both, so two at a time would find and send everything twice. Turns change with every round, so that a node that begins
 /// none (they are paused there) is compared all the same.
 fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {

@@ -1,4 +1,4 @@
-//! A get: ask all homes, answer when r of them count, then mend the homes that were behind.
+//! A get: ask all homes, answer when r of them count, then repair the homes that were behind.
 
 use crate::available::coordinator::found::found;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
@@ -56,7 +56,7 @@ impl Getting {
         if !self.replied {
             match state {
                 RoundState::Pending => return Progress::Continue,
-                // The other homes are still heard: what kept the read from an answer may be what they can mend.
+                // The other homes are still heard: what kept the read from an answer may be what they can repair.
                 RoundState::Failed(cause) => {
                     self.replied = true;
                     site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));

@@ -20,12 +20,12 @@ pub mod inspect;
 pub mod keys;
 pub mod list;
 pub mod long_answers;
-pub mod mend;
 pub mod merged;
 pub mod other_ring;
 pub mod put;
 pub mod put_alone;
 pub mod read_round;
+pub mod repair;
 pub mod repeat;
 pub mod riders;
 pub mod spread;
@@ -80,7 +80,7 @@ pub enum Operation {
     /// A whole record from elsewhere.
     Import(Box<import::Importing>),
     /// A damaged record of this node.
-    Mend(Box<mend::Mend>),
+    Repair(Box<repair::Repair>),
 }
 
 impl Operation {
@@ -98,7 +98,7 @@ impl Operation {
             Self::Forward(operation) => operation.on(event, site),
             Self::Inspect(operation) => operation.on(event, site),
             Self::Import(operation) => operation.on(event, site),
-            Self::Mend(operation) => operation.on(event, site),
+            Self::Repair(operation) => operation.on(event, site),
         }
     }
 

@@ -1,5 +1,5 @@
 //! One question put to all homes of a partition: counts who has answered, merges what they hold, writes back before a
-//! strict answer, and mends the homes that were behind once it is over. Gets, views, listings and updates all read so.
+//! strict answer, and repairs the homes that were behind once it is over. Gets, views, listings and updates all read so.
 //!
 //! ```text
 //! ask all homes ──r counted──▶ (strict: too few homes hold it ──write back──▶) ready ──all answered──▶ repair
@@ -363,9 +363,9 @@ impl ReadRound {
             .all(|pair| pair[0].1.cleared == pair[1].1.cleared);
         let clears = if agree { Records::new() } else { self.clears() };
         for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node)) {
-            let mendable = answer.damaged.iter().filter(|key| self.may_mend(key, site));
+            let repairable = answer.damaged.iter().filter(|key| self.may_repair(key, site));
             // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.
-            let empty: Records = mendable
+            let empty: Records = repairable
                 .filter(|key| merged.record(key).is_none())
                 .filter_map(|key| Some((key.clone(), empty_record(key, site)?)))
                 .collect();
@@ -373,7 +373,7 @@ impl ReadRound {
                 .records
                 .iter()
                 .filter(|record| !self.holds(answer, record))
-                .filter(|record| !answer.damaged.contains(&record.0) || self.may_mend(&record.0, site))
+                .filter(|record| !answer.damaged.contains(&record.0) || self.may_repair(&record.0, site))
                 .cloned()
                 .chain(empty)
                 .chain(clears.iter().filter(|clear| !self.holds(answer, clear)).cloned())
@@ -402,9 +402,9 @@ impl ReadRound {
         places.map_or_else(Records::new, |places| places.clears(&self.answers))
     }
 
-    /// A damaged record is mended only from all other homes together: until then what its home had acknowledged is unknown.
+    /// A damaged record is repaired only from all other homes together: until then what its home had acknowledged is unknown.
     /// Homes whose record is damaged too have nothing to add, but one home at least must know the record.
-    fn may_mend(&self, key: &RecordKey, site: &Site) -> bool {
+    fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();
             !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])

@@ -77,7 +77,7 @@ impl View {
     fn advance(&mut self, state: RoundState, site: &mut Site) -> Progress {
         match state {
             RoundState::Pending => return Progress::Continue,
-            // The other homes are still heard: what kept the read from an answer may be what they can mend.
+            // The other homes are still heard: what kept the read from an answer may be what they can repair.
             RoundState::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
             RoundState::Ready => {
                 let seen = view(&self.gathering.gathered, &self.want, site.expiry_wall());
@@ -173,7 +173,7 @@ impl Gathering {
         self.round.is_over(site)
     }
 
-    /// Mends the homes that were behind in the last round.
+    /// Repairs the homes that were behind in the last round.
     pub fn repair(&self, site: &mut Site) {
         self.round.repair(site);
     }

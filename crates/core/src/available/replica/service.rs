@@ -28,7 +28,7 @@ use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
 use crate::protocol::message::{Attempt, WriteResult};
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::change::{Change, Changed};
-use crate::site::damage::Mended;
+use crate::site::damage::Repaired;
 use crate::site::event::Event;
 use crate::site::merkle::trees::Delta;
 use crate::site::{Site, is_of_a_write};
@@ -339,7 +339,7 @@ impl Replica {
             let sent = sent_timestamp(&change);
             let change = above_clear(&key, change, self.cleared.at(&key));
             let changed = if is_leftover {
-                site.damage.on_mended(&key, Mended::Readable, site.now.time);
+                site.damage.on_repaired(&key, Repaired::Readable, site.now.time);
                 Changed::Removed
             } else {
                 apply::apply(&key, change, current.as_ref(), site)
@@ -347,7 +347,7 @@ impl Replica {
             match &changed {
                 Changed::New { record, .. } => {
                     self.cleared.note_record(&key, record);
-                    site.stats.mended_records += u64::from(is_damaged && job.purpose != Purpose::Stamp);
+                    site.stats.repaired_records += u64::from(is_damaged && job.purpose != Purpose::Stamp);
                     let old = (!is_damaged).then_some(current.as_deref());
                     deltas.extend(site.trees.delta(&key, old, Some(record)));
                     held.current = Current::Known(Some(Arc::clone(record)));

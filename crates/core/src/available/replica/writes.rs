@@ -238,7 +238,7 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     is_unasked && place.is_some_and(|place| !site.places.is_to_hold(place))
 }
 
-/// True for a hint that must replace a damaged record: no other home is left to mend that, and a node can't clear out of the
+/// True for a hint that must replace a damaged record: no other home is left to repair that, and a node can't clear out of the
 /// partition before its hints are delivered.
 pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
     let part = site.places.part(site.places.place_of(key));

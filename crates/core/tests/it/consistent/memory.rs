@@ -43,7 +43,7 @@ impl Cluster {
             .count()
     }
 
-    fn mend_disks(&mut self) {
+    fn repair_disks(&mut self) {
         for node in std::mem::take(&mut self.stalled) {
             self.sync(node);
         }
@@ -66,7 +66,7 @@ fn a_follower_with_a_slow_disk_falls_behind_and_catches_up_afterwards() {
     let requests = cluster.flood(leader, &[STRONG], 400, HELD_MAX + PAGE);
     assert!(cluster.copy(slow).log_bytes <= BYTES + 2 * VALUE_BYTES as u64);
     assert_eq!(cluster.done_of(requests), 400);
-    cluster.mend_disks();
+    cluster.repair_disks();
     cluster.until_all_equal(slow, leader);
 }
 
@@ -76,7 +76,7 @@ fn a_single_node_with_a_slow_disk_runs_writes_as_it_stores_them() {
     cluster.limit_groups();
     cluster.stalled.push(node);
     let requests = cluster.flood(node, &[STRONG], 100, HELD_MAX);
-    cluster.mend_disks();
+    cluster.repair_disks();
     assert_eq!(cluster.done_of(requests), 100);
 }
 
@@ -87,7 +87,7 @@ fn many_groups_on_slow_disks_share_one_budget() {
     cluster.limit_groups();
     cluster.stalled = cluster.names.clone();
     let requests = cluster.flood(node, &buckets, 200, HELD_MAX + BYTES);
-    cluster.mend_disks();
+    cluster.repair_disks();
     cluster.done_of(requests);
     let requests = cluster.flood(node, &buckets, 200, HELD_MAX + PAGE);
     assert_eq!(cluster.done_of(requests), 200);
@@ -117,7 +117,7 @@ fn many_groups_that_copy_take_turns_with_their_pages() {
     cluster.bring_back(slow);
     cluster.flood(node, &buckets, 500, HELD_MAX + PAGE);
     assert!(cluster.nodes[&slow].groups().iter().any(|group| !group.is_sound_here()));
-    cluster.mend_disks();
+    cluster.repair_disks();
     cluster.until_all_equal(slow, node);
 }
 

@@ -129,7 +129,7 @@ fn what_is_wrong_with_a_listing_is_named() {
     );
 }
 
-/// The record was mended before its siblings were counted. That took time by their square: minutes, on the node's thread.
+/// The record was repaired before its siblings were counted. That took time by their square: minutes, on the node's thread.
 #[test]
 fn an_import_with_countless_siblings_is_refused_while_it_is_read() {
     let mut server = Server::new();

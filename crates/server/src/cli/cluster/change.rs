@@ -176,7 +176,7 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
             .is_some_and(|group| group["state"] == "stopped")
         {
             let text =
-                format!("bucket '{bucket}' is still stopped; mend what the warning names, and run the rescue again");
+                format!("bucket '{bucket}' is still stopped; repair what the warning names, and run the rescue again");
             return Err(Failure::local("change_refused", text));
         }
     }

@@ -105,7 +105,7 @@ impl<'a> Reports<'a> {
             // A node whose store has failed greets no new peer, however good the network is.
             if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some() || self.is_changing) {
                 blocks.push(format!(
-                    "{name} can't reach {other}, though both run: mend the network between them"
+                    "{name} can't reach {other}, though both run: repair the network between them"
                 ));
             } else if let Some(kept) = kept {
                 blocks.push(format!(

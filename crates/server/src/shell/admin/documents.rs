@@ -89,7 +89,7 @@ fn scrub(engine: &Engine) -> ScrubView {
         bytes: progress.bytes,
         damaged: progress.damaged,
         damaged_now: node.damaged_records() as u64,
-        mended: node.stats().mended_records,
+        repaired: node.stats().repaired_records,
     }
 }
 
@@ -373,7 +373,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
     let damaged = engine.node().damaged_records();
     if damaged > 0 {
         warnings.push(format!(
-            "{damaged} records are damaged on this node's disk and not mended yet: they are read from the other homes"
+            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other homes"
         ));
     }
     if let Some(long) = engine.node().long_context() {

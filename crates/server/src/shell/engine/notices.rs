@@ -39,7 +39,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         ),
         Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete"),
         Notice::DamagedRecord { key } => {
-            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another home mends it");
+            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another home repairs it");
         }
         Notice::LostRecord { key } => {
             tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held is lost");

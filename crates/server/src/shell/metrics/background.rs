@@ -112,13 +112,13 @@ fn scrub(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_damaged_records",
-            "Damaged records found, each once until it is mended",
+            "Damaged records found, each once until it is repaired",
             stats.damaged_records,
         ),
         (
             "torc_mended_records",
             "Damaged records replaced by what the other homes hold",
-            stats.mended_records,
+            stats.repaired_records,
         ),
         (
             "torc_lost_records",
@@ -143,7 +143,7 @@ fn scrub(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_damaged_records_unmended",
-            "Damaged records that are known and not mended yet",
+            "Damaged records that are known and not repaired yet",
             node.damaged_records() as f64,
         ),
         (

@@ -22,7 +22,7 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         ("torc_commits", "Commits asked of the store", stats.commits),
         (
             "torc_read_repairs",
-            "Homes that a read found behind and mended",
+            "Homes that a read found behind and repaired",
             stats.read_repairs,
         ),
         (

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::{Answer, Http, Node, eventually};
 
-/// Each client keeps changing so many keys. Every other write goes to a new key, which no later write can mend.
+/// Each client keeps changing so many keys. Every other write goes to a new key, which no later write can repair.
 const HOT_KEYS: u64 = 16;
 /// Tests don't judge speed.
 const STRICT: &str = "strict=true&timeout_ms=20000";

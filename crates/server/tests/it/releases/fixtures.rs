@@ -57,7 +57,7 @@ fn format_of(dir: &Path) -> String {
     line.expect("a directory names its format").to_owned()
 }
 
-fn assert_nothing_was_mended(http: &mut Http) {
+fn assert_nothing_was_repaired(http: &mut Http) {
     let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer");
     for what in ["damaged", "rebuilt", "lost"] {
         assert_eq!(metrics.metric(&format!("torc_{what}_records_total")), 0.0, "{what}");
@@ -82,7 +82,7 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
             let mapped = databases.as_object_mut().expect("a map");
             mapped.retain(|number, bucket| *bucket != format!("db.{number}"));
             assert_eq!(databases, expected.databases);
-            assert_nothing_was_mended(&mut client.http);
+            assert_nothing_was_repaired(&mut client.http);
         }
         let mut client = client_of(&dev, 1);
         expected.asks.iter().for_each(|question| question.write_on(&mut client));

@@ -94,8 +94,8 @@ fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> 
     })
 }
 
-/// [`decode`] of a record that a node is to work with, wherever it comes from: what no write leads to, and no write could mend,
-/// is mended ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
+/// [`decode`] of a record that a node is to work with, wherever it comes from: what no write leads to, and no write could repair,
+/// is repaired ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
 ///
 /// # Errors
 /// As [`decode`].

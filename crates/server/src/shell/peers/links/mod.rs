@@ -361,7 +361,7 @@ pub enum Resumed {
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
         Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
-        // Repairs, which nobody waits for: what is not mended now is found by a comparison.
+        // Repairs, which nobody waits for: what is not repaired now is found by a comparison.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
         Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
             Some(queue_bytes_max / 4 * 3)

@@ -1,6 +1,6 @@
-//! Mends one damaged record of this node: asks all homes, and once every other one has answered sends this node what they
+//! Repairs one damaged record of this node: asks all homes, and once every other one has answered sends this node what they
 //! hold together, which may be nothing. A home that is silent may have acknowledged a version that the damaged record
-//! held too, so without it the record stays unknown, and the mend is tried again later.
+//! held too, so without it the record stays unknown, and the repair is tried again later.
 
 use crate::available::coordinator::read_round::ReadRound;
 use crate::available::coordinator::{Meta, Progress};
@@ -8,22 +8,22 @@ use crate::model::key::RecordKey;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::site::Site;
-use crate::site::damage::Mended;
+use crate::site::damage::Repaired;
 use crate::site::event::Event;
 
-/// A mend in flight.
+/// A repair in flight.
 #[derive(Debug)]
-pub struct Mend {
+pub struct Repair {
     key: RecordKey,
     round: ReadRound,
 }
 
-impl Mend {
+impl Repair {
     /// Asks the homes; `None` if there are no others, or this node is no home any more.
     pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
         let homes = site.places.homes_of(&key);
         if site.places.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
-            site.damage.on_mended(&key, Mended::Never, site.now.time);
+            site.damage.on_repaired(&key, Repaired::Never, site.now.time);
             return None;
         }
         let want = ReadWant::records(vec![key.clone()]);
@@ -39,15 +39,15 @@ impl Mend {
             return Progress::Continue;
         }
         let answered = self.round.answered();
-        let mended = if self.round.has_counted(site.id) {
-            Mended::Readable
+        let repaired = if self.round.has_counted(site.id) {
+            Repaired::Readable
         } else if usize::from(answered.answered) + 1 == site.places.living(&site.places.homes_of(&self.key)) {
             self.round.repair(site);
-            Mended::Sent
+            Repaired::Sent
         } else {
-            Mended::HomeMissing
+            Repaired::HomeMissing
         };
-        site.damage.on_mended(&self.key, mended, site.now.time);
+        site.damage.on_repaired(&self.key, repaired, site.now.time);
         Progress::Done
     }
 }
