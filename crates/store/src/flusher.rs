@@ -168,9 +168,9 @@ fn find_damage(shared: &Shared) -> bool {
         std::thread::sleep(SEARCH_PAUSE);
         shared.queue.is_closed()
     };
-    let spoiled = Scrubber::default().first_spoiled(&shared.tables, must_stop);
-    shared.tables.add_spoiled(spoiled.clone());
-    !spoiled.is_empty()
+    let corrupt = Scrubber::default().first_corruption(&shared.tables, must_stop);
+    shared.tables.add_corruption(corrupt.clone());
+    !corrupt.is_empty()
 }
 
 /// Gives way to those that serve clients when there are too few processors.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crate::read_errors::PROBE_PERIOD;
-use crate::scrub::spoiled;
+use crate::scrub::corrupt;
 use crate::shared::{Shared, lock};
 
 /// A damaged file that is still there after it was to be given up is reported again this often.
@@ -24,7 +24,7 @@ pub(crate) fn probe(shared: &Shared) {
         for healed in reported.iter().filter(|path| !damaged.contains(path)) {
             // A scrub that is paused has not taken the report yet.
             let name = healed.display().to_string();
-            lock(&tables.spoiled).retain(|spoiled| spoiled.file != name);
+            lock(&tables.corrupt).retain(|corrupt| corrupt.file != name);
         }
         if damaged.is_empty() && !reported.is_empty() {
             tables.resume_merges();
@@ -38,7 +38,7 @@ pub(crate) fn probe(shared: &Shared) {
             for (&number, file) in
                 new.filter(|(_, file)| damaged.contains(&file.path) && !reported.contains(&file.path))
             {
-                tables.add_spoiled(spoiled(tables, number, file, "its I/O errors last"));
+                tables.add_corruption(corrupt(tables, number, file, "its I/O errors last"));
             }
             reported_at = Instant::now();
         }

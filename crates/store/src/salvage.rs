@@ -27,7 +27,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let (tables, aside) = (tables_dir(dir), next_aside(dir));
     let old = Tables::open(&tables, CACHE_BYTES)?;
     probe_all(&old).map_err(OpenError::io(&tables))?;
-    if Scrubber::default().first_spoiled(&old, || false).is_empty() {
+    if Scrubber::default().first_corruption(&old, || false).is_empty() {
         return Ok(None);
     }
     let new = Tables::open(&aside, CACHE_BYTES)?;

@@ -14,7 +14,7 @@ use std::io::{self, BufRead};
 use bytes::Bytes;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
-use torc_core::model::storage::{Scrubbed, Spoiled, StoreError};
+use torc_core::model::storage::{Corruption, Scrubbed, StoreError};
 use twox_hash::xxhash3_128::Hasher;
 
 use crate::disk::DiskReader;
@@ -49,9 +49,9 @@ impl Scrubber {
             Some((_, number)) => self.files(tables, number.try_into().map_or(0, u64::from_be_bytes), bytes_max)?,
             None => batches(log, &[], bytes_max)?,
         };
-        for spoiled in std::mem::take(&mut *lock(&tables.spoiled)) {
-            if !part.spoiled.contains(&spoiled) {
-                part.spoiled.push(spoiled);
+        for corrupt in std::mem::take(&mut *lock(&tables.corrupt)) {
+            if !part.corrupt.contains(&corrupt) {
+                part.corrupt.push(corrupt);
             }
         }
         Ok(part)
@@ -71,11 +71,11 @@ impl Scrubber {
                     part.bytes += count;
                     next = number;
                 }
-                Err(error) if is_lost(&error) => part.spoiled.extend(spoiled(tables, number, file, &error)),
+                Err(error) if is_lost(&error) => part.corrupt.extend(corrupt(tables, number, file, &error)),
                 Err(error) => {
                     tracing::error!(file = %file.path.display(), %error, "a file of the tables can't be read");
                     // That proves nothing of what is stored yet. What was found before is told first.
-                    if part.spoiled.is_empty() && (part.bytes == 0 || number == first) {
+                    if part.corrupt.is_empty() && (part.bytes == 0 || number == first) {
                         return Err(StoreError::Unreadable);
                     }
                     next = number;
@@ -91,12 +91,12 @@ impl Scrubber {
     }
 
     /// What rests on the first damaged file. `must_stop` is asked before each read.
-    pub fn first_spoiled(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Spoiled> {
+    pub fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
         for (number, file) in tables.files() {
             while !must_stop() {
                 match self.read_on(tables, number, &file) {
                     Ok(Some(_)) => {}
-                    Err(error) if is_lost(&error) => return spoiled(tables, number, &file, &error),
+                    Err(error) if is_lost(&error) => return corrupt(tables, number, &file, &error),
                     Ok(None) | Err(_) => break,
                 }
             }
@@ -169,7 +169,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
                 // The bucket and the first byte of the hash.
                 let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
                 next = after_prefix(&slice);
-                part.spoiled.push(Spoiled {
+                part.corrupt.push(Corruption {
                     first: at,
                     last: Bytes::from([&slice[..], &[0xff; 16]].concat()),
                     file: format!("records whose names begin with {slice:02x?}"),
@@ -218,17 +218,17 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
 }
 
 /// All tables that rest on a damaged file; none if a merge has replaced it meanwhile.
-pub(crate) fn spoiled(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Spoiled> {
+pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if !tables.files().contains_key(&number) {
         return Vec::new();
     }
     let name = file.path.display().to_string();
     tracing::error!(file = name, %error, "a file of the tables is damaged");
-    let spoiled = file.names.iter().cloned().map(|(first, last)| {
+    let corrupt = file.names.iter().cloned().map(|(first, last)| {
         let file = name.clone();
-        Spoiled { first, last, file }
+        Corruption { first, last, file }
     });
-    spoiled.collect()
+    corrupt.collect()
 }
 
 #[cfg(all(test, target_os = "linux"))]
@@ -268,7 +268,7 @@ mod tests {
             let part = scrubber
                 .part(&shared.log, &shared.tables, &from, 100_000)
                 .expect("readable");
-            assert_eq!((part.spoiled.len(), part.damaged_segments), (0, 0));
+            assert_eq!((part.corrupt.len(), part.damaged_segments), (0, 0));
             from = part.next.expect("records follow");
         }
         let fetched = fetched_bytes().zip(before).map(|(now, before)| now - before);

@@ -206,9 +206,9 @@ impl Store {
                 });
                 None
             }
-            StoreOp::Discard(spoiled) => {
+            StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
-                let discard = move |shared: &Shared| shared.tables.discard(&spoiled).map(|()| StoreReply::Done);
+                let discard = move |shared: &Shared| shared.tables.discard(&corrupt).map(|()| StoreReply::Done);
                 self.shared.background.push(token, discard);
                 None
             }

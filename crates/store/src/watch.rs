@@ -31,7 +31,7 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
         let now = StoreHealth {
             space: space_now(shared, options, told.space),
             slow: Instant::now() < slow_until || shared.is_out_of_service(),
-            is_damaged: !lock(&shared.tables.spoiled).is_empty(),
+            is_damaged: !lock(&shared.tables.corrupt).is_empty(),
         };
         if now != told {
             told = now;

@@ -88,7 +88,7 @@ pub enum StoreOp {
     },
     /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are removed. Asked for
     /// only when the copies of all buckets that may have records there are durably marked as being rebuilt.
-    Discard(Spoiled),
+    Discard(Corruption),
 }
 
 /// The log that this node keeps as a member of a group. The store looks into none of it.
@@ -161,7 +161,7 @@ impl GroupLog {
 
 /// A part of what is on disk that can't be read, or not be trusted: more than one record.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Spoiled {
+pub struct Corruption {
     /// The first name that may be in it.
     pub first: Bytes,
     /// The last one.
@@ -180,7 +180,7 @@ pub struct Scrubbed {
     /// Records that failed it.
     pub damaged: Vec<RecordKey>,
     /// What is damaged beyond a record.
-    pub spoiled: Vec<Spoiled>,
+    pub corrupt: Vec<Corruption>,
     /// Damaged segments of the log. The store replaces them by itself.
     pub damaged_segments: u64,
     /// Where to go on; `None` at the end of the pass.

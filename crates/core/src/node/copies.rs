@@ -12,7 +12,7 @@ use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT}
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, Mode, StorageClass};
 use crate::model::key::RecordKey;
-use crate::model::storage::{BootState, Holding, Range, Spoiled, StoreError, StoreReply};
+use crate::model::storage::{BootState, Corruption, Holding, Range, StoreError, StoreReply};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::{ask_page, fingerprint};
@@ -148,17 +148,17 @@ impl Node {
 
     /// A file of the store is damaged: the copies that may have records in it count for nothing from now on, and once that
     /// is durable the store gives the file up. Without it older versions may show, so nothing of this life is stamped again.
-    pub(super) fn give_up(&mut self, spoiled: Spoiled) {
-        let (places, can_rebuild) = scrub::touched(&spoiled, &self.site);
-        let can_rebuild = can_rebuild && self.consistent.can_copy(&spoiled.first, &spoiled.last);
-        let file = spoiled.file.clone();
-        self.site.notice(Notice::Spoiled { file, can_rebuild });
+    pub(super) fn give_up(&mut self, corrupt: Corruption) {
+        let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
+        let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);
+        let file = corrupt.file.clone();
+        self.site.notice(Notice::Corruption { file, can_rebuild });
         // Without other copies what can still be read of the file is all there is.
         if !can_rebuild {
             return;
         }
         self.consistent.settings.is_discarding = true;
-        let mut last = self.consistent.on_damage(&spoiled.first, &spoiled.last, &mut self.site);
+        let mut last = self.consistent.on_damage(&corrupt.first, &corrupt.last, &mut self.site);
         for &place in &places {
             self.rebuild.forget(place);
             self.site.trees.forget(place);
@@ -170,10 +170,10 @@ impl Node {
             last = Some(self.site.hold(place, clearing.or(Some(Holding::Rebuilding))));
         }
         let Some(last) = last else {
-            return self.scrub.discard(spoiled, places, &mut self.site);
+            return self.scrub.discard(corrupt, places, &mut self.site);
         };
         self.site.new_actor_epoch("a file of the store is damaged");
-        self.scrub.discard_after(last, spoiled, places);
+        self.scrub.discard_after(last, corrupt, places);
     }
 
     /// The copy of a place can't be relied on: it is rebuilt, unless there is no other.

@@ -442,8 +442,8 @@ impl Node {
             while let Some(command) = self.consistent.proposals.pop() {
                 self.group.propose(command, &mut self.site);
             }
-            for spoiled in std::mem::take(&mut self.site.spoiled) {
-                self.give_up(spoiled);
+            for corrupt in std::mem::take(&mut self.site.corrupt) {
+                self.give_up(corrupt);
             }
             for (partition, bucket, home) in std::mem::take(&mut self.site.dirty) {
                 self.entropy.mark_dirty(partition, bucket, home, &self.site);

@@ -183,7 +183,7 @@ pub enum Notice {
         bucket: crate::base::id::BucketId,
     },
     /// A part of the store beyond one record is damaged; the copies that may have records in it are rebuilt.
-    Spoiled {
+    Corruption {
         /// The file, as the store names it.
         file: String,
         /// False if no other node has copies: then it stays as it is.

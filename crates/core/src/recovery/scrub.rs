@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! waiting ──a day since the last pass began, or asked for──▶ passing ──part by part──▶ waiting
-//! spoiled file: copies marked as rebuilding ──durable──▶ file discarded ──done──▶ copies pulled from the other homes
+//! corrupt file: copies marked as rebuilding ──durable──▶ file discarded ──done──▶ copies pulled from the other homes
 //! ```
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use bytes::Bytes;
 use crate::base::id::{Place, Token};
 use crate::base::time::{Time, Wall};
 use crate::model::bucket::StorageClass;
-use crate::model::storage::{Meta, ScrubMemory, Scrubbed, Spoiled, StoreOp, StoreReply};
+use crate::model::storage::{Corruption, Meta, ScrubMemory, Scrubbed, StoreOp, StoreReply};
 use crate::protocol::effect::Notice;
 use crate::protocol::work::Work;
 use crate::site::Site;
@@ -56,11 +56,11 @@ pub struct ScrubProgress {
     pub damaged: u64,
 }
 
-/// What is done about a spoiled file.
+/// What is done about a corrupt file.
 #[derive(Debug)]
 enum Discard {
     /// The marks of the copies are not durable yet; this is the last of them.
-    Marking(Spoiled, Vec<Place>),
+    Marking(Corruption, Vec<Place>),
     /// The store is giving the file up.
     Discarding(Vec<Place>),
 }
@@ -173,8 +173,8 @@ impl Scrub {
         }
         let is_done = reply == StoreReply::Done;
         match self.discards.remove(&token) {
-            Some(Discard::Marking(spoiled, places)) if is_done => {
-                self.discard(spoiled, places, site);
+            Some(Discard::Marking(corrupt, places)) if is_done => {
+                self.discard(corrupt, places, site);
                 Ok(Vec::new())
             }
             // Discarded or not, the copies are marked, and pulling them harms nothing.
@@ -184,15 +184,15 @@ impl Scrub {
     }
 
     /// The file is given up: the copies of these places are marked, durably.
-    pub fn discard(&mut self, spoiled: Spoiled, places: Vec<Place>, site: &mut Site) {
+    pub fn discard(&mut self, corrupt: Corruption, places: Vec<Place>, site: &mut Site) {
         site.stats.discarded_files += 1;
-        let token = site.ask_store(StoreOp::Discard(spoiled));
+        let token = site.ask_store(StoreOp::Discard(corrupt));
         self.discards.insert(token, Discard::Discarding(places));
     }
 
     /// The file is to be given up as soon as the marks of these copies are durable; `token` is that of the last of them.
-    pub fn discard_after(&mut self, token: Token, spoiled: Spoiled, places: Vec<Place>) {
-        self.discards.insert(token, Discard::Marking(spoiled, places));
+    pub fn discard_after(&mut self, token: Token, corrupt: Corruption, places: Vec<Place>) {
+        self.discards.insert(token, Discard::Marking(corrupt, places));
     }
 
     /// True while a file is being given up.
@@ -233,12 +233,12 @@ impl Scrub {
         site.stats.scrubbed_records += part.records;
         self.progress.bytes += part.bytes;
         self.progress.records += part.records;
-        self.progress.damaged += (part.damaged.len() + part.spoiled.len()) as u64 + part.damaged_segments;
+        self.progress.damaged += (part.damaged.len() + part.corrupt.len()) as u64 + part.damaged_segments;
         self.progress.done_per_mille = part.done_per_mille;
         for key in &part.damaged {
             site.note_damage(key);
         }
-        site.spoiled.extend(part.spoiled);
+        site.corrupt.extend(part.corrupt);
         let pause_us = site.background.pace(Work::Scrub).microseconds_for(part.bytes);
         self.due = Time(asked_at.0.saturating_add(pause_us)).max(site.now.time);
         self.memory.position = part.next;
@@ -272,15 +272,15 @@ impl Scrub {
 
 /// The places of this node that may have records between two names on disk, and whether other nodes have copies of all of them.
 #[must_use]
-pub fn touched(spoiled: &Spoiled, site: &Site) -> (Vec<Place>, bool) {
+pub fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
     let partitions = site.places.partitions();
     let is_touched = |place: &Place| {
         let is_on_disk = site
             .bucket(place.1)
             .is_some_and(|bucket| bucket.storage == StorageClass::Disk);
         let range = partitions.range(*place);
-        let is_before = range.end.is_some_and(|end| end <= spoiled.first);
-        is_on_disk && !is_before && range.start <= spoiled.last
+        let is_before = range.end.is_some_and(|end| end <= corrupt.first);
+        is_on_disk && !is_before && range.start <= corrupt.last
     };
     let places: Vec<Place> = site
         .places

@@ -41,7 +41,7 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Home;
 use crate::model::read::ReadWant;
-use crate::model::storage::{Generation, Holding, Meta, Space, Spoiled, StoreHealth, StoreOp};
+use crate::model::storage::{Corruption, Generation, Holding, Meta, Space, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
 use crate::site::actor::Stamper;
@@ -134,7 +134,7 @@ pub struct Site {
     /// Damaged records.
     pub damage: Damage,
     /// What scrubs found damaged beyond records in this step.
-    pub spoiled: Vec<Spoiled>,
+    pub corrupt: Vec<Corruption>,
     /// Work for this step.
     pub local: VecDeque<Local>,
     /// Effects of this step.
@@ -194,7 +194,7 @@ impl Site {
             handovers: Handovers::default(),
             traffic: Traffic::default(),
             damage: Damage::default(),
-            spoiled: Vec::new(),
+            corrupt: Vec::new(),
             local: VecDeque::new(),
             out: Outbox::new(),
             holdings: Holdings::default(),

@@ -471,7 +471,7 @@ impl Cluster {
             StoreOp::Get { key, .. } if disk.unreadable.contains(&key) => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
-            StoreOp::Scan { .. } if !disk.spoiled.is_empty() => StoreReply::Failed(StoreError::Damaged),
+            StoreOp::Scan { .. } if !disk.corrupt.is_empty() => StoreReply::Failed(StoreError::Damaged),
             StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
             StoreOp::Scan {
                 range,
@@ -528,8 +528,8 @@ impl Cluster {
             StoreOp::ReadLog { group, after, upto } => disk.logs[&group].read(after, upto),
             StoreOp::PutMeta(_) => StoreReply::Done,
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(disk.scrub(&from, bytes_max)),
-            StoreOp::Discard(spoiled) => {
-                disk.discard(&spoiled);
+            StoreOp::Discard(corrupt) => {
+                disk.discard(&corrupt);
                 StoreReply::Done
             }
         }

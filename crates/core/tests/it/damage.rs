@@ -8,7 +8,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::Spoiled;
+use torc_core::model::storage::Corruption;
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RUN, get, put, target};
@@ -184,14 +184,14 @@ fn a_scrub_keeps_to_its_rate() {
     assert!(cluster.nodes[&node].scrub().is_running);
 }
 
-/// One file holds all records of the node. It is spoiled, and a scrub begins.
-fn spoil_everything(cluster: &mut Cluster, node: NodeId) {
-    let everything = Spoiled {
+/// One file holds all records of the node. It is corrupt, and a scrub begins.
+fn corrupt_everything(cluster: &mut Cluster, node: NodeId) {
+    let everything = Corruption {
         first: Bytes::new(),
         last: Bytes::from_static(&[0xff; 20]),
         file: "table 1".into(),
     };
-    cluster.disks.get_mut(&node).expect("a disk").spoiled.push(everything);
+    cluster.disks.get_mut(&node).expect("a disk").corrupt.push(everything);
     cluster.control(node, Work::Scrub, RUN);
 }
 
@@ -213,8 +213,8 @@ fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
     let asked = cluster.begin(node, get(DEFAULT, "k", strict));
     // The home that is behind answers meanwhile.
     cluster.run_for_ms(200);
-    spoil_everything(&mut cluster, node);
-    cluster.run_until(|cluster| cluster.disks[&node].spoiled.is_empty());
+    corrupt_everything(&mut cluster, node);
+    cluster.run_until(|cluster| cluster.disks[&node].corrupt.is_empty());
     assert!(cluster.disks[&node].records.is_empty() && cluster.disks[&behind].records.is_empty());
     cluster.wake();
     let outcome = cluster.outcome(asked);
@@ -225,7 +225,7 @@ fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
 }
 
 #[test]
-fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
+fn a_corrupt_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     for number in 0..50 {
@@ -233,7 +233,7 @@ fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
     }
     cluster.run_for_ms(100);
     let actor_epoch = cluster.nodes[&node].actor_epoch();
-    spoil_everything(&mut cluster, node);
+    corrupt_everything(&mut cluster, node);
     cluster.run_for_ms(500);
     assert_ne!(
         cluster.nodes[&node].actor_epoch(),
@@ -241,7 +241,7 @@ fn a_spoiled_file_is_given_up_and_its_copies_are_rebuilt_from_the_others() {
         "older versions may show: nothing is stamped twice"
     );
     cluster.run_for_ms(20_000);
-    assert!(cluster.disks[&node].spoiled.is_empty(), "given up");
+    assert!(cluster.disks[&node].corrupt.is_empty(), "given up");
     assert!(cluster.nodes[&node].rebuilding().is_empty(), "and complete again");
     let records = cluster.disks[&node].records.len();
     assert_eq!(records, 50, "every record is back");
@@ -260,7 +260,7 @@ fn a_single_node_gives_nothing_up() {
         cluster.ask(node, put(DEFAULT, "k", "v", None, Options::default())),
         Outcome::Written(_)
     ));
-    spoil_everything(&mut cluster, node);
+    corrupt_everything(&mut cluster, node);
     cluster.run_for_ms(10_000);
     assert_eq!(cluster.disks[&node].records.len(), 1, "it is all there is");
     let unknown = cluster.ask(node, get(DEFAULT, "k", Options::default()));
@@ -281,7 +281,7 @@ fn a_page_that_cannot_be_read_begins_a_scrub() {
     }
     // Everybody has scrubbed by itself, and will again in a day.
     cluster.run_for_ms(130_000);
-    let everything = Spoiled {
+    let everything = Corruption {
         first: Bytes::new(),
         last: Bytes::from_static(&[0xff; 20]),
         file: "table 1".into(),
@@ -291,13 +291,13 @@ fn a_page_that_cannot_be_read_begins_a_scrub() {
             .disks
             .get_mut(&id)
             .expect("a disk")
-            .spoiled
+            .corrupt
             .push(everything.clone());
     }
     cluster.control(node, Work::Scrub, RUN);
     cluster.run_for_ms(60_000);
     for id in [node, other] {
-        assert!(cluster.disks[&id].spoiled.is_empty(), "found without anybody asking");
+        assert!(cluster.disks[&id].corrupt.is_empty(), "found without anybody asking");
         assert!(cluster.nodes[&id].rebuilding().is_empty());
         assert_eq!(cluster.disks[&id].records.len(), cluster.disks[&third].records.len());
     }

@@ -7,7 +7,7 @@ use torc_core::base::id::GroupId;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, GroupLog, Scrubbed, Spoiled};
+use torc_core::model::storage::{AtHand, Corruption, GroupLog, Scrubbed};
 
 #[derive(Default)]
 pub struct Disk {
@@ -15,14 +15,14 @@ pub struct Disk {
     pub damaged: BTreeSet<RecordKey>,
     /// Sound, and not to be read for now.
     pub unreadable: BTreeSet<RecordKey>,
-    pub spoiled: Vec<Spoiled>,
+    pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
 }
 
 impl Disk {
     pub fn scrub(&mut self, from: &[u8], bytes_max: u64) -> Scrubbed {
         let mut part = Scrubbed {
-            spoiled: self.spoiled.clone(),
+            corrupt: self.corrupt.clone(),
             ..Scrubbed::default()
         };
         for (key, record) in self.records.iter().filter(|entry| entry.0.as_bytes() >= from) {
@@ -38,15 +38,15 @@ impl Disk {
     }
 
     pub fn is_damaged(&self, key: &RecordKey) -> bool {
-        let is_within = |part: &Spoiled| (&part.first[..]..=&part.last[..]).contains(&key.as_bytes());
-        self.damaged.contains(key) || self.spoiled.iter().any(is_within)
+        let is_within = |part: &Corruption| (&part.first[..]..=&part.last[..]).contains(&key.as_bytes());
+        self.damaged.contains(key) || self.corrupt.iter().any(is_within)
     }
 
-    pub fn discard(&mut self, spoiled: &Spoiled) {
+    pub fn discard(&mut self, corrupt: &Corruption) {
         self.records
-            .retain(|key, _| key.as_bytes() < &spoiled.first[..] || key.as_bytes() > &spoiled.last[..]);
+            .retain(|key, _| key.as_bytes() < &corrupt.first[..] || key.as_bytes() > &corrupt.last[..]);
         self.damaged.retain(|key| self.records.contains_key(key));
-        self.spoiled.retain(|other| other != spoiled);
+        self.corrupt.retain(|other| other != corrupt);
     }
 }
 

@@ -16,7 +16,7 @@ pub fn check(host: usize, notice: &Notice, world: &World) -> Result<(), Violatio
     }
     let speaks_of_damage = matches!(
         notice,
-        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Spoiled { .. }
+        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Corruption { .. }
     );
     if !speaks_of_damage || world.hosts[host].disk.was_damaged {
         return Ok(());

@@ -138,7 +138,7 @@ impl Run {
         let Some(first) = from.first() else { return };
         let last = self.chance.percent(40).then(|| &from[self.chance.index(from.len())]);
         let is_done = match last {
-            Some(last) => disk.spoil(first, last),
+            Some(last) => disk.corrupt(first, last),
             None => disk.flip_bit(first),
         };
         if is_done {

@@ -17,7 +17,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, CleanMarker, DiskSpace, HintMemory, Holding, LogChange, Meta, Spoiled, StoreError, StoreOp, StoreReply,
+    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, Holding, LogChange, Meta, StoreError, StoreOp, StoreReply,
     Write,
 };
 
@@ -115,7 +115,7 @@ pub struct Disk {
     pub has_lied: bool,
     damaged: BTreeSet<RecordKey>,
     /// Damaged files: of the names between their first and last, what is not in memory is unknown, absent or not.
-    spoiled: Vec<Spoiled>,
+    corrupt: Vec<Corruption>,
 }
 
 impl Default for Disk {
@@ -143,7 +143,7 @@ impl Default for Disk {
             was_damaged: false,
             has_lied: false,
             damaged: BTreeSet::new(),
-            spoiled: Vec::new(),
+            corrupt: Vec::new(),
         }
     }
 }
@@ -270,7 +270,7 @@ impl Disk {
     pub fn wipe(&mut self) {
         self.durable = Image::default();
         self.damaged.clear();
-        self.spoiled.clear();
+        self.corrupt.clear();
         self.restart();
     }
 
@@ -284,7 +284,7 @@ impl Disk {
     pub fn restore(&mut self, image: Image) {
         self.durable = image;
         self.damaged.clear();
-        self.spoiled.clear();
+        self.corrupt.clear();
         self.restart();
     }
 
@@ -299,23 +299,23 @@ impl Disk {
     }
 
     /// A file is damaged that may hold every name from `first` to `last`. False if it can't be told what would be in it.
-    pub fn spoil(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
+    pub fn corrupt(&mut self, first: &RecordKey, last: &RecordKey) -> bool {
         if !self.log.is_empty() {
             return false;
         }
         let names = self.durable.records.range(first..=last).map(|entry| entry.0.clone());
         self.was_damaged = true;
         self.damaged.extend(names);
-        self.spoiled.push(Spoiled {
+        self.corrupt.push(Corruption {
             first: first.to_bytes(),
             last: last.to_bytes(),
-            file: format!("file {}", self.spoiled.len()),
+            file: format!("file {}", self.corrupt.len()),
         });
         true
     }
 
     /// Gives up what lies within a damaged file, newer records of other files too; what is in memory alone stays.
-    pub fn discard(&mut self, spoiled: &Spoiled) {
+    pub fn discard(&mut self, corrupt: &Corruption) {
         let in_memory: BTreeSet<RecordKey> = self
             .log
             .iter()
@@ -326,18 +326,18 @@ impl Disk {
             .flatten()
             .map(|write| write.key.clone())
             .collect();
-        let is_outside = |key: &RecordKey| !(&spoiled.first[..]..=&spoiled.last[..]).contains(&key.as_bytes());
+        let is_outside = |key: &RecordKey| !(&corrupt.first[..]..=&corrupt.last[..]).contains(&key.as_bytes());
         self.durable.records.retain(|key, _| is_outside(key));
         self.believed.retain(|key, _| is_outside(key));
         self.applied.retain(|key, _| is_outside(key) || in_memory.contains(key));
         self.damaged.retain(is_outside);
-        self.spoiled.retain(|other| other != spoiled);
+        self.corrupt.retain(|other| other != corrupt);
     }
 
     /// True if something on it is damaged.
     #[must_use]
     pub fn has_damage(&self) -> bool {
-        !self.damaged.is_empty() || !self.spoiled.is_empty()
+        !self.damaged.is_empty() || !self.corrupt.is_empty()
     }
 
     /// True if the record is damaged.

@@ -173,7 +173,7 @@ impl Faults {
             FaultKind::Wipe if world.is_ring_known_beside(host) => world.kill(host, Death::Wipe, down_us),
             FaultKind::Wipe => world.kill(host, Death::Machine, down_us),
             FaultKind::Restore => self.restore(down_us, world),
-            FaultKind::BitFlip => self.spoil(host, world),
+            FaultKind::BitFlip => self.corrupt(host, world),
             FaultKind::LyingSync => self.sync(host, SyncMode::Lying, world),
             FaultKind::FailingSync => self.sync(host, SyncMode::Failing, world),
             FaultKind::SlowSync => {
@@ -312,7 +312,7 @@ impl Faults {
     }
 
     /// A file of the store is damaged: many records at once, and what is absent can't be told either.
-    fn spoil(&mut self, host: usize, world: &mut World) {
+    fn corrupt(&mut self, host: usize, world: &mut World) {
         let has_copies = world.ring.available().all(|bucket| world.ring.copies(bucket) > 1);
         let is_damaged = world.hosts.iter().any(|host| host.disk.has_damage());
         let names: Vec<_> = world.hosts[host].disk.copy().records.into_keys().collect();
@@ -329,7 +329,7 @@ impl Faults {
             .filter(|name| (&first..=&last).contains(name))
             .filter_map(|name| Some((name.clone(), world.believed(host, name)?.clone())))
             .collect();
-        if world.hosts[host].disk.spoil(&first, &last) {
+        if world.hosts[host].disk.corrupt(&first, &last) {
             world.trace.event(world.now_us, host, || {
                 format!("a file with {first:?} to {last:?} is damaged")
             });

@@ -2,7 +2,7 @@
 
 use torc_core::metadata::group::known;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{BootState, DiskSpace, Spoiled, StoreError, StoreHealth, StoreReply};
+use torc_core::model::storage::{BootState, Corruption, DiskSpace, StoreError, StoreHealth, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
@@ -207,14 +207,14 @@ impl World {
     }
 
     /// A host gives up a damaged file.
-    pub(super) fn discard(&mut self, host: usize, spoiled: &Spoiled) -> StoreReply {
+    pub(super) fn discard(&mut self, host: usize, corrupt: &Corruption) -> StoreReply {
         if self.hosts[host].disk.is_out_of_service {
             return StoreReply::Failed(StoreError::OutOfService);
         }
         let before = self.all_believed(host);
         self.trace
-            .event(self.now_us, host, || format!("gives up {}", spoiled.file));
-        self.hosts[host].disk.discard(spoiled);
+            .event(self.now_us, host, || format!("gives up {}", corrupt.file));
+        self.hosts[host].disk.discard(corrupt);
         let loss = Loss::Known;
         let hints = Vec::new();
         self.happenings.push(Happening::Lost {

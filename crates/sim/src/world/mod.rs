@@ -405,7 +405,7 @@ impl World {
                 if self.is_boot(host, boot) {
                     let reply = match &op {
                         _ if self.is_read_lost(host, &op) => StoreReply::Failed(StoreError::Unreadable),
-                        StoreOp::Discard(spoiled) => self.discard(host, spoiled),
+                        StoreOp::Discard(corrupt) => self.discard(host, corrupt),
                         StoreOp::Get { .. }
                         | StoreOp::Scan { .. }
                         | StoreOp::ReadLog { .. }

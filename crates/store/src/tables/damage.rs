@@ -12,7 +12,7 @@ use lsm_tree::blob_tree::FragmentationMap;
 use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, AnyTree, KeyRange};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Spoiled, StoreError};
+use torc_core::model::storage::{Corruption, StoreError};
 
 use super::error::{guard, is_lost};
 use super::runs::Among;
@@ -27,9 +27,9 @@ const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
     /// A merge or a probe has met these: the next scrub is to tell of them, and there are no merges until they are given up.
-    pub fn add_spoiled(&self, spoiled: Vec<Spoiled>) {
-        self.is_damaged.fetch_or(!spoiled.is_empty(), Relaxed);
-        lock(&self.spoiled).extend(spoiled);
+    pub fn add_corruption(&self, corrupt: Vec<Corruption>) {
+        self.is_damaged.fetch_or(!corrupt.is_empty(), Relaxed);
+        lock(&self.corrupt).extend(corrupt);
     }
 
     /// True while merges wait for a damaged file to be given up.
@@ -49,13 +49,13 @@ impl Tables {
 
     /// Gives up every table whose names lie between those two: `lsm-tree` can't drop one alone. First it writes anew what can be read
     /// between them, which may be the last copy. It removes the other names, or older tables would show what was replaced since.
-    pub fn discard(&self, spoiled: &Spoiled) -> Result<(), StoreError> {
+    pub fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
         let _alone = lock(&self.flushing);
-        let given_up = self.give_up(&spoiled.first, &spoiled.last, SAVED_BYTES_MAX);
+        let given_up = self.give_up(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
         self.resume_merges();
         match &given_up {
-            Ok(()) => tracing::warn!(file = spoiled.file, "a damaged file was given up"),
-            Err(error) => tracing::error!(%error, file = spoiled.file, "a damaged file can't be given up"),
+            Ok(()) => tracing::warn!(file = corrupt.file, "a damaged file was given up"),
+            Err(error) => tracing::error!(%error, file = corrupt.file, "a damaged file can't be given up"),
         }
         given_up.map_err(|_| StoreError::Unreadable)
     }

@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use lsm_tree::compaction::{CompactionStrategy, Leveled};
 use lsm_tree::{AbstractTree, AnyTree, Cache, InternalValue, SeqNo, ValueType};
-use torc_core::model::storage::{Spoiled, StoreError};
+use torc_core::model::storage::{Corruption, StoreError};
 
 use crate::error::OpenError;
 use crate::meta;
@@ -92,7 +92,7 @@ pub(crate) struct Tables {
     /// One flush runs at a time, so later data get higher numbers.
     flushing: Mutex<()>,
     /// Damage that a merge has met. The next part of a scrub reports it.
-    pub spoiled: Mutex<Vec<Spoiled>>,
+    pub corrupt: Mutex<Vec<Corruption>>,
     pub read_errors: Arc<ReadErrors>,
 }
 
@@ -113,7 +113,7 @@ impl Tables {
             merges_fail: AtomicBool::new(false),
             index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
             flushing: Mutex::default(),
-            spoiled: Mutex::default(),
+            corrupt: Mutex::default(),
             read_errors,
         })
     }

@@ -17,7 +17,7 @@ use lsm_tree::compaction::{MoveDown, PullDown};
 use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
-use torc_core::model::storage::{Spoiled, StoreError};
+use torc_core::model::storage::{Corruption, StoreError};
 
 use super::error::{guard, of_read};
 use super::{Item, RUNS_MAX, Tables, is_guarded, merge};
@@ -69,9 +69,9 @@ fn damage(table: &Path) {
     table.and_then(|mut table| table.write_all(&[0; 40])).expect("writable");
 }
 
-fn spoiled(first: &'static str, last: &'static str) -> Spoiled {
+fn corrupt(first: &'static str, last: &'static str) -> Corruption {
     let (first, last, file) = (first.into(), last.into(), String::new());
-    Spoiled { first, last, file }
+    Corruption { first, last, file }
 }
 
 /// JSON documents of about `length` bytes. Each round writes another sixth of a thousand names.
@@ -209,16 +209,16 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
     // A directory has the name of the next table.
     let obstacle = dir.path().join("records/tables/2");
     std::fs::create_dir(&obstacle).expect("made");
-    let spoiled = spoiled("b", "c");
-    tables.add_spoiled(vec![spoiled.clone()]);
-    tables.discard(&spoiled).expect_err("no table can be written");
+    let corrupt = corrupt("b", "c");
+    tables.add_corruption(vec![corrupt.clone()]);
+    tables.discard(&corrupt).expect_err("no table can be written");
     // Nobody asks again until a merge has met it once more.
     assert!(!tables.is_damaged.load(Relaxed), "there are no merges any more");
     drop(tables);
     std::fs::remove_dir(obstacle).expect("removed");
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
     assert_eq!(all(&tables), "a 1, c 2, d 1");
-    tables.discard(&spoiled).expect("given up");
+    tables.discard(&corrupt).expect("given up");
     flush(&tables, "b 3");
     assert_eq!(all(&tables), "a 1, b 3, c 2, d 1");
 }
@@ -228,8 +228,8 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     let (_dir, tables) = new(&["a 1, b 1, c 1, z 1", "c 2, y 1", "b, d 1"]);
     damage(&tables.files()[&1].path);
-    tables.discard(&spoiled("b", "d")).expect("given up");
-    tables.discard(&spoiled("c", "y")).expect("given up");
+    tables.discard(&corrupt("b", "d")).expect("given up");
+    tables.discard(&corrupt("c", "y")).expect("given up");
     assert_eq!(all(&tables), "a 1, d 1, z 1");
 }
 
@@ -240,7 +240,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     let long = format!("a {}", "long".repeat(2_000));
     flush(&tables, &long);
     damage(&dir.path().join("records/blobs/0"));
-    tables.discard(&spoiled("a", "a")).expect("given up");
+    tables.discard(&corrupt("a", "a")).expect("given up");
     drop(tables);
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
     flush(&tables, &long);
@@ -260,7 +260,7 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
     });
     without_values.expect("written");
     assert_eq!(tables.get(b"a"), Err(StoreError::Damaged));
-    let found = Scrubber::default().first_spoiled(&tables, || false);
+    let found = Scrubber::default().first_corruption(&tables, || false);
     tables.discard(&found[0]).expect("given up");
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
     assert_eq!(all(&tables), "b 1");
@@ -346,8 +346,8 @@ fn nobody_waits_for_merges_that_fail_and_damage_is_looked_for() {
     // The second round follows a discard that has failed.
     for _ in 0..2 {
         flushed.send(()).expect("it listens");
-        until(&|| !lock(&tables.spoiled).is_empty());
-        lock(&tables.spoiled).clear();
+        until(&|| !lock(&tables.corrupt).is_empty());
+        lock(&tables.corrupt).clear();
         tables.resume_merges();
     }
 }
@@ -363,7 +363,7 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     let failure = once(Err(io::Error::other("any")));
     tables.flush(failure).expect_err("as asked for");
     flush(&tables, "c 1");
-    tables.discard(&spoiled("a", "b")).expect("given up");
+    tables.discard(&corrupt("a", "b")).expect("given up");
     assert_eq!(all(&tables), "a 1, b 1, c 1");
     drop(tables);
     Tables::open(dir.path(), CACHE_BYTES).expect("sound");
@@ -460,23 +460,23 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         // No process has memory at low addresses, so reads of this file fail with EIO.
         std::fs::remove_file(&file).expect("removed");
         std::os::unix::fs::symlink("/proc/self/mem", &file).expect("linked");
-        let spoiled = || Scrubber::default().first_spoiled(&tables, || false);
+        let corrupt = || Scrubber::default().first_corruption(&tables, || false);
         match who {
             "read" => assert_eq!(tables.get(b"b"), Err(StoreError::Unreadable)),
             "scan" => assert!(records(&tables).contains(&Err(StoreError::Unreadable))),
             "merge" if folder == "tables" => {
                 let error = merge(&tables.records, PullDown(0, 6)).expect_err("unreadable");
-                assert!(is_of_medium(&error) && spoiled().is_empty(), "{error}");
+                assert!(is_of_medium(&error) && corrupt().is_empty(), "{error}");
             }
-            _ => assert_eq!(spoiled(), []),
+            _ => assert_eq!(corrupt(), []),
         }
         let (control, now) = (tables.records.control_file(), Instant::now());
         let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * LASTING));
         assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
         assert_eq!(tables.get(b"b"), Err(StoreError::Damaged));
-        spoiled()
+        corrupt()
             .iter()
-            .for_each(|spoiled| tables.discard(spoiled).expect("given up"));
+            .for_each(|corrupt| tables.discard(corrupt).expect("given up"));
         let left = if folder == "tables" {
             "a 1, y 1, z 1"
         } else {

@@ -53,7 +53,7 @@ fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
     loop {
         let part = match tested.ask(StoreOp::Scrub { from, bytes_max }) {
             StoreReply::Scrubbed(part) => part,
-            StoreReply::Failed(error) if sum.spoiled.is_empty() && sum.damaged.is_empty() => return Err(error),
+            StoreReply::Failed(error) if sum.corrupt.is_empty() && sum.damaged.is_empty() => return Err(error),
             other => panic!("a scrub was answered {other:?}"),
         };
         assert!(part.bytes <= bytes_max + (64 << 10), "{} bytes in one part", part.bytes);
@@ -62,7 +62,7 @@ fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
         sum.records += part.records;
         sum.damaged_segments += part.damaged_segments;
         sum.damaged.extend(part.damaged);
-        sum.spoiled.extend(part.spoiled);
+        sum.corrupt.extend(part.corrupt);
         sum.done_per_mille = part.done_per_mille;
         match part.next {
             Some(next) => from = next,
@@ -87,9 +87,9 @@ fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once()
             continue;
         };
         let found = scrub(&mut tested, 1 << 20).expect("goes on");
-        assert_eq!(Path::new(&found.spoiled[0].file), file, "place {step}");
+        assert_eq!(Path::new(&found.corrupt[0].file), file, "place {step}");
         failing(&mut tested, StoreError::Damaged);
-        tested.run(found.spoiled.into_iter().map(StoreOp::Discard));
+        tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
     }
     assert!(refused < 12, "{refused} of 24: most are found while the node serves");
 }
@@ -138,7 +138,7 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     std::fs::rename(&aside, &table).expect("renamed");
     for bytes_max in [10_000, 1 << 20] {
         let found = scrub(&mut tested, bytes_max).expect("readable");
-        assert_eq!((found.records, found.damaged.len(), found.spoiled.len()), (COUNT, 0, 0));
+        assert_eq!((found.records, found.damaged.len(), found.corrupt.len()), (COUNT, 0, 0));
         assert_eq!(found.done_per_mille, 1_000);
         assert!(found.bytes > 2 * 200 * COUNT, "the files, and the records again");
     }
@@ -155,9 +155,9 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
     let scan = scan(all_of(BUCKET), u32::MAX, usize::MAX, false);
     assert_eq!(tested.ask(scan), StoreReply::Failed(StoreError::Damaged), "no holes");
     let found = scrub(&mut tested, 1 << 20).expect("goes on");
-    tested.run(found.spoiled.into_iter().map(StoreOp::Discard));
+    tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
     let sound = scrub(&mut tested, 1 << 20).expect("readable");
-    assert_eq!((sound.damaged.len(), sound.spoiled.len()), (0, 0));
+    assert_eq!((sound.damaged.len(), sound.corrupt.len()), (0, 0));
     tested.run(damaged.iter().map(|&number| put(key(number), record(&value(number)))));
     tested.stop().open().holds(0..COUNT, value);
 }
@@ -181,9 +181,9 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     let StoreReply::Scrubbed(mut part) = tested.ask(StoreOp::Scrub { from, bytes_max }) else {
         panic!("no part of a scrub")
     };
-    let spoiled = part.spoiled.remove(0);
-    assert_eq!(Path::new(&spoiled.file), table);
-    tested.run([StoreOp::Discard(spoiled)]);
+    let corrupt = part.corrupt.remove(0);
+    assert_eq!(Path::new(&corrupt.file), table);
+    tested.run([StoreOp::Discard(corrupt)]);
     let merges = tested.store.stats().merges;
     write(&mut tested, &|store| store.stats().merges > merges);
     // The last thread that holds the file removes it.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{DiskSpace, Spoiled, StoreOp};
+use torc_core::model::storage::{Corruption, DiskSpace, StoreOp};
 use torc_store::Store;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, PATIENCE, all_of, commit, key, put, record, scan, write};
@@ -27,7 +27,7 @@ fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_i
         assert!(stats.cache_bytes < full.cache_bytes / 4, "{full:?}, then {stats:?}");
         // A discard empties the cache, and must not give it more space.
         let (first, last, file) = (Bytes::new(), Bytes::new(), String::new());
-        let nothing = StoreOp::Discard(Spoiled { first, last, file });
+        let nothing = StoreOp::Discard(Corruption { first, last, file });
         tested.run([nothing]);
         tested.fill(0..5_000, |_| vec![1; 1_000]);
     }

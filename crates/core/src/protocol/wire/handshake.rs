@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reply_gives_itself_back_unless_its_words_could_spoil_a_log() {
+    fn every_reply_gives_itself_back_unless_its_words_could_corrupt_a_log() {
         let read = |reply: &Reply| FrameDecoder::new().next_frame(&mut framed(reply));
         for reply in [
             Reply::Linked(member(1, 5, None)),

@@ -68,7 +68,7 @@ struct Count {
     /// Records written while the page is being read, as they are durably.
     touched: Option<BTreeMap<RecordKey, u128>>,
     /// A damaged record in what was counted already was replaced.
-    is_spoiled: bool,
+    is_corrupt: bool,
 }
 
 /// See the module.
@@ -104,9 +104,9 @@ impl Trees {
         let left = before
             .into_iter()
             .filter(|(bucket, group)| self.group(*bucket) != Some(*group));
-        let spoiled: BTreeSet<TreeSet> = left.map(|entry| entry.1).collect();
+        let corrupt: BTreeSet<TreeSet> = left.map(|entry| entry.1).collect();
         let groups = self.groups();
-        let stays = |id: &TreeId| groups.contains(&id.group) && !spoiled.contains(&id.group) && id.is_at(node, ring);
+        let stays = |id: &TreeId| groups.contains(&id.group) && !corrupt.contains(&id.group) && id.is_at(node, ring);
         self.counted.retain(|id, _| stays(id));
         self.stale.retain(|entry| stays(&entry.0));
         self.count.take_if(|count| !stays(&count.id));
@@ -247,7 +247,7 @@ impl Trees {
         if let Some(count) = &mut self.count
             && count.id == id
         {
-            count.is_spoiled = true;
+            count.is_corrupt = true;
         }
     }
 
@@ -304,7 +304,7 @@ impl Trees {
     }
 
     fn end(&mut self, count: Count) {
-        if count.is_spoiled {
+        if count.is_corrupt {
             if let Some(leaf) = count.leaf {
                 self.recount(count.id, leaf);
             }
@@ -339,7 +339,7 @@ impl Count {
                 end: None,
             },
             touched: None,
-            is_spoiled: false,
+            is_corrupt: false,
         };
         count.next_bucket(partitions).then_some(count)
     }
@@ -379,7 +379,7 @@ impl Count {
         }
         let old = delta.old.unwrap_or(0);
         if self.is_counted(&delta.key) {
-            self.is_spoiled |= delta.old.is_none();
+            self.is_corrupt |= delta.old.is_none();
             self.sums.toggle(delta.leaf, old ^ delta.new);
         } else if let Some(hash) = self.touched.as_mut().and_then(|touched| touched.get_mut(&delta.key)) {
             // Answers of buffered and synced commits may come out of order; differences do not mind.

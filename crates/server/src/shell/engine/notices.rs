@@ -44,14 +44,14 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         Notice::LostRecord { key } => {
             tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held is lost");
         }
-        Notice::Spoiled {
+        Notice::Corruption {
             file,
             can_rebuild: true,
         } => tracing::error!(
             file,
             "a file of the store is damaged: this node's copies are rebuilt from the other nodes, and the file is given up"
         ),
-        Notice::Spoiled {
+        Notice::Corruption {
             file,
             can_rebuild: false,
         } => tracing::error!(

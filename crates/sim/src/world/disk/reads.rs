@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Range, ScanPage, Scrubbed, Spoiled, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{Corruption, Range, ScanPage, Scrubbed, StoreError, StoreOp, StoreReply};
 
 use crate::world::disk::Disk;
 
@@ -66,7 +66,7 @@ impl Disk {
                 break;
             }
             if class == StorageClass::Disk && self.damaged.contains(key) {
-                if self.is_spoiled(key) {
+                if self.is_corrupt(key) {
                     return Err(StoreError::Damaged);
                 }
                 page.damaged.push(key.clone());
@@ -78,20 +78,20 @@ impl Disk {
         Ok(page)
     }
 
-    pub(super) fn is_spoiled(&self, key: &RecordKey) -> bool {
-        let within = |part: &Spoiled| (&part.first[..]..=&part.last[..]).contains(&key.as_bytes());
-        self.spoiled.iter().any(within)
+    pub(super) fn is_corrupt(&self, key: &RecordKey) -> bool {
+        let within = |part: &Corruption| (&part.first[..]..=&part.last[..]).contains(&key.as_bytes());
+        self.corrupt.iter().any(within)
     }
 
     pub(super) fn is_unreadable(&self, key: &RecordKey) -> bool {
-        self.damaged.contains(key) || (self.is_spoiled(key) && !self.applied.contains_key(key))
+        self.damaged.contains(key) || (self.is_corrupt(key) && !self.applied.contains_key(key))
     }
 
     /// A part of a scrub: so many bytes' worth of records in their order.
     fn scrub(&self, from: &[u8], bytes_max: u64) -> Scrubbed {
         let mut part = Scrubbed::default();
         if from.is_empty() {
-            part.spoiled = self.spoiled.clone();
+            part.corrupt = self.corrupt.clone();
         }
         for (key, record) in &self.applied {
             if key.as_bytes() < from {
@@ -102,7 +102,7 @@ impl Disk {
                 break;
             }
             part.bytes += record.weight() as u64;
-            if self.damaged.contains(key) && !self.is_spoiled(key) {
+            if self.damaged.contains(key) && !self.is_corrupt(key) {
                 part.damaged.push(key.clone());
             } else {
                 part.records += 1;
