@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn one_kind_of_target_is_enough_and_two_are_too_many() {
+    fn one_kind_of_joiner_is_enough_and_two_are_too_many() {
         assert!(parse("").is_ok(), "the node of --addr");
         assert!(parse("--resp 127.0.0.1:1 --http 127.0.0.1:2").is_err());
         let args = parse("--resp 127.0.0.1:1,127.0.0.1:2").expect("two nodes");

@@ -34,8 +34,8 @@ pub struct Mark {
 /// What a node is to a change.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Role {
-    Giver,
-    Taker,
+    Source,
+    Target,
     Leader,
     StrongLeader,
     Bystander,
@@ -101,15 +101,15 @@ fn round(
     // A leaver that came back empty after its removal would join as a new node.
     members.retain(|node| !trouble.destroys() || node.standing() == Standing::Member);
     let roles = [
-        Role::Taker,
-        Role::Giver,
+        Role::Target,
+        Role::Source,
         Role::Leader,
         Role::StrongLeader,
         Role::StrongLeader,
         Role::Bystander,
     ];
     let role = if trouble == Trouble::DiskFull {
-        Role::Taker
+        Role::Target
     } else {
         draw.one_of(&roles)
     };
@@ -161,8 +161,8 @@ fn await_moves(cluster: &Cluster, percent: u64) -> anyhow::Result<View> {
 impl Role {
     fn is_of(self, node: &Node, view: &View) -> bool {
         view.row(node).is_some_and(|row| match self {
-            Self::Giver => row.to_give > 0,
-            Self::Taker => row.to_take > 0,
+            Self::Source => row.to_give > 0,
+            Self::Target => row.to_take > 0,
             Self::Leader => view.leader.as_ref() == Some(&node.name),
             Self::StrongLeader => view.strong_leader.as_ref() == Some(&node.name),
             Self::Bystander => row.to_give + row.to_take == 0,

@@ -18,11 +18,11 @@ use crate::client::Client;
 
 const STAGES: [&str; 4] = ["copying", "joining", "leaving", "clearing"];
 const ROLES: [&str; 4] = ["giver", "taker", "leader", "bystander"];
-const GIVER: usize = 0;
-const TAKER: usize = 1;
+const SOURCE: usize = 0;
+const TARGET: usize = 1;
 const LEADER: usize = 2;
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// A stage may last only milliseconds. After a miss the messages of giver and taker are late by so many, which makes it last.
+/// A stage may last only milliseconds. After a miss the messages of source and target are late by so many, which makes it last.
 const DELAY_MS: u32 = 400;
 const TRIES_MAX: u32 = 20;
 /// The witness has so long to hear of a step that was decided just before the trouble.
@@ -87,7 +87,7 @@ impl Case {
             Self::Kill(role) => format!("kill -9 of the {}", ROLES[role]),
             Self::Pause(role) => format!("SIGSTOP of the {}", ROLES[role]),
             Self::Cut(one, other) => format!("cut between {} and {}", ROLES[one], ROLES[other]),
-            Self::DiskFull => "full disk at the taker".to_owned(),
+            Self::DiskFull => "full disk at the target".to_owned(),
             Self::Abort => "abort".to_owned(),
             Self::KillAll => "kill -9 of all".to_owned(),
         }
@@ -107,7 +107,7 @@ impl Case {
             let late: Vec<&Node> = scene
                 .iter()
                 .filter(|_| misses > 0)
-                .flat_map(|scene| [scene.cast[GIVER], scene.cast[TAKER]])
+                .flat_map(|scene| [scene.cast[SOURCE], scene.cast[TARGET]])
                 .collect();
             late.iter()
                 .try_for_each(|node| node.faults(|| json!({"delay_ms": [DELAY_MS, DELAY_MS]})))?;
@@ -145,7 +145,7 @@ impl Case {
             Self::Kill(role) => (Trouble::Kill, role, role),
             Self::Pause(role) => (Trouble::Pause, role, role),
             Self::Cut(one, other) => (Trouble::CutTwo, one, other),
-            Self::DiskFull => (Trouble::DiskFull, TAKER, TAKER),
+            Self::DiskFull => (Trouble::DiskFull, TARGET, TARGET),
             Self::Abort => return scene.abort(stage),
             Self::KillAll => return scene.kill_all(stage),
         };
@@ -219,8 +219,8 @@ impl<'a> Scene<'a> {
     }
 
     fn shows(&self, seen: &Value, stage: &str) -> bool {
-        let takes = (stage != "clearing").then_some(&self.cast[TAKER].name);
-        let wanted = json!({"stage": stage, "gives": self.cast[GIVER].name, "takes": takes});
+        let takes = (stage != "clearing").then_some(&self.cast[TARGET].name);
+        let wanted = json!({"stage": stage, "gives": self.cast[SOURCE].name, "takes": takes});
         seen["moves"].as_array().is_some_and(|moves| moves.contains(&wanted))
     }
 

@@ -114,7 +114,7 @@ pub enum Mutant {
     NewsUnasked,
     /// A copy that was called off stays on the disk.
     CopyKept,
-    /// Dead records are forgotten while a newcomer copies their partition.
+    /// Dead records are forgotten while a target copies their partition.
     GcUnderGoal,
     /// Dead records are forgotten before a former home or fallback has cleared out.
     GcBesideFormer,
@@ -126,10 +126,10 @@ pub enum Mutant {
     TwoAtOnce,
     /// A page without records does not count for a first copy.
     EmptyNeverArrives,
-    /// A giver that is merely away is taken for gone.
+    /// A source that is merely away is taken for gone.
     GoneUnsaid,
-    /// Without a complete giver, a taker reads only one home.
-    LostGiverUnread,
+    /// Without a complete source, a target reads only one home.
+    LostSourceUnread,
     /// Homes that stay do not read the one that goes without a successor.
     ShrinkUnread,
     /// A node without a vote names its last leader for ever.
@@ -142,7 +142,7 @@ pub enum Mutant {
     FormerJoins,
     /// A removed node stays a peer.
     BannedAccepted,
-    /// A change whose giver was removed ends before the homes that stay know of it.
+    /// A change whose source was removed ends before the homes that stay know of it.
     StayersNotTold,
     /// A new home goes on counting with the actor under which it stamped as a fallback.
     OwnDotAgain,
@@ -150,9 +150,9 @@ pub enum Mutant {
     ArrivedTwice,
     /// A rescue starts from the rescuer's ring although a survivor knows a newer one.
     RescueTrustsRing,
-    /// A giver leaves a damaged record out of its page, and calls the page complete.
+    /// A source leaves a damaged record out of its page, and calls the page complete.
     DamageUnsaid,
-    /// A newcomer goes on copying onto a full disk.
+    /// A target goes on copying onto a full disk.
     FullStillCopies,
     /// A new bucket gets the id of a dropped one.
     BucketIdReused,
@@ -174,9 +174,9 @@ pub enum Mutant {
     LastCopyCalledOff,
     /// A former fallback drops a hint for removed homes before they have a successor.
     LastHintDropped,
-    /// A partition has no living home. The removal of one newcomer dismisses the others.
+    /// A partition has no living home. The removal of one target dismisses the others.
     HeirsGoTogether,
-    /// The giver switches on the word of a taker that has lost its disk since.
+    /// The source switches on the word of a target that has lost its disk since.
     OldReadyCounts,
     /// A node that has just started acknowledges writes alone before it has heard a peer.
     WritesOnOldRing,
@@ -361,7 +361,7 @@ impl Mutant {
         Self::TwoAtOnce,
         Self::EmptyNeverArrives,
         Self::GoneUnsaid,
-        Self::LostGiverUnread,
+        Self::LostSourceUnread,
         Self::ShrinkUnread,
         Self::LostLeaderNamed,
         Self::FormerTakesWrites,

@@ -47,7 +47,7 @@ impl BucketHistory {
 
     /// Of a node that has just founded or joined this cluster.
     #[must_use]
-    pub fn of_newcomer(cluster: &Cluster) -> Self {
+    pub fn of_joiner(cluster: &Cluster) -> Self {
         // Founding may skip ids.
         if cluster.epoch == 1 {
             return Self::from_now(cluster);
@@ -114,15 +114,15 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_saw_a_drop_creates_other_buckets_and_a_newcomer_none() {
+    fn a_node_that_saw_a_drop_creates_other_buckets_and_a_joiner_none() {
         let mut cluster = founded();
-        let founder = BucketHistory::of_newcomer(&cluster);
+        let founder = BucketHistory::of_joiner(&cluster);
         assert_eq!(founder.use_of("b0", &cluster), NameUse::Current);
         cluster.apply(2, Command::Drop(BucketId(16))).expect("it is there");
         assert_eq!(founder.use_of("b0", &cluster), NameUse::Dropped);
         assert_eq!(founder.use_of("b1", &cluster), NameUse::Never);
-        let newcomer = BucketHistory::of_newcomer(&cluster);
-        assert_eq!(newcomer.use_of("b0", &cluster), NameUse::Unknown);
+        let joiner = BucketHistory::of_joiner(&cluster);
+        assert_eq!(joiner.use_of("b0", &cluster), NameUse::Unknown);
     }
 
     /// Nodes look rarely, lose their disks or get old ones back, and their proposals come late and twice.
@@ -132,14 +132,14 @@ mod tests {
         for seed in 0..300 {
             let mut random = Random::new(seed);
             let mut cluster = founded();
-            let first = (BucketHistory::of_newcomer(&cluster), cluster.clone());
+            let first = (BucketHistory::of_joiner(&cluster), cluster.clone());
             let mut nodes = vec![first.clone(); 3];
             let (mut proposals, mut created) = (Vec::new(), BTreeSet::from(["b0".into()]));
             for index in 2..150 {
                 let (history, known) = &mut nodes[random.below(3) as usize];
                 let name = format!("b{}", random.below(6));
                 match random.below(20) {
-                    0 => (*history, *known) = (BucketHistory::of_newcomer(&cluster), cluster.clone()),
+                    0 => (*history, *known) = (BucketHistory::of_joiner(&cluster), cluster.clone()),
                     1 => *history = first.0.clone(),
                     2..6 => {
                         *known = cluster.clone();

@@ -60,7 +60,7 @@ structs! {
     Member { name address dc rack capacity features is_gone }
     Copies { homes fallbacks }
     PartId { placement partition }
-    Change { gives takes stage }
+    Change { source target stage }
     Part { homes fallbacks epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
@@ -91,7 +91,7 @@ enums! {
         13 Found { bucket bucket after after voters voters }
     }
     Step {
-        1 Join { gives gives takes takes }
+        1 Join { source source target target }
         2 Switch { }
         3 Finish { }
         4 Clear { 0 node }
@@ -132,8 +132,8 @@ mod tests {
             partition: PartitionId(300),
         };
         let step = Step::Join {
-            gives: None,
-            takes: Some(NodeId(5)),
+            source: None,
+            target: Some(NodeId(5)),
         };
         let expected = 7;
         let command = Command::Steps(vec![(place, expected, step)]);

@@ -74,7 +74,7 @@ pub enum Command {
     Spare {
         /// The epoch on which this was decided.
         expected: u64,
-        /// The taker.
+        /// The target.
         node: NodeId,
     },
     /// There is no further plan.
@@ -128,9 +128,9 @@ pub enum Step {
     /// `takes` one less.
     Join {
         /// The home that goes.
-        gives: Option<NodeId>,
+        source: Option<NodeId>,
         /// The home that comes.
-        takes: Option<NodeId>,
+        target: Option<NodeId>,
     },
     /// A home that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
     Ready(NodeId),

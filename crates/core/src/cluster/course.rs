@@ -145,7 +145,7 @@ impl Cluster {
 
     /// Calls off the goals of the partitions that this node was to take.
     pub(super) fn spare(&mut self, index: u64, node: NodeId) {
-        self.call_off_goals(index, |part| part.takers().any(|taker| taker == node));
+        self.call_off_goals(index, |part| part.targets().any(|target| target == node));
     }
 
     fn call_off_goals(&mut self, index: u64, is_meant: impl Fn(&Part) -> bool) {

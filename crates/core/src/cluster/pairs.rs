@@ -9,9 +9,9 @@ pub struct Move {
     /// Where.
     pub place: PartId,
     /// Who goes; `None` if there will be one home more.
-    pub gives: Option<NodeId>,
+    pub source: Option<NodeId>,
     /// Who comes; `None` if there will be one home less.
-    pub takes: Option<NodeId>,
+    pub target: Option<NodeId>,
 }
 
 impl Cluster {
@@ -33,25 +33,25 @@ impl Cluster {
         let (mut going, mut coming) = (only_in(before, after), only_in(after, before));
         let mut moves = Vec::new();
         while !going.is_empty() && !coming.is_empty() {
-            let all = (0..going.len()).flat_map(|gives| (0..coming.len()).map(move |takes| (gives, takes)));
-            let rank = |&(gives, takes): &(usize, usize)| self.rank(going[gives], coming[takes]);
-            if let Some((gives, takes)) = all.min_by_key(rank) {
-                moves.push((Some(going.remove(gives)), Some(coming.remove(takes))));
+            let all = (0..going.len()).flat_map(|source| (0..coming.len()).map(move |target| (source, target)));
+            let rank = |&(source, target): &(usize, usize)| self.rank(going[source], coming[target]);
+            if let Some((source, target)) = all.min_by_key(rank) {
+                moves.push((Some(going.remove(source)), Some(coming.remove(target))));
             }
         }
-        moves.extend(coming.into_iter().map(|takes| (None, Some(takes))));
+        moves.extend(coming.into_iter().map(|target| (None, Some(target))));
         going.sort_by_key(|node| !self.was_removed(*node));
-        moves.extend(going.into_iter().map(|gives| (Some(gives), None)));
-        let pair = |(gives, takes)| Move { place, gives, takes };
+        moves.extend(going.into_iter().map(|source| (Some(source), None)));
+        let pair = |(source, target)| Move { place, source, target };
         moves.into_iter().map(pair).collect()
     }
 
     /// A lost node goes first; then one in the same rack, or at least data centre.
-    fn rank(&self, gives: NodeId, takes: NodeId) -> (bool, bool, bool) {
-        let (Some(gives), Some(takes)) = (self.members.get(&gives), self.members.get(&takes)) else {
+    fn rank(&self, source: NodeId, target: NodeId) -> (bool, bool, bool) {
+        let (Some(source), Some(target)) = (self.members.get(&source), self.members.get(&target)) else {
             return (true, true, true);
         };
-        let is_far = gives.dc != takes.dc;
-        (!gives.is_gone, is_far, is_far || gives.rack != takes.rack)
+        let is_far = source.dc != target.dc;
+        (!source.is_gone, is_far, is_far || source.rack != target.rack)
     }
 }

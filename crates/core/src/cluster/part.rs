@@ -41,9 +41,9 @@ pub struct Part {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
     /// Who goes; `None` if there will be one home more.
-    pub gives: Option<NodeId>,
+    pub source: Option<NodeId>,
     /// Who comes; `None` if there will be one home less.
-    pub takes: Option<NodeId>,
+    pub target: Option<NodeId>,
     /// How far it is.
     pub stage: Stage,
 }
@@ -62,11 +62,11 @@ impl Part {
     #[must_use]
     pub fn next_homes(&self) -> Homes {
         let mut homes = self.homes.clone();
-        if let Some(Change { gives, takes, .. }) = self.change {
-            match (homes.iter().position(|home| Some(*home) == gives), takes) {
-                (Some(at), Some(takes)) => homes[at] = takes,
+        if let Some(Change { source, target, .. }) = self.change {
+            match (homes.iter().position(|home| Some(*home) == source), target) {
+                (Some(at), Some(target)) => homes[at] = target,
                 (Some(at), None) => drop(homes.remove(at)),
-                (None, takes) => homes.extend(takes),
+                (None, target) => homes.extend(target),
             }
         }
         homes
@@ -96,7 +96,7 @@ impl Part {
     /// Whether a node has or had something to do with this partition.
     #[must_use]
     pub fn names(&self, node: NodeId) -> bool {
-        let change = self.change.and_then(|change| change.takes);
+        let change = self.change.and_then(|change| change.target);
         let goal = self.goal.iter().flatten();
         let all = self.homes.iter().chain(&self.former).chain(&self.fallbacks).chain(goal);
         all.chain(&change).any(|named| *named == node)
@@ -114,8 +114,8 @@ impl Part {
     }
 
     /// Who copies, or takes part in writes, without being a home yet.
-    fn newcomers(&self) -> Homes {
-        let changing = self.change.and_then(|change| change.takes);
+    fn incoming(&self) -> Homes {
+        let changing = self.change.and_then(|change| change.target);
         let wanted = self.goal.iter().flatten().copied().chain(changing);
         let mut new: Homes = wanted.filter(|node| !self.homes.contains(node)).collect();
         new.sort_unstable();
@@ -127,8 +127,8 @@ impl Part {
     pub(super) fn check(&self, copies: &Copies) -> Result<(), Refusal> {
         let Copies { homes, fallbacks } = copies;
         let is_fitting = |change: Change| {
-            let comes = change.takes.is_none_or(|takes| homes.contains(&takes));
-            comes && change.gives.is_none_or(|gives| !homes.contains(&gives))
+            let comes = change.target.is_none_or(|target| homes.contains(&target));
+            comes && change.source.is_none_or(|source| !homes.contains(&source))
         };
         // A node that has not cleared out could take its old copy for the new one.
         let is_former = |node: &NodeId| self.former.contains(node);
@@ -146,7 +146,7 @@ impl Part {
         }
         self.check(&copies)?;
         let Copies { homes, fallbacks } = copies;
-        let mut before = self.newcomers();
+        let mut before = self.incoming();
         // A fallback may still keep a write for a home.
         before.extend(self.fallbacks.iter().copied().filter(|node| !fallbacks.contains(node)));
         self.goal = Some(homes);
@@ -158,7 +158,7 @@ impl Part {
 
     /// Those of these who are to be no homes any more must clear out.
     fn dismiss(&mut self, before: Homes) {
-        let now = self.newcomers();
+        let now = self.incoming();
         let dismissed = before
             .into_iter()
             .filter(|node| !now.contains(node) && !self.homes.contains(node));
@@ -168,7 +168,7 @@ impl Part {
     }
 
     pub(super) fn call_off(&mut self) {
-        let before = self.newcomers();
+        let before = self.incoming();
         self.goal = None;
         // Once reads ask the new homes, the old ones may lack what was written since.
         if self.change.take_if(|change| change.stage == Stage::Joining).is_some() {
@@ -180,11 +180,11 @@ impl Part {
     pub(super) fn step(&mut self, step: Step) -> Result<(), Refusal> {
         let stage = self.change.map(|change| change.stage);
         match (step, stage) {
-            (Step::Join { gives, takes }, _)
-                if (stage.is_none() || active(Mutant::TwoAtOnce)) && self.may_change(gives, takes) =>
+            (Step::Join { source, target }, _)
+                if (stage.is_none() || active(Mutant::TwoAtOnce)) && self.may_change(source, target) =>
             {
                 let stage = Stage::Joining;
-                self.change = Some(Change { gives, takes, stage });
+                self.change = Some(Change { source, target, stage });
             }
             (Step::Ready(node), Some(_)) if self.next_homes().contains(&node) && !self.ready.contains(&node) => {
                 self.ready.push(node);
@@ -207,9 +207,9 @@ impl Part {
     }
 
     /// Whether this leads to the goal.
-    fn may_change(&self, gives: Option<NodeId>, takes: Option<NodeId>) -> bool {
+    fn may_change(&self, source: Option<NodeId>, target: Option<NodeId>) -> bool {
         let Some(goal) = &self.goal else { return false };
-        let is_fitting = match (gives, takes) {
+        let is_fitting = match (source, target) {
             (Some(_), Some(_)) => true,
             (None, Some(_)) => self.homes.len() < goal.len(),
             (Some(_), None) => self.homes.len() > goal.len(),
@@ -217,15 +217,15 @@ impl Part {
         };
         let goes = |node| self.homes.contains(&node) && !goal.contains(&node);
         let comes = |node| goal.contains(&node) && !self.homes.contains(&node);
-        is_fitting && gives.is_none_or(goes) && takes.is_none_or(comes)
+        is_fitting && source.is_none_or(goes) && target.is_none_or(comes)
     }
 
     fn finish(&mut self) {
         self.homes = self.next_homes();
         self.ready.clear();
-        let gives = self.change.take().and_then(|change| change.gives);
-        self.former.extend(gives);
-        self.fallbacks.retain(|node| Some(*node) != gives);
+        let source = self.change.take().and_then(|change| change.source);
+        self.former.extend(source);
+        self.fallbacks.retain(|node| Some(*node) != source);
         self.settle();
     }
 
@@ -242,7 +242,7 @@ impl Part {
     pub fn outgoing_first(&self) -> Option<NodeId> {
         let goes = |first| {
             self.change
-                .is_some_and(|change| change.stage == Stage::Joining && change.gives == Some(first))
+                .is_some_and(|change| change.stage == Stage::Joining && change.source == Some(first))
         };
         self.homes
             .first()
@@ -270,7 +270,11 @@ impl Part {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
         // A home that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
-        let relies_on_it = |change: Change| change.takes.map_or(change.gives != Some(node), |takes| takes == node);
+        let relies_on_it = |change: Change| {
+            change
+                .target
+                .map_or(change.source != Some(node), |target| target == node)
+        };
         if self.change.is_some_and(relies_on_it) && self.next_homes().contains(&node) {
             self.change = None;
             self.ready.clear();
@@ -279,8 +283,8 @@ impl Part {
         if !is_new {
             self.take_order();
         }
-        // Without a living home, the other newcomers have the last copies.
-        let has_heir = is_orphan && self.newcomers().iter().any(|newcomer| *newcomer != node);
+        // Without a living home, the other targets have the last copies.
+        let has_heir = is_orphan && self.incoming().iter().any(|target| *target != node);
         if has_heir && !active(Mutant::HeirsGoTogether) {
             if let Some(goal) = self.goal.as_mut().filter(|_| is_new) {
                 goal.retain(|home| *home != node);

@@ -40,7 +40,7 @@ impl Cluster {
         self.parts().all(Part::is_at_rest)
     }
 
-    /// True if all homes of a partition were removed. What its newcomers have copied is all that is left, so its goal stands.
+    /// True if all homes of a partition were removed. What its targets have copied is all that is left, so its goal stands.
     #[must_use]
     pub fn is_orphan(&self, part: &Part) -> bool {
         part.homes.iter().all(|home| self.was_removed(*home)) && !active(Mutant::LastCopyCalledOff)

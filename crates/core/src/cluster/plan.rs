@@ -28,7 +28,7 @@ pub struct Plan {
     /// The homes that change, those of one partition in their order.
     pub moves: Vec<Move>,
     /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out, or since a
-    /// newcomer has their last copy. The next plan names them again.
+    /// target has their last copy. The next plan names them again.
     pub waiting: Vec<PartId>,
 }
 
@@ -89,7 +89,7 @@ impl Plan {
                 let is_free = |node: &NodeId| !part.former.contains(node) && !part.homes.contains(node);
                 copies.fallbacks.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
-                let is_bound = cluster.is_orphan(part) && part.takers().any(|taker| !copies.homes.contains(&taker));
+                let is_bound = cluster.is_orphan(part) && part.targets().any(|target| !copies.homes.contains(&target));
                 if is_bound || copies.homes.iter().any(is_barred) || part.check(&copies).is_err() {
                     plan.waiting.push(place);
                 } else if copies.homes != part.wanted() || copies.fallbacks != part.fallbacks {
@@ -110,13 +110,13 @@ impl Plan {
         let earlier: Vec<Move> = kept.flat_map(|(place, _)| cluster.moves(place)).collect();
         // What each node takes and gives.
         let mut bytes: BTreeMap<NodeId, (u64, u64)> = BTreeMap::new();
-        for Move { place, gives, takes } in self.moves.iter().chain(&earlier) {
+        for Move { place, source, target } in self.moves.iter().chain(&earlier) {
             let size = conditions.partition_bytes.get(&place.placement).copied().unwrap_or(0);
-            if let Some(node) = takes {
+            if let Some(node) = target {
                 let taken = &mut bytes.entry(*node).or_default().0;
                 *taken = taken.saturating_add(size);
             }
-            if let Some(node) = gives {
+            if let Some(node) = source {
                 let given = &mut bytes.entry(*node).or_default().1;
                 *given = given.saturating_add(size);
             }
@@ -125,7 +125,7 @@ impl Plan {
             let bytes = taken.saturating_sub(given);
             let room = conditions.room.get(&node).copied().unwrap_or(u64::MAX);
             // A plan that brings a node nothing more is not to blame for its disk.
-            if bytes > room && self.moves.iter().any(|next| next.takes == Some(node)) {
+            if bytes > room && self.moves.iter().any(|next| next.target == Some(node)) {
                 return Err(Obstacle::Full { node, bytes, room });
             }
         }
@@ -142,10 +142,10 @@ fn before(part: &Part, conditions: &Conditions) -> Before {
     holders.retain(|node| homes.contains(node) || !is_away(node));
     let others = homes.iter().filter(|home| !holders.contains(home)).copied();
     let mut holders: Vec<NodeId> = holders.iter().copied().chain(others).collect();
-    let gives = part.change.and_then(|change| change.gives);
-    holders.retain(|node| Some(*node) != gives);
+    let source = part.change.and_then(|change| change.source);
+    holders.retain(|node| Some(*node) != source);
     let away = conditions.away.iter().filter(|node| !holders.contains(node));
-    let barred = away.chain(&part.former).chain(&gives).copied().collect();
+    let barred = away.chain(&part.former).chain(&source).copied().collect();
     Before { holders, barred }
 }
 

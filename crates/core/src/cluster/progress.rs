@@ -35,7 +35,7 @@ pub enum Duty {
 
 impl Part {
     /// The nodes of the goal that reads don't ask yet.
-    pub(super) fn takers(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn targets(&self) -> impl Iterator<Item = NodeId> {
         let readers: Homes = self.readers();
         self.goal
             .iter()
@@ -63,7 +63,7 @@ impl Cluster {
                 share.holds += 1;
                 share.to_give += u32::from(!wanted.contains(&node));
             }
-            for node in part.takers() {
+            for node in part.targets() {
                 shares.entry(node).or_default().to_take += 1;
             }
             for node in &part.former {
@@ -109,18 +109,18 @@ impl Cluster {
         if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
             return part.homes.iter().all(is_away).then_some((first, Duty::Stay));
         }
-        let changing = part.change.map(|change| (change.gives, change.takes));
-        let next = changing.or_else(|| self.moves(place).first().map(|next| (next.gives, next.takes)));
-        let Some((gives, takes)) = next else {
+        let changing = part.change.map(|change| (change.source, change.target));
+        let next = changing.or_else(|| self.moves(place).first().map(|next| (next.source, next.target)));
+        let Some((source, target)) = next else {
             let first = part.former.first().filter(|_| part.former.iter().all(is_away));
             return first.map(|node| (*node, Duty::Clear));
         };
-        let copies = takes.filter(|_| part.change.is_none_or(|change| change.stage == Stage::Joining));
-        let is_handed_over = takes.is_some() && gives.is_some_and(|node| !self.was_removed(node));
+        let copies = target.filter(|_| part.change.is_none_or(|change| change.stage == Stage::Joining));
+        let is_handed_over = target.is_some() && source.is_some_and(|node| !self.was_removed(node));
         let stays = part.next_homes().into_iter().find(is_away).filter(|_| !is_handed_over);
         let duties = [
             (copies.filter(is_away), Duty::Take),
-            (gives.filter(is_away), Duty::Give),
+            (source.filter(is_away), Duty::Give),
             (copies.filter(|node| survey.full.contains(node)), Duty::MakeRoom),
             (stays, Duty::Stay),
         ];

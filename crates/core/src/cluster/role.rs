@@ -7,7 +7,7 @@ use crate::cluster::{Part, Stage};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// It is to be a home, and takes no part in anything yet.
-    Newcomer,
+    Target,
     /// It takes writes like a home, and reads don't ask it yet.
     Joining,
     /// A home.
@@ -25,12 +25,12 @@ pub enum Role {
 pub fn role_of(node: NodeId, part: &Part) -> Role {
     let is_named = |named: Option<NodeId>| named == Some(node);
     match part.change {
-        Some(change) if is_named(change.takes) && change.stage == Stage::Joining => Role::Joining,
-        Some(change) if is_named(change.takes) => Role::Home,
-        Some(change) if is_named(change.gives) && change.stage == Stage::Leaving => Role::Leaving,
+        Some(change) if is_named(change.target) && change.stage == Stage::Joining => Role::Joining,
+        Some(change) if is_named(change.target) => Role::Home,
+        Some(change) if is_named(change.source) && change.stage == Stage::Leaving => Role::Leaving,
         Some(_) | None if part.homes.contains(&node) => Role::Home,
         Some(_) | None if part.former.contains(&node) => Role::Former,
-        Some(_) | None if part.goal.iter().flatten().any(|home| *home == node) => Role::Newcomer,
+        Some(_) | None if part.goal.iter().flatten().any(|home| *home == node) => Role::Target,
         Some(_) | None => Role::Nobody,
     }
 }

@@ -22,7 +22,7 @@ const AWAITED_MS_MAX: u64 = 300_000;
 /// A plan waits so long for a node that has just gone silent or joined, in milliseconds: others would get its share.
 const SILENT_MS_MAX: u64 = 10_000;
 /// Moves to a node that is away for so long are called off, in milliseconds. After a restart it goes on copying.
-const TAKER_AWAY_MS_MAX: u64 = 300_000;
+const TARGET_AWAY_MS_MAX: u64 = 300_000;
 /// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
 const FAREWELL_MS: u64 = 1_000;
 /// A chore that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second number.
@@ -105,12 +105,12 @@ impl Steward {
     fn choose(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
         let expected = cluster.epoch;
         let revocable = cluster.parts().filter(|part| !cluster.is_orphan(part));
-        let takers: BTreeSet<NodeId> = revocable.flat_map(Part::takers).collect();
+        let targets: BTreeSet<NodeId> = revocable.flat_map(Part::targets).collect();
         let is_lost = |node: &&NodeId| {
             let since = self.away_since.get(node);
-            since.is_some_and(|since| since.plus_ms(TAKER_AWAY_MS_MAX) <= now)
+            since.is_some_and(|since| since.plus_ms(TARGET_AWAY_MS_MAX) <= now)
         };
-        if let Some(&node) = takers.iter().find(is_lost) {
+        if let Some(&node) = targets.iter().find(is_lost) {
             return Some(Chore::Propose(Command::Spare { expected, node }));
         }
         if matches!(cluster.phase(), Phase::Wished { .. }) {
@@ -133,8 +133,8 @@ impl Steward {
             return None;
         }
         let mut conditions = survey.conditions(cluster);
-        // A taker keeps its goals until it is spared.
-        conditions.away.retain(|node| !takers.contains(node));
+        // A target keeps its goals until it is spared.
+        conditions.away.retain(|node| !targets.contains(node));
         Some(Chore::Plan(Arc::clone(cluster), conditions))
     }
 
@@ -215,7 +215,7 @@ fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
     ideal
         .moves
         .iter()
-        .filter_map(|next| next.takes)
+        .filter_map(|next| next.target)
         .find(|node| away.contains(node))
 }
 

@@ -300,7 +300,7 @@ impl GroupMember {
         let is_caught_up = self.journal.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,
-            Role::Newcomer => is_caught_up,
+            Role::Target => is_caught_up,
             Role::Joining => is_caught_up && raft.settled_voters().is_some_and(|voters| voters.contains(&member_id)),
             Role::Former => false,
             Role::Home | Role::Leaving | Role::Nobody => true,

@@ -356,7 +356,7 @@ impl Groups {
             .filter_map(|bucket| self.groups.get(&bucket))
             .all(|group| match &group.member {
                 Some(member) => member.has_done_its_share(role),
-                None => group.is_clear() && !matches!(role, Role::Newcomer | Role::Joining),
+                None => group.is_clear() && !matches!(role, Role::Target | Role::Joining),
             })
     }
 

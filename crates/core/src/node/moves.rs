@@ -87,7 +87,7 @@ impl Node {
         }
         match (self.role(place), self.site.holdings.of(place)) {
             (Role::Former, Some(Holding::Copying)) if active(Mutant::CopyKept) => self.hold(place, None),
-            (Role::Newcomer, Some(Holding::Complete)) if active(Mutant::FormerJoins) => {
+            (Role::Target, Some(Holding::Complete)) if active(Mutant::FormerJoins) => {
                 self.on_pulled(place, Aim::FirstCopy)
             }
             // It is taken up again when it is clear.
@@ -98,9 +98,9 @@ impl Node {
             (Role::Home | Role::Leaving | Role::Joining, Some(Holding::Complete)) => {}
             (Role::Home | Role::Leaving, _) => self.pull(place, Aim::Restore, Holding::Rebuilding),
             (Role::Joining, _) => self.pull(place, Aim::CatchUp, Holding::Copying),
-            (Role::Newcomer, Some(Holding::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
-            (Role::Newcomer, None | Some(Holding::Copying)) => self.pull(place, Aim::FirstCopy, Holding::Copying),
-            (Role::Newcomer | Role::Former | Role::Nobody, Some(_)) => self.clear_out(place),
+            (Role::Target, Some(Holding::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
+            (Role::Target, None | Some(Holding::Copying)) => self.pull(place, Aim::FirstCopy, Holding::Copying),
+            (Role::Target | Role::Former | Role::Nobody, Some(_)) => self.clear_out(place),
         }
     }
 
@@ -220,7 +220,7 @@ impl Node {
 
     fn has_done_its_share(&self, place: Place) -> bool {
         let is_done = match self.role(place) {
-            Role::Newcomer => self.moves.copied.contains(&place) && self.site.health.space == DiskSpace::Enough,
+            Role::Target => self.moves.copied.contains(&place) && self.site.health.space == DiskSpace::Enough,
             Role::Joining => self.site.holdings.is_complete(place),
             Role::Home if self.inherits(place) => {
                 self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)
@@ -236,15 +236,15 @@ impl Node {
     /// During a change writes need both sides. So none begins that would have to wait for a node that is away.
     fn can_follow_through(&self, step: Step, part: &Part) -> bool {
         let is_away = |node: &NodeId| self.site.peers.is_known(*node) && !self.site.peers.is_up(*node);
-        let Step::Join { gives, takes } = step else {
-            // Nor do reads turn to a taker that has been away since it was ready. It proposes that itself, once its copy is complete.
+        let Step::Join { source, target } = step else {
+            // Nor do reads turn to a target that has been away since it was ready. It proposes that itself, once its copy is complete.
             let is_back =
                 |node| self.moves.greeted_in.get(&node) >= Some(&part.epoch) && !active(Mutant::OldReadyCounts);
-            let taker = part.change.and_then(|change| change.takes);
-            return step != Step::Switch || !taker.is_some_and(|taker| is_away(&taker) || is_back(taker));
+            let target = part.change.and_then(|change| change.target);
+            return step != Step::Switch || !target.is_some_and(|target| is_away(&target) || is_back(target));
         };
-        match gives.filter(|gives| takes.is_some() && self.site.peers.is_known(*gives)) {
-            Some(giver) => !is_away(&giver),
+        match source.filter(|source| target.is_some() && self.site.peers.is_known(*source)) {
+            Some(source) => !is_away(&source),
             None => !part.homes.iter().any(is_away),
         }
     }

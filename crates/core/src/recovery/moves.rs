@@ -2,7 +2,7 @@
 //! once the node has done what that asks for, it proposes the next step. A node that crashes reads in the ring where it was.
 //!
 //! ```text
-//! newcomer: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ home
+//! target: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ home
 //! home: ─────────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ former: clears out ──Clear──▶ nobody
 //! ```
 
@@ -26,7 +26,7 @@ const LOST_MS: u64 = 1_000;
 /// True if this home must read the copy of one that goes without a successor.
 #[must_use]
 pub fn inherits(node: NodeId, part: &Part) -> bool {
-    let shrinks = |change: Change| change.stage == Stage::Joining && change.takes.is_none();
+    let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
     part.change.is_some_and(shrinks) && part.next_homes().contains(&node) && !part.ready.contains(&node)
 }
 
@@ -41,18 +41,18 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
     if part.lacks_only_order() {
         return part.homes.contains(&node).then_some(Step::Switch);
     }
-    let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Newcomer;
+    let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Target;
     let Some(change) = part.change.filter(|_| !is_second) else {
-        // Homes go without a successor when all newcomers have come.
-        let is_own = |(at, next): &(usize, Move)| next.takes == Some(node) || (*at == 0 && next.takes.is_none());
+        // Homes go without a successor when all targets have come.
+        let is_own = |(at, next): &(usize, Move)| next.target == Some(node) || (*at == 0 && next.target.is_none());
         part.goal.as_ref().filter(|goal| goal.contains(&node))?;
-        let (_, Move { gives, takes, .. }) = cluster.moves(place).into_iter().enumerate().find(is_own)?;
-        return Some(Step::Join { gives, takes });
+        let (_, Move { source, target, .. }) = cluster.moves(place).into_iter().enumerate().find(is_own)?;
+        return Some(Step::Join { source, target });
     };
     let (speaker, step) = match change.stage {
-        Stage::Joining => (change.takes, Step::Switch),
+        Stage::Joining => (change.target, Step::Switch),
         Stage::Leaving if active(Mutant::LeaverNotTold) => return Some(Step::Finish),
-        Stage::Leaving => (change.gives.filter(is_alive), Step::Finish),
+        Stage::Leaving => (change.source.filter(is_alive), Step::Finish),
     };
     let first = part.outgoing_first().filter(is_alive);
     if let Some(speaker) = speaker {
@@ -73,7 +73,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
 /// What is under way at this node.
 #[derive(Debug, Default)]
 pub struct Moves {
-    /// Places of which a newcomer has its first copy, or of which a home has read what it inherits.
+    /// Places of which a target has its first copy, or of which a home has read what it inherits.
     pub copied: BTreeSet<Place>,
     /// The disk does not say yet what is held of these places. No step rests on them until it does.
     saving: BTreeMap<Place, Token>,
@@ -170,8 +170,8 @@ mod tests {
         let at = |stage| Part {
             homes: nodes(&[1, 2]),
             change: Some(Change {
-                gives: Some(NodeId(1)),
-                takes: Some(NodeId(3)),
+                source: Some(NodeId(1)),
+                target: Some(NodeId(3)),
                 stage,
             }),
             former: nodes(&[4]),

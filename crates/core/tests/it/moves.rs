@@ -77,9 +77,9 @@ fn a_home_hands_its_partition_to_another_node_and_each_record_is_sent_once() {
     assert_eq!(cluster.get(gives, DEFAULT, "meanwhile").siblings.len(), 1);
 }
 
-/// The giver's disk takes longer for a record than the whole move. Its copy no longer counts then, and the taker's does.
+/// The source's disk takes longer for a record than the whole move. Its copy no longer counts then, and the target's does.
 #[test]
-fn a_read_that_outlasts_a_move_at_the_givers_disk_asks_the_taker() {
+fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     cluster.put(a, DEFAULT, "k", "v", None);
     cluster.slow_to_load = vec![gives];
@@ -166,7 +166,7 @@ fn the_home_that_stays_inherits_what_only_the_others_had() {
 }
 
 #[test]
-fn a_move_waits_for_a_giver_that_is_away_and_reads_all_others_once_it_is_removed() {
+fn a_move_waits_for_a_source_that_is_away_and_reads_all_others_once_it_is_removed() {
     let (mut cluster, [lost, a, b], takes) = cluster();
     put_without(&mut cluster, a, "k");
     put_without(&mut cluster, b, "l");
@@ -237,9 +237,9 @@ fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped()
     cluster.run_until(|cluster| cluster.names.iter().all(|node| held(cluster, *node) == 0));
 }
 
-/// The giver went on to clear out, and the only copy was that of the removed node.
+/// The source went on to clear out, and the only copy was that of the removed node.
 #[test]
-fn a_giver_stays_if_its_successor_is_removed_at_the_last_moment() {
+fn a_source_stays_if_its_successor_is_removed_at_the_last_moment() {
     let (mut cluster, [gives, ..], takes) = cluster();
     cluster.put(gives, DEFAULT, "k", "v", None);
     cluster.decide(goal(&[gives]));
@@ -253,7 +253,7 @@ fn a_giver_stays_if_its_successor_is_removed_at_the_last_moment() {
 }
 
 #[test]
-fn a_giver_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
+fn a_source_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     put_without(&mut cluster, a, "k");
     let name = cluster.name(DEFAULT, "k");
@@ -316,9 +316,9 @@ fn quorums_by_number_do_not_fall_before_the_copies_have() {
     assert!(refusal.to_string().contains("could miss writes"), "{refusal}");
 }
 
-/// A giver that has not heard of the switch still answers reads, so it must go on getting every write.
+/// A source that has not heard of the switch still answers reads, so it must go on getting every write.
 #[test]
-fn a_change_does_not_end_before_the_giver_knows_that_reads_ask_others() {
+fn a_change_does_not_end_before_the_source_knows_that_reads_ask_others() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     cluster.decide(goal(&[takes, a, b]));
     cluster.run_until(|cluster| stage(cluster) == Some(Stage::Joining));
@@ -331,7 +331,7 @@ fn a_change_does_not_end_before_the_giver_knows_that_reads_ask_others() {
 
 /// The write would become durable, and be acknowledged, behind the newcomer's last look.
 #[test]
-fn a_giver_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
+fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     let (mut cluster, [gives, ..], takes) = cluster();
     cluster.decide(goal(&[gives]));
     cluster.come_to_rest();
@@ -346,9 +346,9 @@ fn a_giver_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// The newcomer has no clients yet. It took all the time that the giver's clients left, and more.
+/// The newcomer has no clients yet. It took all the time that the source's clients left, and more.
 #[test]
-fn a_move_is_slower_while_the_giver_has_clients() {
+fn a_move_is_slower_while_the_source_has_clients() {
     let [idle_ms, busy_ms] = [0, 5].map(|reads| {
         let (mut cluster, [_, a, b], takes) = cluster();
         for number in 0..300 {

@@ -113,25 +113,25 @@ pub struct RingView {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct MoveView {
     stage: &'static str,
-    gives: Option<String>,
-    takes: Option<String>,
+    source: Option<String>,
+    target: Option<String>,
 }
 
 impl MoveView {
     fn all((partition, bucket): Place, ring: &Ring) -> Option<Vec<Self>> {
         let (part, placement) = (ring.part((partition, bucket))?, ring.placement_of(bucket)?);
         let name = |node: Option<NodeId>| node.map(|node| names::node(node, ring));
-        let view = |stage, gives, takes| Self {
+        let view = |stage, source, target| Self {
             stage,
-            gives: name(gives),
-            takes: name(takes),
+            source: name(source),
+            target: name(target),
         };
         let changing = part.change.map(|change| match change.stage {
-            Stage::Joining => view("joining", change.gives, change.takes),
-            Stage::Leaving => view("leaving", change.gives, change.takes),
+            Stage::Joining => view("joining", change.source, change.target),
+            Stage::Leaving => view("leaving", change.source, change.target),
         });
         let planned = ring.cluster().moves(cluster::PartId { placement, partition });
-        let planned = planned.iter().map(|next| view("copying", next.gives, next.takes));
+        let planned = planned.iter().map(|next| view("copying", next.source, next.target));
         let former = part.former.iter().map(|node| view("clearing", Some(*node), None));
         Some(changing.into_iter().chain(planned).chain(former).collect())
     }

@@ -15,7 +15,7 @@ impl Config {
             return self.advertise.clone();
         }
         let host = match self.advertise.as_str() {
-            // A node that stays alone needs no better one. Newcomers from other machines are told what is missing.
+            // A node that stays alone needs no better one. Joining nodes from other machines are told what is missing.
             "" if is_unspecified(&self.host) => "localhost",
             "" => &self.host,
             host => host,

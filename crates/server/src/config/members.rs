@@ -51,7 +51,7 @@ impl Config {
         self.validate_members(problems);
         match self.members.iter().find(|member| member.name == self.name) {
             Some(entry) => self.adopt_entry(entry.clone(), origins, problems),
-            None => self.validate_newcomer(problems),
+            None => self.validate_joiner(problems),
         }
         if self.join.is_empty() && self.members.iter().any(|member| member.name != self.name) {
             self.join = self.members.iter().map(MemberConfig::peer_address).collect();
@@ -87,7 +87,7 @@ impl Config {
     }
 
     /// A node without an entry joins those of the list, but not at the address of one of them.
-    fn validate_newcomer(&self, problems: &mut Vec<Problem>) {
+    fn validate_joiner(&self, problems: &mut Vec<Problem>) {
         let own = self.address(PEER_PORT);
         if let Some(member) = self.members.iter().find(|member| member.peer_address() == own) {
             problems.push(Problem::new(

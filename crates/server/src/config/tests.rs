@@ -213,8 +213,8 @@ fn members_are_the_list_to_join_and_give_a_node_its_own_place() {
         (&*own.address, &*own.dc, &*own.rack, own.capacity),
         ("localhost:8000", "west", "b", 3)
     );
-    let newcomer = read(&format!("name = 'n3'\nbase_port = 9000\n{MEMBERS}")).expect("legal");
-    assert_eq!((newcomer.base_port, newcomer.join), (9000, config.join));
+    let joiner = read(&format!("name = 'n3'\nbase_port = 9000\n{MEMBERS}")).expect("legal");
+    assert_eq!((joiner.base_port, joiner.join), (9000, config.join));
     assert_eq!(
         read(&format!("join = ['a:1']\n{MEMBERS}")).expect("legal").join,
         ["a:1"]

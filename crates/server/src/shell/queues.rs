@@ -33,7 +33,7 @@ impl<T> Handover<T> {
             waiting.append(batch);
         }
         drop(waiting);
-        // Whoever found it empty has woken the taker, which takes what came later too.
+        // Whoever found it empty has woken the target, which takes what came later too.
         if was_empty {
             self.wake();
         }

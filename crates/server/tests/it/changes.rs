@@ -391,7 +391,7 @@ fn redis_clients_outlast_a_drop_of_their_bucket() {
 
 /// The node that was asked reached both, so it said `moving` for ever.
 #[test]
-fn a_move_says_that_its_taker_cannot_reach_its_giver() {
+fn a_move_says_that_its_target_cannot_reach_its_source() {
     let cluster = start(4);
     cluster[0].admin("transfers", PAUSE);
     run(&cluster, "cluster leave n4 --yes --no-wait");
@@ -458,7 +458,7 @@ fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
 
 /// It never gave, could not be removed while it ran, and nothing said how to go on.
 #[test]
-fn a_giver_whose_store_has_failed_is_to_be_stopped_and_replaced() {
+fn a_source_whose_store_has_failed_is_to_be_stopped_and_replaced() {
     let cluster = start(4);
     cluster[3].faults(r#"{"fsync":"fail"}"#);
     run(&cluster, "cluster leave n4 --yes --no-wait");

@@ -345,7 +345,7 @@ fn say(node: &Node, frame: &[u8]) -> Option<Frame> {
         .expect("a sound frame")
 }
 
-/// 64 sockets that said nothing took all places for callers. Members and newcomers were closed unheard.
+/// 64 sockets that said nothing took all places for callers. Members and joining nodes were closed unheard.
 #[test]
 fn sockets_that_say_nothing_keep_no_caller_out() {
     let mut cluster = Cluster::configure(&small(2));

@@ -97,6 +97,6 @@ impl World {
     #[must_use]
     pub fn moves(&self) -> usize {
         let plan = Plan::new(&self.cluster, &Conditions::default()).expect("there is room");
-        plan.moves.iter().filter(|next| next.takes.is_some()).count()
+        plan.moves.iter().filter(|next| next.target.is_some()).count()
     }
 }

@@ -44,7 +44,7 @@ impl Scenario {
         self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
     }
 
-    /// No scan finds a write that is still queued. A giver must not acknowledge it after the taker's last look.
+    /// No scan finds a write that is still queued. A source must not acknowledge it after the target's last look.
     fn queue_writes(&mut self) {
         self.leave_out_faults(4, 2, QuorumSize::All);
         self.disk.queue_us_max = 200_000;

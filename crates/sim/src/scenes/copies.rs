@@ -1,4 +1,4 @@
-//! Scenes about what givers, takers and fallbacks hold.
+//! Scenes about what sources, targets and fallbacks hold.
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
@@ -7,11 +7,11 @@ use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::model::storage::DiskSpace;
 use torc_core::protocol::work::Work;
 
-use crate::scenes::set::{A, B, GIVER, Set, TAKER, goal, id};
+use crate::scenes::set::{A, B, SOURCE, Set, TARGET, goal, id};
 use crate::world::lifecycle::Death;
 
 pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
-    let mut set = Set::new(seed, &[A, GIVER]);
+    let mut set = Set::new(seed, &[A, SOURCE]);
     let gc = |set: &mut Set| {
         for _ in 0..20 {
             set.world.gc(A);
@@ -19,101 +19,101 @@ pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
         }
     };
     set.put(A, "v", All, &[]);
-    set.decide(goal(&[A, TAKER], &[]));
+    set.decide(goal(&[A, TARGET], &[]));
     set.until_known(Stage::Joining, &[A]);
-    set.kill(TAKER);
+    set.kill(TARGET);
     set.decide(|expected| Command::CallOff { expected });
     set.ask(A, set.to_write(None, All), &[]);
     gc(&mut set);
-    assert!(set.holds(TAKER) && set.holds(A), "the tombstone outlasts the value");
-    set.start(TAKER);
+    assert!(set.holds(TARGET) && set.holds(A), "the tombstone outlasts the value");
+    set.start(TARGET);
     gc(&mut set);
-    assert_eq!([A, GIVER, TAKER].map(|host| set.holds(host)), [false; 3]);
+    assert_eq!([A, SOURCE, TARGET].map(|host| set.holds(host)), [false; 3]);
 }
 
-/// The giver has not heard that it has left, and has missed a write since.
-pub fn the_giver_is_wanted_back_at_once(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
-    set.decide(goal(&[TAKER], &[]));
-    set.until_known(Stage::Leaving, &[GIVER]);
-    set.keep_news_from(&[GIVER]);
+/// The source has not heard that it has left, and has missed a write since.
+pub fn the_source_is_wanted_back_at_once(seed: u64) {
+    let mut set = Set::new(seed, &[SOURCE]);
+    set.decide(goal(&[TARGET], &[]));
+    set.until_known(Stage::Leaving, &[SOURCE]);
+    set.keep_news_from(&[SOURCE]);
     set.pass_ms(1_000);
-    set.put(TAKER, "v", All, &[]);
-    let is_taken = set.propose(goal(&[GIVER], &[]));
+    set.put(TARGET, "v", All, &[]);
+    let is_taken = set.propose(goal(&[SOURCE], &[]));
     set.keep_news_from(&[]);
     set.come_to_rest();
     if !is_taken {
-        set.move_to(&[GIVER]);
+        set.move_to(&[SOURCE]);
     }
-    assert_eq!(set.get(GIVER, All, &[]), ["v"]);
+    assert_eq!(set.get(SOURCE, All, &[]), ["v"]);
 }
 
-/// The copy shows the first write that the taker has stamped. The second one is still a hint when it stamps the third.
+/// The copy shows the first write that the target has stamped. The second one is still a hint when it stamps the third.
 pub fn a_fallback_that_has_stamped_becomes_the_home(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
+    let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
-    set.decide(goal(&[GIVER], &[TAKER]));
+    set.decide(goal(&[SOURCE], &[TARGET]));
     for value in ["1", "2"] {
-        set.kill(GIVER);
-        set.put(TAKER, value, One, &[]);
-        set.start(GIVER);
-        set.world.pause_work(TAKER, Work::Hints, true);
+        set.kill(SOURCE);
+        set.put(TARGET, value, One, &[]);
+        set.start(SOURCE);
+        set.world.pause_work(TARGET, Work::Hints, true);
     }
-    set.move_to(&[TAKER]);
-    set.put(TAKER, "3", One, &[]);
-    set.world.pause_work(TAKER, Work::Hints, false);
-    set.until(|set| set.world.hosts[TAKER].disk.hints() == 0);
-    assert_eq!(set.get(TAKER, All, &[]), ["1", "2", "3"]);
+    set.move_to(&[TARGET]);
+    set.put(TARGET, "3", One, &[]);
+    set.world.pause_work(TARGET, Work::Hints, false);
+    set.until(|set| set.world.hosts[TARGET].disk.hints() == 0);
+    assert_eq!(set.get(TARGET, All, &[]), ["1", "2", "3"]);
 }
 
-/// The giver can't reach the home from which it could repair the record.
-pub fn a_record_of_the_giver_is_damaged(seed: u64) {
+/// The source can't reach the home from which it could repair the record.
+pub fn a_record_of_the_source_is_damaged(seed: u64) {
     move_what_one_home_has_missed(seed, |set| {
         let name = set.name();
-        assert!(set.world.hosts[GIVER].disk.flip_bit(&name));
-        set.world.network.sever(GIVER, B);
+        assert!(set.world.hosts[SOURCE].disk.flip_bit(&name));
+        set.world.network.sever(SOURCE, B);
     });
 }
 
-pub fn the_giver_is_lost(seed: u64) {
-    move_what_one_home_has_missed(seed, |set| set.lose(GIVER));
+pub fn the_source_is_lost(seed: u64) {
+    move_what_one_home_has_missed(seed, |set| set.lose(SOURCE));
 }
 
-/// The taker must get the write from the third home.
-fn move_what_one_home_has_missed(seed: u64, harm_giver: fn(&mut Set)) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
+/// The target must get the write from the third home.
+fn move_what_one_home_has_missed(seed: u64, harm_source: fn(&mut Set)) {
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.put(B, "v", Quorum, &[A]);
-    harm_giver(&mut set);
-    set.move_to(&[A, B, TAKER]);
+    harm_source(&mut set);
+    set.move_to(&[A, B, TARGET]);
     assert_eq!(set.get(A, Quorum, &[B]), ["v"]);
 }
 
-pub fn the_giver_alone_has_a_write_and_is_away(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
-    set.put(GIVER, "v", One, &[A, B]);
-    set.keep_news_from(&[GIVER]);
-    set.decide(goal(&[A, B, TAKER], &[]));
-    set.until_known(Stage::Joining, &[TAKER]);
-    set.kill(GIVER);
+pub fn the_source_alone_has_a_write_and_is_away(seed: u64) {
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.put(SOURCE, "v", One, &[A, B]);
+    set.keep_news_from(&[SOURCE]);
+    set.decide(goal(&[A, B, TARGET], &[]));
+    set.until_known(Stage::Joining, &[TARGET]);
+    set.kill(SOURCE);
     set.pass_ms(30_000);
     set.keep_news_from(&[]);
-    set.start(GIVER);
+    set.start(SOURCE);
     set.come_to_rest();
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-pub fn the_disk_of_the_taker_fills(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
-    set.put(GIVER, "v", All, &[]);
-    set.world.hosts[TAKER].disk.space = DiskSpace::Scarce;
-    set.world.tell_health(TAKER);
-    set.decide(goal(&[TAKER], &[]));
+pub fn the_disk_of_the_target_fills(seed: u64) {
+    let mut set = Set::new(seed, &[SOURCE]);
+    set.put(SOURCE, "v", All, &[]);
+    set.world.hosts[TARGET].disk.space = DiskSpace::Scarce;
+    set.world.tell_health(TARGET);
+    set.decide(goal(&[TARGET], &[]));
     set.pass_ms(3_000);
-    assert!(!set.holds(TAKER), "the last room is for deletes");
-    set.put(GIVER, "w", All, &[]);
-    set.world.heal(TAKER);
+    assert!(!set.holds(TARGET), "the last room is for deletes");
+    set.put(SOURCE, "w", All, &[]);
+    set.world.heal(TARGET);
     set.come_to_rest();
-    assert_eq!(set.get(TAKER, All, &[]), ["v", "w"]);
+    assert_eq!(set.get(TARGET, All, &[]), ["v", "w"]);
 }
 
 /// One home hears of both at once.
@@ -138,11 +138,11 @@ pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
 
 /// The plan dismissed fallbacks at once, while the homes that they stood in for could not go. Requests failed.
 pub fn n_is_lowered_while_homes_are_down(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.is_strict = false;
     set.replan();
     set.come_to_rest();
-    let homes: Vec<usize> = (0..=TAKER)
+    let homes: Vec<usize> = (0..=TARGET)
         .filter(|host| set.part().homes.contains(&id(*host)))
         .collect();
     homes[1..].iter().for_each(|home| set.kill(*home));
@@ -158,26 +158,26 @@ pub fn n_is_lowered_while_homes_are_down(seed: u64) {
     assert_eq!((set.part().homes.len(), set.part().fallbacks.len()), (1, 1));
 }
 
-/// The giver switched as soon as the empty taker was back, and cleared out the only copy.
-pub fn the_taker_is_ready_and_loses_its_disk(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
-    set.put(GIVER, "v", All, &[]);
-    set.decide(goal(&[TAKER], &[]));
-    set.until_known(Stage::Joining, &[GIVER]);
-    set.keep_news_from(&[GIVER]);
-    set.until(|set| set.part().ready.contains(&id(TAKER)));
-    set.keep_news_from(&[GIVER, TAKER]);
-    set.world.kill(TAKER, Death::Wipe, 60_000_000);
+/// The source switched as soon as the empty target was back, and cleared out the only copy.
+pub fn the_target_is_ready_and_loses_its_disk(seed: u64) {
+    let mut set = Set::new(seed, &[SOURCE]);
+    set.put(SOURCE, "v", All, &[]);
+    set.decide(goal(&[TARGET], &[]));
+    set.until_known(Stage::Joining, &[SOURCE]);
+    set.keep_news_from(&[SOURCE]);
+    set.until(|set| set.part().ready.contains(&id(TARGET)));
+    set.keep_news_from(&[SOURCE, TARGET]);
+    set.world.kill(TARGET, Death::Wipe, 60_000_000);
     set.pass_ms(2_100);
     set.keep_news_from(&[]);
     set.pass_ms(2_000);
-    set.world.add(TAKER);
-    set.until(|set| set.world.hosts[TAKER].node.is_some());
+    set.world.add(TARGET);
+    set.until(|set| set.world.hosts[TARGET].node.is_some());
     // So its new copy takes a while.
-    set.world.hosts[TAKER].disk.space = DiskSpace::Gone;
-    set.world.tell_health(TAKER);
+    set.world.hosts[TARGET].disk.space = DiskSpace::Gone;
+    set.world.tell_health(TARGET);
     set.pass_ms(5_000);
-    set.world.heal(TAKER);
+    set.world.heal(TARGET);
     set.come_to_rest();
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }

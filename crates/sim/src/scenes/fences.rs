@@ -4,42 +4,42 @@ use torc_core::cluster::{Command, Stage, Step};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 
-use crate::scenes::set::{A, B, GIVER, PLACE, Set, TAKER, VOTERS, goal, id};
+use crate::scenes::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
-/// The giver acknowledges, leaves, and returns in the place of a home that the write has not reached yet.
+/// The source acknowledges, leaves, and returns in the place of a home that the write has not reached yet.
 pub fn a_home_leaves_and_returns_within_a_put(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.world.network.slow_down(A, 6_000_000);
     let put = set.world.request(B, set.to_write(Some("v"), All)).expect("it runs");
-    set.until(|set| set.holds(GIVER));
+    set.until(|set| set.holds(SOURCE));
     set.world.network.slow_down(A, 0);
-    set.move_to(&[A, B, TAKER]);
-    set.move_to(&[GIVER, B, TAKER]);
-    assert!(!set.holds(GIVER));
-    set.world.hosts[GIVER].disk.is_full = true;
+    set.move_to(&[A, B, TARGET]);
+    set.move_to(&[SOURCE, B, TARGET]);
+    assert!(!set.holds(SOURCE));
+    set.world.hosts[SOURCE].disk.is_full = true;
     set.pass_ms(6_000);
     assert_eq!(set.outcomes.get(&put), None, "one home lacks it");
-    set.world.heal(GIVER);
+    set.world.heal(SOURCE);
     set.pass_ms(500);
-    assert!(matches!(set.outcomes[&put], Outcome::Written(_)) && set.holds(GIVER));
+    assert!(matches!(set.outcomes[&put], Outcome::Written(_)) && set.holds(SOURCE));
 }
 
-pub fn a_late_reader_asks_the_giver(seed: u64) {
+pub fn a_late_reader_asks_the_source(seed: u64) {
     read_late(seed, |_| {});
 }
 
-pub fn a_late_reader_asks_a_removed_giver(seed: u64) {
-    read_late(seed, |set| set.decide(|_| Command::Remove(id(GIVER))));
+pub fn a_late_reader_asks_a_removed_source(seed: u64) {
+    read_late(seed, |set| set.decide(|_| Command::Remove(id(SOURCE))));
 }
 
-/// The giver and one home miss the switch, and are a quorum of the old homes. The other two are one of the new homes.
+/// The source and one home miss the switch, and are a quorum of the old homes. The other two are one of the new homes.
 fn read_late(seed: u64, after_switch: fn(&mut Set)) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
-    set.decide(goal(&[A, B, TAKER], &[]));
-    set.until_known(Stage::Joining, &[A, GIVER]);
-    set.keep_news_from(&[A, GIVER]);
-    set.until_known(Stage::Leaving, &[TAKER]);
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.decide(goal(&[A, B, TARGET], &[]));
+    set.until_known(Stage::Joining, &[A, SOURCE]);
+    set.keep_news_from(&[A, SOURCE]);
+    set.until_known(Stage::Leaving, &[TARGET]);
     after_switch(&mut set);
     set.pass_ms(2_000);
     if let Some(Outcome::Written(_)) = set.ask(B, set.to_write(Some("v"), Quorum), &[]) {
@@ -50,15 +50,15 @@ fn read_late(seed: u64, after_switch: fn(&mut Set)) {
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-/// The taker has caught up. Then a write reaches the giver alone, and a read finds it there.
+/// The target has caught up. Then a write reaches the source alone, and a read finds it there.
 pub fn a_strict_read_comes_just_before_the_switch(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
-    set.decide(goal(&[A, B, TAKER], &[]));
-    set.until_known(Stage::Joining, &[A, GIVER, TAKER]);
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.decide(goal(&[A, B, TARGET], &[]));
+    set.until_known(Stage::Joining, &[A, SOURCE, TARGET]);
     VOTERS.for_each(|voter| set.world.pause(voter, 500_000));
     set.pass_ms(300);
-    set.ask(GIVER, set.to_write(Some("v"), Quorum), &[A, B, TAKER]);
-    let first = set.ask(GIVER, set.to_read(Quorum), &[B, TAKER]);
+    set.ask(SOURCE, set.to_write(Some("v"), Quorum), &[A, B, TARGET]);
+    let first = set.ask(SOURCE, set.to_read(Quorum), &[B, TARGET]);
     set.come_to_rest();
     assert!(set.holds(A), "it was written back");
     if let Some(Outcome::Found(_)) = first {
@@ -66,19 +66,19 @@ pub fn a_strict_read_comes_just_before_the_switch(seed: u64) {
     }
 }
 
-/// The repeated step arrives in the next move, whose taker has not caught up yet.
+/// The repeated step arrives in the next move, whose target has not caught up yet.
 pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, TAKER]);
-    set.decide(goal(&[A, B, GIVER], &[]));
-    set.until_known(Stage::Joining, &[GIVER]);
+    let mut set = Set::new(seed, &[A, B, TARGET]);
+    set.decide(goal(&[A, B, SOURCE], &[]));
+    set.until_known(Stage::Joining, &[SOURCE]);
     let switch = Command::Steps(vec![(PLACE, set.part().epoch, Step::Switch)]);
     set.until_known(Stage::Leaving, &[VOTERS.start]);
     set.kill(VOTERS.start);
     set.come_to_rest();
-    set.put(GIVER, "v", One, &[A, B]);
-    set.keep_news_from(&[GIVER]);
-    set.decide(goal(&[A, B, TAKER], &[]));
-    set.until_known(Stage::Joining, &[TAKER]);
+    set.put(SOURCE, "v", One, &[A, B]);
+    set.keep_news_from(&[SOURCE]);
+    set.decide(goal(&[A, B, TARGET], &[]));
+    set.until_known(Stage::Joining, &[TARGET]);
     set.propose(|_| switch);
     set.keep_news_from(&[]);
     set.come_to_rest();
@@ -87,24 +87,27 @@ pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
 
 /// The node acknowledged the write on its old ring, heard of the new one, and cleared the write out.
 pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
-    set.world.hosts[GIVER].copy = Some(set.world.hosts[GIVER].disk.copy());
-    set.move_to(&[TAKER]);
-    set.world.kill(GIVER, Death::Restore, 0);
-    set.world.add(GIVER);
+    let mut set = Set::new(seed, &[SOURCE]);
+    set.world.hosts[SOURCE].copy = Some(set.world.hosts[SOURCE].disk.copy());
+    set.move_to(&[TARGET]);
+    set.world.kill(SOURCE, Death::Restore, 0);
+    set.world.add(SOURCE);
     // It needs longer for the ring than it would wait for a peer.
-    set.keep_news_from(&[GIVER]);
-    let put = set.world.request(GIVER, set.to_write(Some("v"), One)).expect("it runs");
-    set.world.request(GIVER, set.to_import("i", One));
+    set.keep_news_from(&[SOURCE]);
+    let put = set
+        .world
+        .request(SOURCE, set.to_write(Some("v"), One))
+        .expect("it runs");
+    set.world.request(SOURCE, set.to_import("i", One));
     set.pass_ms(3_000);
     set.keep_news_from(&[]);
     set.pass_ms(2_000);
     assert!(matches!(set.outcomes[&put], Outcome::Written(_)));
-    assert_eq!(set.get(TAKER, All, &[]), ["i", "v"]);
+    assert_eq!(set.get(TARGET, All, &[]), ["i", "v"]);
     // A node that finds no peer takes writes all the same.
-    (0..=TAKER).for_each(|host| set.world.kill(host, Death::Process, 60_000_000));
-    set.start(TAKER);
-    set.put(TAKER, "w", One, &[]);
+    (0..=TARGET).for_each(|host| set.world.kill(host, Death::Process, 60_000_000));
+    set.start(TARGET);
+    set.put(TARGET, "w", One, &[]);
 }
 
 /// A home's answer to the first put of one boot arrives during the first put of the next.

@@ -8,22 +8,22 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::effect::Input;
 
-use crate::scenes::set::{A, B, GIVER, Set, TAKER, VOTERS, goal, id};
+use crate::scenes::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
 
 /// It stood still, so its connections are open, and its partition has not changed yet.
 pub fn a_removed_node_returns(seed: u64) {
-    let mut set = Set::new(seed, &[A, B, GIVER]);
-    set.keep_news_from(&[GIVER]);
-    set.world.pause(GIVER, 200_000);
-    set.decide(|_| Command::Remove(id(GIVER)));
+    let mut set = Set::new(seed, &[A, B, SOURCE]);
+    set.keep_news_from(&[SOURCE]);
+    set.world.pause(SOURCE, 200_000);
+    set.decide(|_| Command::Remove(id(SOURCE)));
     set.pass_ms(200);
-    let outcome = set.ask(GIVER, set.to_write(Some("v"), Quorum), &[B]);
+    let outcome = set.ask(SOURCE, set.to_write(Some("v"), Quorum), &[B]);
     assert!(
         !matches!(outcome, Some(Outcome::Written(_))),
         "its copy counts for no quorum"
     );
     set.world.dial();
-    set.until(|set| set.world.hosts[GIVER].node.is_none());
+    set.until(|set| set.world.hosts[SOURCE].node.is_none());
 }
 
 /// The operator first asks a survivor whose ring names a home that has cleared out since.
@@ -31,13 +31,13 @@ pub fn the_voters_are_lost_while_a_home_leaves(seed: u64) {
     let mut set = Set::new(seed, &[A]);
     set.put(A, "v", All, &[]);
     set.keep_news_from(&[B]);
-    set.move_to(&[GIVER]);
-    set.decide(goal(&[TAKER], &[]));
-    set.until_known(Stage::Leaving, &[TAKER]);
+    set.move_to(&[SOURCE]);
+    set.decide(goal(&[TARGET], &[]));
+    set.until_known(Stage::Leaving, &[TARGET]);
     VOTERS.for_each(|voter| set.world.destroy(voter));
     for _ in 0..2 {
         set.pass_ms(15_000);
-        assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+        assert_eq!(set.get(TARGET, All, &[]), ["v"]);
         set.world.step(B, Input::Rescue(VOTERS.map(id).collect()));
         set.keep_news_from(&[]);
     }
@@ -45,15 +45,15 @@ pub fn the_voters_are_lost_while_a_home_leaves(seed: u64) {
     assert_eq!(set.get(B, All, &[]), ["v"]);
 }
 
-/// An abort, a long absence of the taker or another plan made the taker clear out the last copy.
+/// An abort, a long absence of the target or another plan made the target clear out the last copy.
 pub fn the_only_home_is_removed_in_a_move(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
-    set.put(GIVER, "v", All, &[]);
-    set.decide(goal(&[TAKER], &[]));
-    set.until(|set| set.world.believed(TAKER, &set.name()).is_some());
-    set.kill(TAKER);
-    set.lose(GIVER);
-    let node = id(TAKER);
+    let mut set = Set::new(seed, &[SOURCE]);
+    set.put(SOURCE, "v", All, &[]);
+    set.decide(goal(&[TARGET], &[]));
+    set.until(|set| set.world.believed(TARGET, &set.name()).is_some());
+    set.kill(TARGET);
+    set.lose(SOURCE);
+    let node = id(TARGET);
     set.propose(|expected| Command::Spare { expected, node });
     set.decide(|expected| Command::CallOff { expected });
     set.decide(|expected| Command::Wish {
@@ -63,45 +63,45 @@ pub fn the_only_home_is_removed_in_a_move(seed: u64) {
         awaited: 0,
     });
     set.replan();
-    set.start(TAKER);
+    set.start(TARGET);
     set.come_to_rest();
     assert_eq!(set.get(A, All, &[]), ["v"]);
 }
 
-/// The goal was void, so the other newcomer cleared out the last copy.
-pub fn all_homes_and_a_newcomer_are_removed(seed: u64) {
-    let mut set = Set::new(seed, &[A, GIVER]);
-    set.put(GIVER, "v", All, &[]);
+/// The goal was void, so the other target cleared out the last copy.
+pub fn all_homes_and_a_target_are_removed(seed: u64) {
+    let mut set = Set::new(seed, &[A, SOURCE]);
+    set.put(SOURCE, "v", All, &[]);
     set.kill(B);
-    set.decide(goal(&[B, TAKER], &[]));
-    set.until(|set| set.world.believed(TAKER, &set.name()).is_some());
-    set.kill(TAKER);
-    [B, A, GIVER].into_iter().for_each(|host| set.world.destroy(host));
+    set.decide(goal(&[B, TARGET], &[]));
+    set.until(|set| set.world.believed(TARGET, &set.name()).is_some());
+    set.kill(TARGET);
+    [B, A, SOURCE].into_iter().for_each(|host| set.world.destroy(host));
     set.decide(|expected| Command::Wish {
         expected,
         capacities: Vec::new(),
-        removed: [B, A, GIVER].map(id).to_vec(),
+        removed: [B, A, SOURCE].map(id).to_vec(),
         awaited: 0,
     });
-    set.start(TAKER);
+    set.start(TARGET);
     set.come_to_rest();
-    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+    assert_eq!(set.get(TARGET, All, &[]), ["v"]);
 }
 
 /// The plan dismissed the fallback. It found no living home, and dropped an acknowledged write.
 pub fn the_only_home_is_removed_while_a_hint_waits(seed: u64) {
-    let mut set = Set::new(seed, &[GIVER]);
+    let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
-    set.decide(goal(&[GIVER], &[A]));
-    set.kill(GIVER);
+    set.decide(goal(&[SOURCE], &[A]));
+    set.kill(SOURCE);
     set.put(A, "v", One, &[]);
-    set.lose(GIVER);
-    set.keep_news_from(&[TAKER]);
-    set.decide(goal(&[TAKER], &[B]));
+    set.lose(SOURCE);
+    set.keep_news_from(&[TARGET]);
+    set.decide(goal(&[TARGET], &[B]));
     set.pass_ms(3_000);
     set.keep_news_from(&[]);
     set.come_to_rest();
-    assert_eq!(set.get(TAKER, All, &[]), ["v"]);
+    assert_eq!(set.get(TARGET, All, &[]), ["v"]);
 }
 
 /// Each asks another member at the same moment, and asks again.

@@ -28,8 +28,8 @@ pub const VOTERS: Range<usize> = 0..5;
 /// Homes that stay.
 pub const A: usize = 5;
 pub const B: usize = 6;
-pub const GIVER: usize = 7;
-pub const TAKER: usize = 8;
+pub const SOURCE: usize = 7;
+pub const TARGET: usize = 8;
 pub const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
@@ -58,7 +58,7 @@ pub struct Set {
 impl Set {
     /// Nine nodes, of which these are the homes. A first copy comes from the first of them.
     pub fn new(seed: u64, homes: &[usize]) -> Self {
-        let mut set = Self::founded(seed, TAKER + 1, homes.len() as u8);
+        let mut set = Self::founded(seed, TARGET + 1, homes.len() as u8);
         set.move_to(homes);
         let founder = set.world.hosts[0].node.as_ref().expect("it runs");
         assert!(

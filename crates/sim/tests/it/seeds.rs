@@ -105,13 +105,13 @@ fn a_node_that_has_cleared_out_takes_no_late_answer() {
     is_clean(1_000_000_003);
 }
 
-/// A taker found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for tombstone GC.
+/// A target found a file damaged just after it had proposed to join, and began its copy anew. The checker took that for tombstone GC.
 #[test]
-fn a_taker_may_begin_its_copy_anew() {
+fn a_target_may_begin_its_copy_anew() {
     is_clean(1_500_000_022);
 }
 
-/// A SET read at a giver that had not heard of the switch. The checker looked only at the new home for what it could have found.
+/// A SET read at a source that had not heard of the switch. The checker looked only at the new home for what it could have found.
 #[test]
 fn a_put_that_reads_first_may_read_the_home_that_goes() {
     is_clean(1_000_003_180);

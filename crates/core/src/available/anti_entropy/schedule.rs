@@ -171,11 +171,11 @@ impl Entropy {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
-        // A taker counts a partition as gently as it copies it. Other counts go at full pace, or the one after a crash would take days.
+        // A target counts a partition as gently as it copies it. Other counts go at full pace, or the one after a crash would take days.
         let touched = site.places.partitions().touched(&range);
         let change = touched.and_then(|(first, _)| site.places.part((first, range.bucket))?.change);
-        let is_taker = change.is_some_and(|change| change.takes == Some(site.id));
-        let (records_max, bytes_max) = if is_taker && site.traffic.has_clients {
+        let is_target = change.is_some_and(|change| change.target == Some(site.id));
+        let (records_max, bytes_max) = if is_target && site.traffic.has_clients {
             self.count_due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
             SHORT_PAGE
         } else {

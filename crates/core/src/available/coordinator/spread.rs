@@ -67,7 +67,7 @@ pub struct Spread {
     /// Who keeps the records, and for which home.
     hired: SmallVec<[(NodeId, NodeId); 2]>,
     /// Who has taken the records as the greatest: what these nodes stamp from then on has seen them.
-    takers: SmallVec<[NodeId; 3]>,
+    taken_by: SmallVec<[NodeId; 3]>,
     outbid: Option<Timestamp>,
     yields: bool,
     full: u8,
@@ -140,7 +140,7 @@ impl Spread {
             retries: SmallVec::new(),
             fallbacks,
             hired,
-            takers: SmallVec::from_slice(&[site.id]),
+            taken_by: SmallVec::from_slice(&[site.id]),
             outbid: None,
             yields: false,
             full: 0,
@@ -203,7 +203,7 @@ impl Spread {
         );
         spread.yields = self.yields;
         if active(Mutant::OldAckCounts) {
-            self.takers.iter().for_each(|node| spread.tally.count(*node));
+            self.taken_by.iter().for_each(|node| spread.tally.count(*node));
         }
         spread.ask_own(site);
         spread
@@ -321,14 +321,14 @@ impl Spread {
     fn on_wrote(&mut self, from: NodeId, result: &WriteResult, site: &mut Site) {
         match result {
             WriteResult::Done { winner: None } => {
-                self.takers.push(from);
+                self.taken_by.push(from);
                 self.tally.count(from);
             }
             WriteResult::Done {
                 winner: Some(timestamp),
             } => {
                 // One that had seen this write has replaced it: to stamp again would undo that.
-                let had_seen = self.takers.contains(&timestamp.dot.actor.node);
+                let had_seen = self.taken_by.contains(&timestamp.dot.actor.node);
                 self.outbid = self.outbid.max(Some(*timestamp).filter(|_| !had_seen));
                 self.tally.count(from);
             }

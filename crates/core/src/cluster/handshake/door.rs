@@ -32,7 +32,7 @@ pub enum DoorDecision {
     Ahead,
     /// It has an empty directory and is a member: give it the snapshot.
     Admit,
-    /// It is a newcomer: propose this, and judge again.
+    /// It is a joining node: propose this, and judge again.
     Propose(Box<Command>),
 }
 
@@ -56,7 +56,7 @@ impl Door<'_> {
         check(self.own, caller, self.seals, origin)?;
         match caller.standing {
             Some(standing) => self.judge_member(caller, standing),
-            None => self.judge_newcomer(&caller.member),
+            None => self.judge_joiner(&caller.member),
         }
     }
 
@@ -85,7 +85,7 @@ impl Door<'_> {
         })
     }
 
-    fn judge_newcomer(&self, member: &Member) -> Result<DoorDecision, Rejection> {
+    fn judge_joiner(&self, member: &Member) -> Result<DoorDecision, Rejection> {
         match self.cluster.admit(member) {
             Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit),
             Arrival::New(command) => Ok(DoorDecision::Propose(Box::new(command))),

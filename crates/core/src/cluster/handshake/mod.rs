@@ -107,7 +107,7 @@ pub enum Rejection {
         "the two nodes belong to different clusters of the same name; to move a node, start it with an empty directory and --join"
     )]
     OtherCluster,
-    /// A newcomer lacks the secret.
+    /// A joining node lacks the secret.
     #[error("the two nodes have different secrets; give every node the same `secret`")]
     OtherSecret,
     /// A member has this name, at this address.
@@ -125,7 +125,7 @@ pub enum Rejection {
         "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they can reach"
     )]
     Loopback(String, String),
-    /// The cluster group would refuse the newcomer.
+    /// The cluster group would refuse the joining node.
     #[error(
         "the cluster can't take the node: it has as many members as it may, or the node's name, address, dc or rack is not valid"
     )]

@@ -6,7 +6,7 @@ use crate::model::bucket::Bucket;
 
 pub(crate) const CLUSTER_ID: u64 = 77;
 
-pub(crate) fn newcomer(number: u32) -> Hello {
+pub(crate) fn joiner(number: u32) -> Hello {
     let member = Member {
         address: format!("10.0.0.{number}:7000").into(),
         features: 1,
@@ -28,13 +28,13 @@ pub(crate) fn member(number: u32, ring: u64, to: Option<u32>) -> Hello {
     Hello {
         standing: Some(Standing { cluster, node, ring }),
         to: to.map(NodeId),
-        ..newcomer(number)
+        ..joiner(number)
     }
 }
 
 /// Four founders, of which these were removed.
 pub(crate) fn snapshot(id: u64, removed: &[u32]) -> Snapshot {
-    let members = (1..=4).map(|number| newcomer(number).member).collect();
+    let members = (1..=4).map(|number| joiner(number).member).collect();
     let mut cluster = Cluster::found(id, 2, members, Bucket::initial());
     for &node in removed {
         cluster
@@ -48,7 +48,7 @@ pub(crate) fn snapshot(id: u64, removed: &[u32]) -> Snapshot {
 fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
     ask(Door {
         id: NodeId(2),
-        own: &newcomer(2),
+        own: &joiner(2),
         cluster: &snapshot(CLUSTER_ID, &[4]).cluster,
         seals: &Seals::public(),
     })
@@ -61,7 +61,7 @@ fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<DoorDecis
 
 /// One round of the node at `at`. Places beyond `nodes` don't answer.
 fn round(nodes: &mut [Entrance], at: usize, list: &[usize]) -> Next {
-    let reply = |node: &mut Entrance| node.reply(&newcomer(9), &Seals::public(), Origin::Network);
+    let reply = |node: &mut Entrance| node.reply(&joiner(9), &Seals::public(), Origin::Network);
     let ask = |&to: &usize| {
         (
             format!("place {to}"),
@@ -78,34 +78,34 @@ fn waits_for(next: &Next, words: &str) -> bool {
 
 #[test]
 fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
-    let mut nodes = [1, 2, 3].map(newcomer).map(Entrance::new);
+    let mut nodes = [1, 2, 3].map(joiner).map(Entrance::new);
     let list = [0, 1, 2, 1];
     assert!(waits_for(&round(&mut nodes, 1, &list), "no cluster yet"));
     assert!(waits_for(&round(&mut nodes, 0, &list), "place 2"));
     assert!(waits_for(&round(&mut nodes, 2, &list), "no cluster yet"));
     assert!(waits_for(&round(&mut nodes[..2], 0, &list), "place 2: silent"));
-    let all = [1, 2, 3].map(|number| newcomer(number).member).to_vec();
+    let all = [1, 2, 3].map(|number| joiner(number).member).to_vec();
     assert_eq!(round(&mut nodes, 0, &list), Next::Found(all));
     // The snapshot of its last process may still be on its way to the others.
     nodes[0] = Entrance::new(Hello {
         process: 11,
-        ..newcomer(1)
+        ..joiner(1)
     });
     assert!(waits_for(&round(&mut nodes, 0, &list), "place 1"));
 }
 
 #[test]
 fn a_node_founds_alone_only_if_it_lists_nobody_else() {
-    let mut nodes = [Entrance::new(newcomer(1))];
+    let mut nodes = [Entrance::new(joiner(1))];
     for list in [&[][..], &[0]] {
-        assert_eq!(round(&mut nodes, 0, list), Next::Found(vec![newcomer(1).member]));
+        assert_eq!(round(&mut nodes, 0, list), Next::Found(vec![joiner(1).member]));
     }
     assert!(waits_for(&round(&mut nodes, 0, &[1]), "silent"));
 }
 
 #[test]
 fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
-    let (mut entrance, caller) = (Entrance::new(newcomer(1)), member(2, 1, Some(1)));
+    let (mut entrance, caller) = (Entrance::new(joiner(1)), member(2, 1, Some(1)));
     entrance.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
     assert!(matches!(entrance.on_round(&[]), Next::Found(_)));
     entrance.reply(&caller, &Seals::public(), Origin::Network);
@@ -117,13 +117,13 @@ fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
 fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
     let mut cluster = snapshot(CLUSTER_ID, &[]).cluster;
     cluster
-        .apply(cluster.epoch() + 1, Command::Join(NodeId(5), newcomer(5).member))
+        .apply(cluster.epoch() + 1, Command::Join(NodeId(5), joiner(5).member))
         .expect("a newcomer");
     for (number, has_handed_over) in [(2, false), (5, true)] {
         let (id, expected) = (NodeId(number), cluster.epoch());
         let member = Member {
             capacity: 0,
-            ..newcomer(number).member
+            ..joiner(number).member
         };
         cluster
             .apply(expected + 1, Command::Describe { expected, id, member })
@@ -138,14 +138,14 @@ fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
 
 #[test]
 fn lists_in_different_orders_and_nodes_of_one_name_found_nothing() {
-    let mut nodes = [1, 2].map(newcomer).map(Entrance::new);
+    let mut nodes = [1, 2].map(joiner).map(Entrance::new);
     for _ in 0..2 {
         assert!(waits_for(&round(&mut nodes, 0, &[0, 1]), "the same list"));
         assert!(waits_for(&round(&mut nodes, 1, &[1, 0]), "the same list"));
     }
     nodes[1] = Entrance::new(Hello {
         process: 2,
-        ..newcomer(1)
+        ..joiner(1)
     });
     round(&mut nodes, 1, &[0, 1]);
     assert!(waits_for(&round(&mut nodes, 0, &[0, 1]), "its own --name"));
@@ -160,18 +160,18 @@ fn a_snapshot_admits_only_a_node_that_it_names_and_beats_a_refusal() {
     ];
     let replies = replies.map(|reply| (String::new(), Ok(reply)));
     assert_eq!(
-        Entrance::new(newcomer(3)).on_round(&replies),
+        Entrance::new(joiner(3)).on_round(&replies),
         Next::Join(NodeId(3), snapshot)
     );
-    assert!(matches!(Entrance::new(newcomer(5)).on_round(&replies), Next::GiveUp(_)));
+    assert!(matches!(Entrance::new(joiner(5)).on_round(&replies), Next::GiveUp(_)));
 }
 
 #[test]
-fn a_newcomer_is_proposed_unless_something_about_it_is_wrong() {
-    let changed = |change: fn(&mut Hello)| judge(newcomer(5), change);
+fn a_joiner_is_proposed_unless_something_about_it_is_wrong() {
+    let changed = |change: fn(&mut Hello)| judge(joiner(5), change);
     assert!(matches!(changed(|_| {}), Ok(DoorDecision::Propose(_))));
-    assert_eq!(changed(|it| *it = newcomer(3)), Ok(DoorDecision::Admit));
-    assert!(matches!(changed(|it| *it = newcomer(2)), Err(Rejection::NameTaken(..))));
+    assert_eq!(changed(|it| *it = joiner(3)), Ok(DoorDecision::Admit));
+    assert!(matches!(changed(|it| *it = joiner(2)), Err(Rejection::NameTaken(..))));
     assert!(matches!(
         changed(|it| it.member.name = "n3".into()),
         Err(Rejection::NameTaken(..))
@@ -193,7 +193,7 @@ fn a_newcomer_is_proposed_unless_something_about_it_is_wrong() {
 #[test]
 fn a_loopback_address_at_either_end_does_only_on_one_machine() {
     for address in ["127.0.0.1:7000", "[::1]:7000", "localhost:7000"] {
-        let (mut local, other) = (newcomer(1), newcomer(2));
+        let (mut local, other) = (joiner(1), joiner(2));
         local.member.address = address.into();
         for (own, caller) in [(&local, &other), (&other, &local)] {
             let from = |origin| check(own, caller, &Seals::public(), origin);
@@ -241,7 +241,7 @@ fn a_removal_is_believed_only_of_the_own_cluster_and_not_from_a_removed_node() {
 
 #[test]
 fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
-    let mut own = newcomer(2);
+    let mut own = joiner(2);
     own.member.capacity = 9;
     assert_eq!(at_n2(|door| Door { own: &own, ..door }.description()), None);
     own.member.features = 3;

@@ -32,8 +32,8 @@ pub(crate) fn next_steps(cluster: &Cluster) -> Vec<Command> {
                 let moves = cluster.moves(place).into_iter();
                 moves
                     .map(|next| Step::Join {
-                        gives: next.gives,
-                        takes: next.takes,
+                        source: next.source,
+                        target: next.target,
                     })
                     .collect()
             }
@@ -156,11 +156,11 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
             Command::Plan { expected, goals }
         }
         15..18 => {
-            let (gives, takes) = (Some(any_node(random)), Some(any_node(random)));
+            let (source, target) = (Some(any_node(random)), Some(any_node(random)));
             let steps = [
-                Step::Join { gives, takes },
-                Step::Join { gives, takes: None },
-                Step::Join { gives: None, takes },
+                Step::Join { source, target },
+                Step::Join { source, target: None },
+                Step::Join { source: None, target },
                 Step::Clear(any_node(random)),
                 Step::Switch,
                 Step::Finish,
@@ -243,7 +243,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
             "{command:?}: {node} keeps an old copy: {before:?} {after:?}"
         );
     }
-    let homes_of = |change: &Change| (change.gives, change.takes);
+    let homes_of = |change: &Change| (change.source, change.target);
     let (old, new) = (
         before.change.as_ref().map(homes_of),
         after.change.as_ref().map(homes_of),

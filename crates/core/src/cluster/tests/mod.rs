@@ -109,8 +109,8 @@ fn nodes(nodes: &[u32]) -> Homes {
 }
 
 const SWAP: Step = Step::Join {
-    gives: Some(NodeId(1)),
-    takes: Some(NodeId(4)),
+    source: Some(NodeId(1)),
+    target: Some(NodeId(4)),
 };
 
 #[test]
@@ -149,8 +149,8 @@ fn a_step_that_is_proposed_again_is_refused() {
     let command = Command::Steps(vec![(PLACE, expected, SWAP)]);
     group.apply(command.clone()).expect("it is the next step");
     assert_eq!(group.apply(command), Err(Refusal::Stale));
-    let (gives, takes) = (Some(NodeId(2)), Some(NodeId(5)));
-    let second = Step::Join { gives, takes };
+    let (source, target) = (Some(NodeId(2)), Some(NodeId(5)));
+    let second = Step::Join { source, target };
     assert_eq!(group.step(second), Err(Refusal::NotNext), "one home changes at a time");
     // A plan that the step has overtaken holds only if it fits the step.
     for (homes, verdict) in [([1, 2, 5], Err(Refusal::Stale)), ([4, 2, 5], Ok(Answer::Done))] {
@@ -201,8 +201,8 @@ fn a_node_joins_once_and_never_returns_when_it_was_removed() {
     );
     assert_eq!(group.plan(&[1, 2, 4]), Err(Refusal::Unknown), "it can't be one again");
     group.plan(&[1, 4, 3]).expect("they are members");
-    let (gives, takes) = (Some(NodeId(2)), Some(NodeId(4)));
-    for step in [Step::Join { gives, takes }, Step::Switch, Step::Finish] {
+    let (source, target) = (Some(NodeId(2)), Some(NodeId(4)));
+    for step in [Step::Join { source, target }, Step::Switch, Step::Finish] {
         group.step(step).expect("it is the next step");
     }
     assert!(group.part().is_at_rest(), "nobody waits for it");

@@ -86,16 +86,16 @@ impl World {
         };
         let (place, _, step) = drawn[0];
         let change = self.group.cluster.part(place).and_then(|part| part.change);
-        let (gives, takes) = change.map_or((None, None), |change| (change.gives, change.takes));
+        let (source, target) = change.map_or((None, None), |change| (change.source, change.target));
         let needed = match step {
-            Step::Join { gives, takes } => [gives, takes],
-            Step::Switch => [gives, takes],
-            Step::Finish => [gives, None],
+            Step::Join { source, target } => [source, target],
+            Step::Switch => [source, target],
+            Step::Finish => [source, None],
             Step::Clear(node) | Step::Ready(node) => [Some(node), None],
         };
         if !needed.iter().flatten().any(|node| self.survey.away.contains(node)) {
             self.group.apply(Command::Steps(drawn.clone())).expect("it is next");
-            self.copied += u32::from(step == Step::Switch && takes.is_some());
+            self.copied += u32::from(step == Step::Switch && target.is_some());
         }
     }
 
@@ -273,16 +273,16 @@ fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
 }
 
 #[test]
-fn moves_to_a_dead_taker_are_called_off_after_five_minutes_and_planned_again_when_it_returns() {
-    let (mut world, taker) = (World::new(3, 1), NodeId(4));
+fn moves_to_a_dead_target_are_called_off_after_five_minutes_and_planned_again_when_it_returns() {
+    let (mut world, target) = (World::new(3, 1), NodeId(4));
     world.join();
     world.pass_ms(1_500);
-    world.survey.away.insert(taker);
+    world.survey.away.insert(target);
     let duties = |world: &World| Vec::from_iter(world.group.cluster.waits(&world.survey).into_keys());
     world.pass_ms(290_000);
-    assert_eq!(duties(&world), [(taker, Duty::Take)]);
+    assert_eq!(duties(&world), [(target, Duty::Take)]);
     world.pass_ms(40_000);
-    assert_eq!(duties(&world), [(taker, Duty::Clear)]);
+    assert_eq!(duties(&world), [(target, Duty::Clear)]);
     world.survey.away.clear();
     assert_eq!(world.settle(), [12; 4]);
 }

@@ -81,7 +81,8 @@ fn three_nodes_that_join_at_once_take_half_of_all_copies_and_no_more_moves() {
     join(&mut group, 4..=6, 1);
     let plan = plan(&group).expect("there is room");
     assert_eq!(plan.moves.len(), 96);
-    let is_pair = |next: &Move| next.gives.is_some_and(|node| node.0 <= 3) && next.takes.is_some_and(|node| node.0 > 3);
+    let is_pair =
+        |next: &Move| next.source.is_some_and(|node| node.0 <= 3) && next.target.is_some_and(|node| node.0 > 3);
     assert!(plan.moves.iter().all(is_pair), "{:?}", plan.moves);
     carry_out(&mut group, plan);
     for (held, led) in loads(&group.cluster).into_values() {
@@ -95,7 +96,7 @@ fn a_node_leaves_once_others_have_all_that_it_had() {
     drain(&mut group, 2);
     let plan_to_leave = plan(&group).expect("three are left");
     assert_eq!(plan_to_leave.moves.len(), 48);
-    assert!(plan_to_leave.moves.iter().all(|next| next.gives == Some(NodeId(2))));
+    assert!(plan_to_leave.moves.iter().all(|next| next.source == Some(NodeId(2))));
     carry_out(&mut group, plan_to_leave);
     group.apply(Command::Remove(NodeId(2))).expect("it is a member");
     assert_eq!(group.cluster.members().count(), 3, "nothing names it");
@@ -107,7 +108,7 @@ fn a_node_leaves_once_others_have_all_that_it_had() {
     assert!(
         plan.moves
             .iter()
-            .all(|next| (next.gives, next.takes) == (Some(NodeId(3)), None))
+            .all(|next| (next.source, next.target) == (Some(NodeId(3)), None))
     );
     carry_out(&mut group, plan);
     assert_eq!(loads(&group.cluster).len(), 2);
@@ -119,7 +120,7 @@ fn a_lost_node_is_replaced_and_nothing_else_moves() {
     group.apply(Command::Remove(NodeId(4))).expect("it is a member");
     join(&mut group, 5..=5, 1);
     let plan = plan(&group).expect("there is room");
-    let is_replaced = |next: &Move| (next.gives, next.takes) == (Some(NodeId(4)), Some(NodeId(5)));
+    let is_replaced = |next: &Move| (next.source, next.target) == (Some(NodeId(4)), Some(NodeId(5)));
     assert!(
         plan.moves.len() == 48 && plan.moves.iter().all(is_replaced),
         "{:?}",
@@ -145,7 +146,7 @@ fn a_bucket_gets_so_many_copies_in_each_data_centre() {
     group.resize(1, 1).expect("nothing moves");
     let plan = Plan::new(&group.cluster, &Conditions::default()).expect("there is room");
     assert!(
-        plan.moves.iter().filter(|next| next.takes.is_some()).count() <= 32,
+        plan.moves.iter().filter(|next| next.target.is_some()).count() <= 32,
         "one of four homes stays"
     );
 }
@@ -205,7 +206,7 @@ fn who_is_away_keeps_its_copies_and_gets_none() {
     };
     let plan = Plan::new(&group.cluster, &away(&[1, 5])).expect("there is room");
     assert!(
-        plan.moves.iter().all(|next| next.takes == Some(NodeId(6))),
+        plan.moves.iter().all(|next| next.target == Some(NodeId(6))),
         "{:?}",
         plan.moves
     );
@@ -225,7 +226,7 @@ fn homes_stay_spread_while_they_change_one_by_one() {
     }
     let plan = plan(&group).expect("there is room");
     let dc = |node: NodeId| group.cluster.members[&node].dc.clone();
-    let is_near = |next: &Move| next.gives.map(dc) == next.takes.map(dc);
+    let is_near = |next: &Move| next.source.map(dc) == next.target.map(dc);
     assert!(
         !plan.moves.is_empty() && plan.moves.iter().all(is_near),
         "{:?}",

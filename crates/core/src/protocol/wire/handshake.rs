@@ -114,7 +114,7 @@ mod tests {
 
     use crate::base::cursor::crc32c;
     use crate::cluster::handshake::Reply;
-    use crate::cluster::handshake::tests::{CLUSTER_ID, member, newcomer, snapshot};
+    use crate::cluster::handshake::tests::{CLUSTER_ID, joiner, member, snapshot};
     use crate::cluster::ring::Ring;
     use crate::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
@@ -146,8 +146,8 @@ mod tests {
             Reply::Linked(member(1, 5, None)),
             Reply::Noted(member(1, 5, None)),
             Reply::Snapshot(member(1, 5, None), Box::new(snapshot(CLUSTER_ID, &[4]))),
-            Reply::NoCluster(newcomer(1), Some(0)),
-            Reply::NoCluster(newcomer(1), None),
+            Reply::NoCluster(joiner(1), Some(0)),
+            Reply::NoCluster(joiner(1), None),
             Reply::Wait("later".into()),
             Reply::Refused("never".into()),
         ] {

@@ -355,7 +355,7 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
 
-/// The entry for the newcomer left the heir's log short. It ended the term and lost its election, and the others waited 1.5 s.
+/// The entry for the target left the heir's log short. It ended the term and lost its election, and the others waited 1.5 s.
 #[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);

@@ -142,16 +142,16 @@ impl Weather {
     /// What the node does beside: stores records, trims the log, copies records that it lacks.
     fn keep_records(&mut self, node: usize, counts: &mut Counts) {
         let now = self.world.now;
-        let giver = self.any();
+        let source = self.any();
         let commit = self.world.hosts[node].raft.commit;
         if std::mem::take(&mut self.world.host(node).is_behind) {
-            let is_open = self.is_up(giver) && !self.is_cut[giver][node] && self.copies[giver].is_none();
-            let applied = self.world.hosts[giver].disk.applied;
-            let start = self.world.hosts[giver].raft.start_at(applied);
+            let is_open = self.is_up(source) && !self.is_cut[source][node] && self.copies[source].is_none();
+            let applied = self.world.hosts[source].disk.applied;
+            let start = self.world.hosts[source].raft.start_at(applied);
             if let Some(start) = start.filter(|start| is_open && start.at.index > commit) {
                 self.copies[node] = Some((
                     now.plus_ms(self.random.below(2_000)),
-                    self.world.hosts[giver].raft.commit,
+                    self.world.hosts[source].raft.commit,
                 ));
                 let from = start.at.index;
                 self.world.act(node, |raft, _, out| raft.copy(start, out));
@@ -164,9 +164,9 @@ impl Weather {
         } else if let Some((until, shown)) = self.copies[node] {
             let is_noted = self.world.hosts[node].disk.copying == self.world.hosts[node].raft.copying;
             let is_given = is_noted
-                && self.is_up(giver)
-                && self.copies[giver].is_none()
-                && self.world.hosts[giver].raft.commit >= shown;
+                && self.is_up(source)
+                && self.copies[source].is_none()
+                && self.world.hosts[source].raft.commit >= shown;
             if now >= until && commit >= shown && is_given {
                 self.copies[node] = None;
                 let host = self.world.host(node);

@@ -125,9 +125,9 @@ impl Rebuild {
         self.rest(aim, place, None, site);
     }
 
-    fn rest(&mut self, aim: Aim, place: Place, giver: Option<NodeId>, site: &Site) {
+    fn rest(&mut self, aim: Aim, place: Place, source: Option<NodeId>, site: &Site) {
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
-            sources.rest(giver, site.now.time.plus_ms(AGAIN_MS));
+            sources.rest(source, site.now.time.plus_ms(AGAIN_MS));
         }
     }
 
@@ -373,11 +373,11 @@ impl Rebuild {
     }
 }
 
-/// A newcomer takes over what the homes have promised of the partition. A home that has lost something must find out what.
+/// A target takes over what the homes have promised of the partition. A home that has lost something must find out what.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
-    let is_newcomer = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
-    if is_newcomer && (given.pinned > own.pinned || given.collected > own.collected) {
+    let is_target = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
+    if is_target && (given.pinned > own.pinned || given.collected > own.collected) {
         let last = if given.collected > own.collected { given } else { own };
         let pinned = given.pinned.max(own.pinned);
         site.keep_generation(partition, bucket, Generation { pinned, ..last });

@@ -19,7 +19,7 @@ pub enum Aim {
     CatchUp,
     /// A home may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
     Restore,
-    /// A newcomer reads any one complete copy, so that little is left to catch up with.
+    /// A target reads any one complete copy, so that little is left to catch up with.
     FirstCopy,
 }
 
@@ -62,11 +62,11 @@ pub(super) struct Sources {
     /// Pages in a row that could not be read.
     failures: u8,
     /// Homes that have not been read to their end; one that is being read comes first.
-    givers: SmallVec<[Giver; 3]>,
+    sources: SmallVec<[Source; 3]>,
 }
 
 #[derive(Debug)]
-struct Giver {
+struct Source {
     node: NodeId,
     /// Where the next page begins, if one has come.
     next: Option<Bytes>,
@@ -87,7 +87,7 @@ impl Sources {
         }
         others.sort_by_key(|home| home.dc != own_dc);
         let needed = match aim {
-            Aim::CatchUp if active(Mutant::LostGiverUnread) => 1,
+            Aim::CatchUp if active(Mutant::LostSourceUnread) => 1,
             Aim::CatchUp => others.len(),
             Aim::Restore => {
                 let w = site
@@ -98,45 +98,45 @@ impl Sources {
             }
             Aim::FirstCopy => 1,
         };
-        let gives = site.places.part(place).and_then(|part| part.change?.gives);
+        let source = site.places.part(place).and_then(|part| part.change?.source);
         Self {
             failures: 0,
             needed: needed.min(others.len()),
-            leaver: gives.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node)),
-            givers: others.iter().map(|home| Giver::new(home.node)).collect(),
+            leaver: source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node)),
+            sources: others.iter().map(|home| Source::new(home.node)).collect(),
         }
     }
 
     /// True if enough was read, or all that there is.
     pub fn is_done(&self) -> bool {
-        self.needed == 0 || self.givers.is_empty()
+        self.needed == 0 || self.sources.is_empty()
     }
 
     /// Whom to ask now, and from where on.
     pub fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
-        let mut wanted = self.givers.iter().filter(|giver| {
+        let mut wanted = self.sources.iter().filter(|source| {
             self.leaver
-                .is_none_or(|leaver| leaver == giver.node || (active(Mutant::GoneUnsaid) && !site.peers.is_up(leaver)))
+                .is_none_or(|leaver| leaver == source.node || (active(Mutant::GoneUnsaid) && !site.peers.is_up(leaver)))
         });
-        let giver =
-            wanted.find(|giver| giver.due <= site.now.time && site.peers.is_up(giver.node) && is_free(giver.node))?;
-        Some((giver.node, giver.next.clone()))
+        let source = wanted
+            .find(|source| source.due <= site.now.time && site.peers.is_up(source.node) && is_free(source.node))?;
+        Some((source.node, source.next.clone()))
     }
 
     /// A page has come. Without `next` it was the last one.
     pub fn on_page(&mut self, from: NodeId, is_partial: bool, next: Option<Bytes>) {
-        let Some(at) = self.givers.iter().position(|giver| giver.node == from) else {
+        let Some(at) = self.sources.iter().position(|source| source.node == from) else {
             return;
         };
-        let mut giver = self.givers.remove(at);
-        giver.is_partial |= is_partial;
-        giver.next = next;
+        let mut source = self.sources.remove(at);
+        source.is_partial |= is_partial;
+        source.next = next;
         self.failures = 0;
-        if giver.next.is_some() {
-            return self.givers.insert(0, giver);
+        if source.next.is_some() {
+            return self.sources.insert(0, source);
         }
         let is_leaver = self.leaver.take().is_some();
-        if !giver.is_partial {
+        if !source.is_partial {
             self.needed = if is_leaver { 0 } else { self.needed - 1 };
         }
     }
@@ -144,7 +144,7 @@ impl Sources {
     /// A home could not read a page.
     pub fn on_failed(&mut self, from: NodeId) {
         self.failures = self.failures.saturating_add(1);
-        if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.givers.len() > 1 {
+        if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.sources.len() > 1 {
             self.on_page(from, true, None);
         }
     }
@@ -152,28 +152,28 @@ impl Sources {
     /// This home, or with `None` every home, is not asked before then.
     pub fn rest(&mut self, node: Option<NodeId>, until: Time) {
         let resting = self
-            .givers
+            .sources
             .iter_mut()
-            .filter(|giver| node.is_none_or(|node| node == giver.node));
-        resting.for_each(|giver| giver.due = until);
+            .filter(|source| node.is_none_or(|node| node == source.node));
+        resting.for_each(|source| source.due = until);
     }
 
     /// A home went away. It may come back with another disk, so it is read from the beginning.
     pub fn on_peer_down(&mut self, node: NodeId) {
-        let gone = self.givers.iter_mut().filter(|giver| giver.node == node);
-        gone.for_each(|giver| *giver = Giver::new(node));
+        let gone = self.sources.iter_mut().filter(|source| source.node == node);
+        gone.for_each(|source| *source = Source::new(node));
     }
 
     /// The homes without which it can't end, and what they lack.
     pub fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
-        let lack = |giver: &Giver| {
-            if !site.peers.is_up(giver.node) {
-                return Some((giver.node, Shortfall::Away));
+        let lack = |source: &Source| {
+            if !site.peers.is_up(source.node) {
+                return Some((source.node, Shortfall::Away));
             }
-            giver.is_partial.then_some((giver.node, Shortfall::Incomplete))
+            source.is_partial.then_some((source.node, Shortfall::Incomplete))
         };
-        let lacking: Vec<_> = self.givers.iter().filter_map(lack).collect();
-        if self.givers.len() < self.needed + lacking.len() {
+        let lacking: Vec<_> = self.sources.iter().filter_map(lack).collect();
+        if self.sources.len() < self.needed + lacking.len() {
             lacking
         } else {
             Vec::new()
@@ -181,7 +181,7 @@ impl Sources {
     }
 }
 
-impl Giver {
+impl Source {
     fn new(node: NodeId) -> Self {
         Self {
             node,

@@ -40,8 +40,8 @@ impl TreeId {
     pub fn is_at(self, node: NodeId, ring: &Ring) -> bool {
         let (placement, partition) = (self.group.placement, self.partition);
         let part = ring.cluster().part(cluster::PartId { placement, partition });
-        let takes = |change: cluster::Change| change.takes == Some(node);
-        part.is_some_and(|part| part.homes.contains(&node) || part.change.is_some_and(takes))
+        let target = |change: cluster::Change| change.target == Some(node);
+        part.is_some_and(|part| part.homes.contains(&node) || part.change.is_some_and(target))
     }
 }
 

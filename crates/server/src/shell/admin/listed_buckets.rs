@@ -32,7 +32,7 @@ struct Stored {
 /// # Errors
 /// The file system's.
 pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
-    let history = read(dir, cluster).unwrap_or_else(|_| BucketHistory::of_newcomer(cluster));
+    let history = read(dir, cluster).unwrap_or_else(|_| BucketHistory::of_joiner(cluster));
     write(dir, cluster.id(), history)
 }
 
@@ -45,7 +45,7 @@ pub async fn keep(shell: Rc<Shell>) {
         Ok(history) => (history, false),
         // The directory is of a release that kept no history, and created no listed bucket in a running cluster.
         Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
-        Err(_) => (BucketHistory::of_newcomer(&cluster), true),
+        Err(_) => (BucketHistory::of_joiner(&cluster), true),
     };
     let mut listed = common.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();

@@ -14,7 +14,7 @@ use crate::shell::engine::notices::name;
 use crate::shell::peers::membership::Membership;
 use crate::shell::peers::membership::call::{Stranger, Strangers};
 
-/// A newcomer waits so long for the group's decision. Then it is told to ask again.
+/// A joining node waits so long for the group's decision. Then it is told to ask again.
 const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
 /// Callers that are turned away call again and again. The log tells of one in this time.
 const WARN_EVERY: Duration = Duration::from_secs(10);
@@ -72,7 +72,7 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
     Ok(())
 }
 
-/// Proposes a newcomer, and waits a moment for the decision.
+/// Proposes a joining node, and waits a moment for the decision.
 async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     let shell = &membership.shell;
     if shell.common.is_draining() {
@@ -80,7 +80,7 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     }
     shell.engine.borrow_mut().propose(command.clone());
     let mut rings = shell.common.rings();
-    // Another newcomer may get the id first. Then this one had better ask again at once.
+    // Another joining node may get the id first. Then this one had better ask again at once.
     let open = Arrival::New(command);
     let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
     drop(timeout(DECISION_TIME_MAX, decided).await);
