@@ -182,7 +182,7 @@ fn gossip_command(nodes: Option<u64>, seconds: Option<u64>) -> ExitCode {
 
 /// What a plan costs at each size, in CPU time, and how many copies it moves.
 fn placement_command() -> ExitCode {
-    use torc_sim::measure::placements::{Wish, World};
+    use torc_sim::measure::placements::{ChangeRequest, World};
     println!(
         "{:>6} {:>10}  {:<24} {:>9} {:>8}",
         "nodes", "partitions", "wish", "copies", "seconds"
@@ -190,19 +190,23 @@ fn placement_command() -> ExitCode {
     for (nodes, partitions) in [(3, 256), (10, 256), (100, 1_024), (1_000, 4_096), (1_000, 16_384)] {
         let before = cpu_seconds();
         let world = World::new(nodes, partitions);
-        let print = |wish: &str, copies: usize, seconds: f64| {
-            println!("{nodes:>6} {partitions:>10}  {wish:<24} {copies:>9} {seconds:>8.3}");
+        let print = |change_request: &str, copies: usize, seconds: f64| {
+            println!("{nodes:>6} {partitions:>10}  {change_request:<24} {copies:>9} {seconds:>8.3}");
         };
         print(
             "all join, one bucket",
             usize::from(partitions) * 3,
             cpu_seconds() - before,
         );
-        for wish in [Wish::OneJoins, Wish::OneIsLost, Wish::AsManyJoin] {
-            let world = world.with(wish);
+        for change_request in [
+            ChangeRequest::OneJoins,
+            ChangeRequest::OneIsLost,
+            ChangeRequest::AsManyJoin,
+        ] {
+            let world = world.with(change_request);
             let before = cpu_seconds();
             let moves = world.moves();
-            print(wish.name(), moves, cpu_seconds() - before);
+            print(change_request.name(), moves, cpu_seconds() - before);
         }
     }
     ExitCode::SUCCESS

@@ -64,7 +64,7 @@ impl Change {
             }
             Self::Replace => {
                 node.set_standing(Standing::Leaving);
-                cluster.wish(&json!({"replace": {&node.name: null}}))?;
+                cluster.change_request(&json!({"replace": {&node.name: null}}))?;
                 format!("{} replaces {}", names(&cluster.add(&[1])?), node.name)
             }
             Self::ReplaceDead => {
@@ -72,13 +72,13 @@ impl Change {
                 cluster.note(format!("{} is killed for good", node.name));
                 let new = names(&cluster.add(&[1])?);
                 node.set_standing(Standing::Spare);
-                cluster.wish(&json!({"replace": {&node.name: new}}))?;
+                cluster.change_request(&json!({"replace": {&node.name: new}}))?;
                 format!("{new} replaces the dead {}", node.name)
             }
             Self::Capacity => {
                 let is_small = cluster.view()?.row(node).is_some_and(|row| row.capacity == 1);
                 let capacity = if is_small { 4 } else { 1 };
-                cluster.wish(&json!({"capacity": {&node.name: capacity}}))?;
+                cluster.change_request(&json!({"capacity": {&node.name: capacity}}))?;
                 format!("{} gets capacity {capacity}", node.name)
             }
             Self::Copies => {
@@ -131,7 +131,7 @@ pub fn resume(cluster: &Cluster) -> anyhow::Result<()> {
         Ok(())
     })?;
     cluster.note("apply".to_owned());
-    cluster.wish(&json!({}))
+    cluster.change_request(&json!({}))
 }
 
 /// How many members may leave.

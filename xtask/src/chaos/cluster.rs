@@ -171,15 +171,15 @@ impl Cluster {
     }
 
     /// Asks for a change of the members.
-    pub fn wish(&self, wish: &Value) -> anyhow::Result<()> {
-        self.order("POST", "/v1/cluster/changes", Some(wish))
+    pub fn change_request(&self, change_request: &Value) -> anyhow::Result<()> {
+        self.order("POST", "/v1/cluster/changes", Some(change_request))
     }
 
     /// Lets these hand over their copies.
     pub fn drain(&self, nodes: &[&Node]) -> anyhow::Result<()> {
         nodes.iter().for_each(|node| node.set_standing(Standing::Leaving));
         let names: Vec<_> = nodes.iter().map(|node| &node.name).collect();
-        self.wish(&serde_json::json!({"leave": names}))
+        self.change_request(&serde_json::json!({"leave": names}))
     }
 
     /// How many copies the clients' bucket has.

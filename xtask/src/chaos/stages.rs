@@ -186,7 +186,7 @@ impl<'a> Scene<'a> {
         let is_large = |node: &&Node| view.row(node).is_some_and(|row| row.capacity > 1);
         let large = others.iter().copied().find(is_large);
         let (node, capacity) = large.map_or((draw.one_of(&others), 4), |node| (node, 1));
-        cluster.wish(&json!({"capacity": {&node.name: capacity}}))?;
+        cluster.change_request(&json!({"capacity": {&node.name: capacity}}))?;
         patiently(REST_TIME_MAX, || {
             ensure!(cluster.view()?.state != "planning", "no plan is made");
             Ok(())

@@ -84,7 +84,7 @@ enums! {
         7 Plan { expected expected goals goals }
         8 CallOff { expected expected }
         9 Steps { 0 steps }
-        10 Wish { expected expected capacities capacities removed removed awaited awaited }
+        10 ChangeRequest { expected expected capacities capacities removed removed awaited awaited }
         11 Spare { expected expected node node }
         12 Conclude { expected expected obstacle obstacle }
         14 SetDatabases { expected expected databases databases }
@@ -97,7 +97,7 @@ enums! {
         4 Clear { 0 node }
         5 Ready { 0 node }
     }
-    Phase { 1 Settled { } 2 Wished { awaited awaited } 3 Planned { } 4 Blocked { 0 obstacle } 5 Aborted { } }
+    Phase { 1 Settled { } 2 Requested { awaited awaited } 3 Planned { } 4 Blocked { 0 obstacle } 5 Aborted { } }
     Obstacle {
         1 TooFewNodes { wanted wanted left left }
         2 Full { node node bytes bytes room room }

@@ -60,7 +60,7 @@ pub enum Command {
         goals: Vec<(PartId, Copies)>,
     },
     /// Members get other capacities or are removed, all under one plan.
-    Wish {
+    ChangeRequest {
         /// The epoch on which this was decided.
         expected: u64,
         /// A member with the capacity 0 leaves.
@@ -84,7 +84,7 @@ pub enum Command {
         /// Why not; `None` if every partition is where it should be.
         obstacle: Option<Obstacle>,
     },
-    /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next wish. A move that
+    /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next change request. A move that
     /// can't be taken back ends by itself.
     CallOff {
         /// The epoch on which this was decided.

@@ -2,7 +2,7 @@
 //! where the last one stopped.
 //!
 //! ```text
-//!  any phase ──a wish──▶ Wished ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
+//!  any phase ──a change request──▶ Wished ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
 //!  any phase but Settled ──CallOff──▶ Aborted
 //! ```
 
@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use crate::base::id::NodeId;
 use crate::cluster::{Answer, Cluster, Member, Obstacle, Part, Refusal};
 
-/// See the module. A wish is any change of the members, of their capacities, or of a bucket's copies.
+/// See the module. A change request is any change of the members, of their capacities, or of a bucket's copies.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Phase {
     /// Every partition is where it should be.
     #[default]
     Settled,
-    /// A wish has no plan yet.
-    Wished {
+    /// A change request has no plan yet.
+    Requested {
         /// The plan waits until so many nodes can hold data.
         awaited: u32,
     },
@@ -26,7 +26,7 @@ pub enum Phase {
     Planned,
     /// There is more to do, and no plan for it.
     Blocked(Obstacle),
-    /// An operator has called the change off. Nothing is planned until the next wish.
+    /// An operator has called the change off. Nothing is planned until the next change request.
     Aborted,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Course {
     pub(super) phase: Phase,
     /// The highest id of a member when the cluster was last settled.
     pub(super) last_settled_node: u32,
-    /// The capacities that wishes have changed since. An abort brings them back.
+    /// The capacities that change requests have changed since. An abort brings them back.
     pub(super) capacities_before: BTreeMap<NodeId, u32>,
 }
 
@@ -70,7 +70,7 @@ impl Cluster {
     /// How many more nodes the next plan waits for.
     #[must_use]
     pub fn nodes_awaited(&self) -> u32 {
-        let Phase::Wished { awaited } = self.course.phase else {
+        let Phase::Requested { awaited } = self.course.phase else {
             return 0;
         };
         awaited.saturating_sub(self.holder_count())
@@ -82,12 +82,12 @@ impl Cluster {
 
     /// Something has changed that needs a plan.
     pub(super) fn want_plan(&mut self) {
-        if !matches!(self.course.phase, Phase::Wished { .. }) {
-            self.course.phase = Phase::Wished { awaited: 0 };
+        if !matches!(self.course.phase, Phase::Requested { .. }) {
+            self.course.phase = Phase::Requested { awaited: 0 };
         }
     }
 
-    pub(super) fn wish(
+    pub(super) fn change_request(
         &mut self,
         index: u64,
         capacities: &[(NodeId, u32)],
@@ -104,7 +104,7 @@ impl Cluster {
         if self.holder_count() == 0 {
             return Err(Refusal::TooFewNodes);
         }
-        self.course.phase = Phase::Wished { awaited };
+        self.course.phase = Phase::Requested { awaited };
         Ok(Answer::Done)
     }
 

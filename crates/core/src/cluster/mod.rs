@@ -5,6 +5,7 @@
 
 mod bucket_history;
 mod buckets;
+mod change_request;
 mod charters;
 mod codec;
 mod command;
@@ -30,7 +31,6 @@ mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
 mod voters;
-mod wish;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,6 +38,7 @@ use std::sync::Arc;
 use crate::base::id::{BucketId, NodeId};
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
+pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::charters::Charter;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 use crate::cluster::course::Course;
@@ -53,7 +54,6 @@ pub use crate::cluster::snapshot::Snapshot;
 pub use crate::cluster::steward::{Chore, Steward};
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
-pub use crate::cluster::wish::{Loss, Objection, Preview, Wish};
 use crate::model::bucket::{Bucket, Databases};
 
 /// See the module.
@@ -191,14 +191,14 @@ impl Cluster {
                 self.call_off(index);
                 Ok(Answer::Done)
             }
-            Command::Wish {
+            Command::ChangeRequest {
                 expected,
                 capacities,
                 removed,
                 awaited,
             } => {
                 self.expect(expected)?;
-                self.wish(index, &capacities, &removed, awaited)
+                self.change_request(index, &capacities, &removed, awaited)
             }
             Command::Spare { expected, node } => {
                 self.expect(expected)?;

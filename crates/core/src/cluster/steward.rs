@@ -1,8 +1,8 @@
-//! The steward turns wishes into plans, until every partition is where it should be. It runs at the leader of the cluster
+//! The steward turns change requests into plans, until every partition is where it should be. It runs at the leader of the cluster
 //! group, and keeps nothing but timers: the rest is in the log (`course.rs`). Its commands name the epoch that it saw, so a
 //! lost, late or repeated one does no harm, and neither does a second steward.
 //!
-//! Only a wish changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.
+//! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.
 //! So plans don't chase one another.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,14 +113,14 @@ impl Steward {
         if let Some(&node) = targets.iter().find(is_lost) {
             return Some(Chore::Propose(Command::Spare { expected, node }));
         }
-        if matches!(cluster.phase(), Phase::Wished { .. }) {
+        if matches!(cluster.phase(), Phase::Requested { .. }) {
             if self.waits_for_joins(now, cluster, survey) {
                 return None;
             }
         } else if cluster.is_moving(survey) {
             return None;
         } else if let Some((leavers, since)) = &self.dismissible {
-            let dismissal = Command::Wish {
+            let dismissal = Command::ChangeRequest {
                 expected,
                 capacities: Vec::new(),
                 removed: leavers.clone(),
@@ -187,9 +187,9 @@ fn plan(cluster: &Cluster, conditions: &Conditions) -> Option<Command> {
         Ok(plan) => (plan.goals, plan.left_out),
         Err(obstacle) => return blocked(cluster, obstacle),
     };
-    let is_wished = matches!(cluster.phase(), Phase::Wished { .. });
-    goals.retain(|(place, _)| is_wished || cluster.part(*place).is_some_and(|part| part.goal.is_none()));
-    if is_wished || !goals.is_empty() {
+    let is_requested = matches!(cluster.phase(), Phase::Requested { .. });
+    goals.retain(|(place, _)| is_requested || cluster.part(*place).is_some_and(|part| part.goal.is_none()));
+    if is_requested || !goals.is_empty() {
         return Some(Command::Plan { expected, goals });
     }
     if let Some(obstacle) = left_out {

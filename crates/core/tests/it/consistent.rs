@@ -180,7 +180,7 @@ fn the_group_follows_the_ring_and_leaves_nothing_behind() {
     let (mut cluster, [first]) = Cluster::counting();
     let newcomers = [cluster.join(), cluster.join(), cluster.join()];
     cluster.rebalance();
-    cluster.decide(|expected| cluster::Command::Wish {
+    cluster.decide(|expected| cluster::Command::ChangeRequest {
         expected,
         capacities: vec![(first, 0)],
         removed: Vec::new(),
@@ -269,7 +269,7 @@ fn a_leader_that_is_to_leave_does_not_hand_over_to_a_silent_member() {
     let (mut cluster, [leader, silent, other]) = Cluster::counting();
     cluster.join();
     cluster.down.push(silent);
-    cluster.decide(|expected| cluster::Command::Wish {
+    cluster.decide(|expected| cluster::Command::ChangeRequest {
         expected,
         capacities: vec![(leader, 0)],
         removed: Vec::new(),

@@ -32,8 +32,8 @@ mod tests;
 
 pub use admin::PaceView;
 pub use cluster::{
-    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueView,
-    RescueWish, may_stop,
+    BucketChange, BucketGroupView, ClusterView, GroupView, MovesView, Order, PlacementView, PlanView, RescueRequest,
+    RescueView, may_stop,
 };
 pub use dates::rfc3339;
 pub use documents::{BucketView, BucketsView, MoveView, RingView};

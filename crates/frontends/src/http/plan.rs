@@ -253,7 +253,7 @@ fn only<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a Head
     Ok(first)
 }
 
-/// `application/json` alone, with or without a character set: a browser's or a library's list of everything it knows is no wish.
+/// `application/json` alone, with or without a character set: a browser's or a library's list of everything it knows is no change request.
 pub(crate) fn wants_json(headers: &HeaderMap) -> bool {
     let mut values = headers.get_all(ACCEPT).iter();
     let is_json = |value: &HeaderValue| {

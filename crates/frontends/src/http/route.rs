@@ -16,7 +16,7 @@ use torc_core::model::seal::{Seal, Seals};
 use torc_core::protocol::work::{PaceChange, Work};
 
 use crate::http::admin::parse_pace;
-use crate::http::cluster::{BucketChange, Order, parse_databases, parse_rescue, parse_wish};
+use crate::http::cluster::{BucketChange, Order, parse_change_request, parse_databases, parse_rescue};
 use crate::http::faults::FaultSet;
 use crate::http::problem::{Code, Problem, value_too_large};
 use crate::http::query::Query;
@@ -268,8 +268,10 @@ fn dispatch(
         Endpoint::PutBucket => order(Order::PutBucket(Box::new(BucketChange::parse(bucket, &request)?))),
         Endpoint::DropBucket => order(Order::DropBucket(request.bucket(bucket)?.id)),
         Endpoint::SetDatabases => order(Order::SetDatabases(parse_databases(&request)?)),
-        Endpoint::Plan => order(Order::Plan(parse_wish(&request.body)?.0)),
-        Endpoint::Change => order(parse_wish(&request.body).map(|(wish, epoch)| Order::Change(wish, epoch))?),
+        Endpoint::Plan => order(Order::Plan(parse_change_request(&request.body)?.0)),
+        Endpoint::Change => order(
+            parse_change_request(&request.body).map(|(change_request, epoch)| Order::Change(change_request, epoch))?,
+        ),
         Endpoint::Abort => order(Order::Abort),
         Endpoint::PlanRescue => order(Order::PlanRescue),
         Endpoint::Rescue => order(Order::Rescue(parse_rescue(&request.body)?)),

@@ -17,10 +17,10 @@ use super::{DevArgs, plan, ready};
 
 /// The supervisor looks after no node while it talks.
 const TALK_TIME_MAX: Duration = Duration::from_secs(2);
-const WISH_BYTES_MAX: u64 = 64;
+const CHANGE_REQUEST_BYTES_MAX: u64 = 64;
 
 /// How many nodes there are to be; `None`: one more.
-type Wish = Option<u16>;
+type ChangeRequest = Option<u16>;
 /// The nodes that were started for it, or why that failed.
 type Started = Result<Vec<Entry>, String>;
 
@@ -28,7 +28,7 @@ fn socket_name(base_port: u16) -> String {
     format!("\0torc-dev-{base_port}")
 }
 
-/// Listens for wishes.
+/// Listens for change requests.
 ///
 /// # Errors
 /// Another cluster has this base port.
@@ -37,21 +37,27 @@ pub fn listen(base_port: u16) -> anyhow::Result<UnixListener> {
         .with_context(|| format!("another `torc dev` has the base port {base_port}; choose another --base-port"))
 }
 
-/// Reads a wish, has it fulfilled, and answers.
+/// Reads a change request, has it fulfilled, and answers.
 ///
 /// # Errors
 /// The caller is another user, or does not keep to the form.
 pub async fn answer(
     mut stream: UnixStream,
-    fulfil: impl FnOnce(Wish) -> anyhow::Result<Vec<Entry>>,
+    fulfil: impl FnOnce(ChangeRequest) -> anyhow::Result<Vec<Entry>>,
 ) -> anyhow::Result<()> {
     ensure!(
         stream.peer_cred()?.uid() == geteuid().as_raw(),
         "it comes from another user"
     );
-    let mut wish = Vec::new();
-    timeout(TALK_TIME_MAX, (&mut stream).take(WISH_BYTES_MAX).read_to_end(&mut wish)).await??;
-    let started: Started = fulfil(serde_json::from_slice(&wish)?).map_err(|error| format!("{error:#}"));
+    let mut change_request = Vec::new();
+    timeout(
+        TALK_TIME_MAX,
+        (&mut stream)
+            .take(CHANGE_REQUEST_BYTES_MAX)
+            .read_to_end(&mut change_request),
+    )
+    .await??;
+    let started: Started = fulfil(serde_json::from_slice(&change_request)?).map_err(|error| format!("{error:#}"));
     Ok(timeout(TALK_TIME_MAX, stream.write_all(&serde_json::to_vec(&started)?)).await??)
 }
 

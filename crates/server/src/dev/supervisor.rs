@@ -50,7 +50,7 @@ impl Supervisor {
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
-            Ok(Some(wishes)) => self.watch(&wishes, &mut interrupt, &mut terminate).await,
+            Ok(Some(change_requests)) => self.watch(&change_requests, &mut interrupt, &mut terminate).await,
             Ok(None) => Ok(()),
             Err(error) => {
                 self.crashed = true;
@@ -71,7 +71,7 @@ impl Supervisor {
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
     async fn start(&mut self, databases: &[Database], as_json: bool) -> anyhow::Result<UnixListener> {
-        let wishes = control::listen(self.plan.base_port)?;
+        let change_requests = control::listen(self.plan.base_port)?;
         for node in self.plan.nodes.clone() {
             self.processes.push(Process::start(node)?);
         }
@@ -107,7 +107,7 @@ impl Supervisor {
             }
         }
         println!("ready");
-        Ok(wishes)
+        Ok(change_requests)
     }
 
     /// Starts nodes until there are `count`, and gives them without waiting until they serve. It stops none: a node ends by
@@ -149,7 +149,7 @@ impl Supervisor {
 
     async fn watch(
         &mut self,
-        wishes: &UnixListener,
+        change_requests: &UnixListener,
         interrupt: &mut SignalStream,
         terminate: &mut SignalStream,
     ) -> anyhow::Result<()> {
@@ -172,8 +172,8 @@ impl Supervisor {
                 () = stopped(interrupt, terminate) => return Ok(()),
                 () = restart => None,
                 () = look => None,
-                Ok((stream, _)) = wishes.accept() => {
-                    self.on_wish(stream).await;
+                Ok((stream, _)) = change_requests.accept() => {
+                    self.on_change_request(stream).await;
                     None
                 }
                 died = first_death(&mut self.processes) => Some(died),
@@ -190,7 +190,7 @@ impl Supervisor {
         }
     }
 
-    async fn on_wish(&mut self, stream: UnixStream) {
+    async fn on_change_request(&mut self, stream: UnixStream) {
         let one_more = self.processes.len() + 1;
         let answered = control::answer(stream, |count| self.have_nodes(count.map_or(one_more, usize::from)));
         if let Err(error) = answered.await {

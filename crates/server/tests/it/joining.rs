@@ -48,9 +48,9 @@ fn settle(cluster: &Cluster, at: usize) {
 
 fn remove(cluster: &Cluster, name: &str) {
     eventually("the node is away and can be removed", WAIT, || {
-        let wish = format!(r#"{{"remove":["{name}"]}}"#);
+        let change_request = format!(r#"{{"remove":["{name}"]}}"#);
         cluster[0]
-            .ask("POST", "/v1/cluster/changes", &[], wish.as_bytes())
+            .ask("POST", "/v1/cluster/changes", &[], change_request.as_bytes())
             .status
             == 200
     });

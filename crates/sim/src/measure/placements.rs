@@ -7,7 +7,7 @@ use torc_core::model::bucket::{Bucket, Conflict};
 
 /// What is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Wish {
+pub enum ChangeRequest {
     /// One node more.
     OneJoins,
     /// A node is replaced by all others.
@@ -16,7 +16,7 @@ pub enum Wish {
     AsManyJoin,
 }
 
-impl Wish {
+impl ChangeRequest {
     /// For people.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -72,20 +72,20 @@ impl World {
         self.nodes += count;
     }
 
-    /// This cluster with the wish.
+    /// This cluster with the change request.
     ///
     /// # Panics
     /// If the cluster refuses it.
     #[must_use]
-    pub fn with(&self, wish: Wish) -> Self {
+    pub fn with(&self, change_request: ChangeRequest) -> Self {
         let mut world = Self {
             cluster: self.cluster.clone(),
             nodes: self.nodes,
         };
-        match wish {
-            Wish::OneJoins => world.join(1),
-            Wish::OneIsLost => world.say(Command::Remove(NodeId(1))),
-            Wish::AsManyJoin => world.join(self.nodes),
+        match change_request {
+            ChangeRequest::OneJoins => world.join(1),
+            ChangeRequest::OneIsLost => world.say(Command::Remove(NodeId(1))),
+            ChangeRequest::AsManyJoin => world.join(self.nodes),
         }
         world
     }

@@ -56,7 +56,7 @@ pub fn the_only_home_is_removed_in_a_move(seed: u64) {
     let node = id(TARGET);
     set.propose(|expected| Command::Spare { expected, node });
     set.decide(|expected| Command::CallOff { expected });
-    set.decide(|expected| Command::Wish {
+    set.decide(|expected| Command::ChangeRequest {
         expected,
         capacities: vec![(node, 0)],
         removed: Vec::new(),
@@ -77,7 +77,7 @@ pub fn all_homes_and_a_target_are_removed(seed: u64) {
     set.until(|set| set.world.believed(TARGET, &set.name()).is_some());
     set.kill(TARGET);
     [B, A, SOURCE].into_iter().for_each(|host| set.world.destroy(host));
-    set.decide(|expected| Command::Wish {
+    set.decide(|expected| Command::ChangeRequest {
         expected,
         capacities: Vec::new(),
         removed: [B, A, SOURCE].map(id).to_vec(),
@@ -163,12 +163,12 @@ pub fn the_load_swings_across_the_thresholds(seed: u64) {
         let (cluster, survey) = (leader.ring().cluster(), leader.survey());
         let mut command = steward.look(now, cluster, &survey).and_then(Chore::work);
         match scaler.look(now, leader.group().is_leading(), cluster, &survey) {
-            Some(Action::Propose(wish)) => command = Some(wish),
+            Some(Action::Propose(change_request)) => command = Some(change_request),
             Some(Action::Execute(order)) => {
                 (0..order.nodes).for_each(|host| set.world.add(host));
                 scaler.on_executed(&order);
             }
-            Some(Action::Drain(wish)) => panic!("it flaps after {second} s: {wish:?}"),
+            Some(Action::Drain(change_request)) => panic!("it flaps after {second} s: {change_request:?}"),
             None => {}
         }
         if let Some(command) = command {

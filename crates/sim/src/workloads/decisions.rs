@@ -19,7 +19,7 @@ impl Run {
         let host = self.decisions_chance.index(self.world.hosts.len());
         let address = self.decisions_chance.between(1, 9).to_string();
         let member = self.decisions_chance.index(self.world.hosts.len());
-        // Elsewhere the operator has wishes, and these would make most of them stale.
+        // Elsewhere the operator has change requests, and these would make most of them stale.
         if self.world.scenario.ring.is_none() {
             self.propose(host, member, &address);
         }

@@ -111,7 +111,9 @@ impl Operator {
                 let spare = world.standing(Standing::Spare).next()?;
                 world.add(spare);
             }
-            Deed::Leave if self.may_go(host, world) => return Some(wish(vec![(world.hosts[host].id, 0)], world)),
+            Deed::Leave if self.may_go(host, world) => {
+                return Some(change_request(vec![(world.hosts[host].id, 0)], world));
+            }
             Deed::Lose | Deed::GiveUp if !self.may_lose => {}
             // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the highest.
             Deed::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
@@ -280,7 +282,7 @@ impl Operator {
             Phase::Aborted | Phase::Blocked(Obstacle::TooFewNodes { .. })
         );
         is_stuck.then(|| {
-            wish(
+            change_request(
                 world.ring.members().iter().map(|member| (member.id, 1)).collect(),
                 world,
             )
@@ -288,8 +290,8 @@ impl Operator {
     }
 }
 
-fn wish(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
-    Command::Wish {
+fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
+    Command::ChangeRequest {
         expected: world.ring.epoch().number,
         capacities,
         removed: Vec::new(),

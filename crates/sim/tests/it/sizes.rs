@@ -1,7 +1,7 @@
 //! Large clusters: a request costs no more than in small ones, and a plan moves no more than it must.
 
 use torc_sim::measure::calm::Calm;
-use torc_sim::measure::placements::{Wish, World};
+use torc_sim::measure::placements::{ChangeRequest, World};
 use torc_sim::measure::rate::one_by_one;
 
 const REQUESTS: u64 = 10_000;
@@ -22,6 +22,6 @@ fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three
 #[test]
 fn a_node_that_joins_a_thousand_takes_its_share_and_nothing_else_moves() {
     // It has a capacity of 2 among 2,001. Its share of 3 x 4,096 copies is 12.3.
-    let moves = World::new(1_000, 4_096).with(Wish::OneJoins).moves();
+    let moves = World::new(1_000, 4_096).with(ChangeRequest::OneJoins).moves();
     assert!((12..=13).contains(&moves), "{moves}");
 }

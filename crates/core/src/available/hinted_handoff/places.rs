@@ -63,7 +63,7 @@ impl Hints {
             let is_served = |home: Home| is_removed(&home) || (*epoch == homes.epoch && confirmed.contains(&home.node));
             // Without a living home the hint is the only copy: it waits while another node can become the successor.
             let may_get_home =
-                part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Wished { .. } | Phase::Aborted);
+                part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Requested { .. } | Phase::Aborted);
             let waits =
                 may_get_home && homes.writers().all(|home| is_removed(&home)) && !active(Mutant::LastHintDropped);
             let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed) && !waits;

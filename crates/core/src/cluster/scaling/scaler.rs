@@ -1,9 +1,9 @@
-//! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as a wish
+//! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as a change request
 //! before any machine is touched, and the executor's order is read from the log. So a new leader goes on where the last stopped.
 //!
 //! ```text
-//! out: wish "wait for N nodes" ──▶ order N ──nodes join, partitions move──▶ settled
-//! in:  wish "these leave" ──partitions move, they are removed──▶ settled ──▶ order N
+//! out: change request "wait for N nodes" ──▶ order N ──nodes join, partitions move──▶ settled
+//! in:  change request "these leave" ──partitions move, they are removed──▶ settled ──▶ order N
 //! ```
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::scaling::{Decision, History, Limits, Load, decide};
-use crate::cluster::{Cluster, Command, Obstacle, Phase, Survey, Wish};
+use crate::cluster::{ChangeRequest, Cluster, Command, Obstacle, Phase, Survey};
 
 /// An order that failed is given again after so long, in milliseconds.
 const AGAIN_MS: u64 = 10_000;
@@ -63,8 +63,8 @@ pub struct Order {
 pub enum Action {
     /// Propose this to the cluster group. If it gets lost, it comes again.
     Propose(Command),
-    /// Try this with [`Wish::preview`], and propose it if there is a plan for it. It comes again only after another quiet time.
-    Drain(Wish),
+    /// Try this with [`ChangeRequest::preview`], and propose it if there is a plan for it. It comes again only after another quiet time.
+    Drain(ChangeRequest),
     /// Tell the executor, and call [`Scaler::on_executed`] if that succeeds.
     Execute(Order),
 }
@@ -253,7 +253,7 @@ fn loads(cluster: &Cluster, survey: &Survey) -> Vec<Load> {
 /// It is not tried first: there may be no plan until the nodes have come.
 fn growth(nodes: usize, cluster: &Cluster) -> Command {
     let leaving = cluster.living().filter(|(_, member)| member.is_leaving()).count();
-    Command::Wish {
+    Command::ChangeRequest {
         expected: cluster.epoch(),
         capacities: Vec::new(),
         removed: Vec::new(),
@@ -261,13 +261,13 @@ fn growth(nodes: usize, cluster: &Cluster) -> Command {
     }
 }
 
-/// One wish for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
-fn shrinkage(nodes: usize, cluster: &Cluster) -> Wish {
+/// One change request for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without ordinals, the newest.
+fn shrinkage(nodes: usize, cluster: &Cluster) -> ChangeRequest {
     let mut members: Vec<_> = cluster.living().collect();
     members.sort_by_key(|(id, member)| (ordinal(&member.name), *id));
     let leave = members.iter().skip(nodes).map(|(_, member)| member.name.to_string());
-    Wish {
+    ChangeRequest {
         leave: leave.collect(),
-        ..Wish::default()
+        ..ChangeRequest::default()
     }
 }

@@ -99,8 +99,8 @@ impl World {
     fn look(&mut self, at: usize) {
         match self.scalers[at].look(self.now, at == self.leader, &self.cluster, &self.survey) {
             Some(Action::Propose(command)) => self.apply(command),
-            Some(Action::Drain(wish)) => {
-                if let Ok(preview) = wish.preview(&self.cluster, &self.survey) {
+            Some(Action::Drain(change_request)) => {
+                if let Ok(preview) = change_request.preview(&self.cluster, &self.survey) {
                     self.apply(preview.command);
                 }
             }

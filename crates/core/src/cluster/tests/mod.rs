@@ -1,8 +1,8 @@
 //! Stories of members, buckets and one partition.
 
+mod change_requests;
 pub(crate) mod histories;
 mod stewardship;
-mod wishes;
 
 use std::collections::{BTreeMap, BTreeSet};
 

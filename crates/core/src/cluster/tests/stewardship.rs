@@ -10,7 +10,8 @@ use crate::cluster::ring::{Ring, Wanted};
 use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
-    Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step, Steward, Survey, Wish,
+    ChangeRequest, Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step,
+    Steward, Survey,
 };
 use crate::gossip::member::Usage;
 use crate::model::bucket::{Bucket, Conflict};
@@ -53,10 +54,10 @@ impl World {
         self.join_in("rack1");
     }
 
-    fn wish(&mut self, fill: impl FnOnce(&mut Wish)) -> Result<(), Objection> {
-        let mut wish = Wish::default();
-        fill(&mut wish);
-        let preview = wish.preview(&self.group.cluster, &self.survey)?;
+    fn change_request(&mut self, fill: impl FnOnce(&mut ChangeRequest)) -> Result<(), Objection> {
+        let mut change_request = ChangeRequest::default();
+        fill(&mut change_request);
+        let preview = change_request.preview(&self.group.cluster, &self.survey)?;
         self.group.apply(preview.command).expect("it was tried");
         Ok(())
     }
@@ -143,43 +144,57 @@ fn joins_close_together_make_one_goal_and_leavers_are_removed_when_drained() {
         assert!(world.group.cluster.is_at_rest());
     }
     assert_eq!((world.settle(), world.copied), (vec![8; 6], 24));
-    world.wish(|wish| wish.leave = names(&[1, 2, 5])).expect("three stay");
+    world
+        .change_request(|change_request| change_request.leave = names(&[1, 2, 5]))
+        .expect("three stay");
     assert_eq!((world.settle(), world.copied), (vec![16; 3], 48));
 }
 
 /// Each repeat began a new plan, and the leaver's last second anew. So it never left.
 #[test]
-fn a_wish_that_a_script_repeats_decides_nothing_and_the_change_ends() {
-    type Fill = fn(&mut Wish);
-    let wishes: [(Fill, bool, u32); 8] = [
-        (|wish| wish.leave = names(&[4]), false, 0),
-        (|wish| wish.remove = names(&[4]), true, 0),
-        (|wish| wish.replace = [("n4".into(), None)].into(), false, 1),
-        (|wish| wish.replace = [("n4".into(), None)].into(), true, 1),
+fn a_change_request_that_a_script_repeats_decides_nothing_and_the_change_ends() {
+    type Fill = fn(&mut ChangeRequest);
+    let change_requests: [(Fill, bool, u32); 8] = [
+        (|change_request| change_request.leave = names(&[4]), false, 0),
+        (|change_request| change_request.remove = names(&[4]), true, 0),
         (
-            |wish| wish.replace = [("n4".into(), Some("n1".into()))].into(),
+            |change_request| change_request.replace = [("n4".into(), None)].into(),
+            false,
+            1,
+        ),
+        (
+            |change_request| change_request.replace = [("n4".into(), None)].into(),
+            true,
+            1,
+        ),
+        (
+            |change_request| change_request.replace = [("n4".into(), Some("n1".into()))].into(),
             false,
             0,
         ),
-        (|wish| wish.capacity = [("n4".into(), 3)].into(), false, 0),
-        (|wish| wish.expect_nodes = 6, false, 2),
+        (
+            |change_request| change_request.capacity = [("n4".into(), 3)].into(),
+            false,
+            0,
+        ),
+        (|change_request| change_request.expect_nodes = 6, false, 2),
         (|_| (), false, 0),
     ];
-    for (number, (fill, is_dead, joins)) in wishes.into_iter().enumerate() {
+    for (number, (fill, is_dead, joins)) in change_requests.into_iter().enumerate() {
         let mut world = World::new(4, 1);
         if is_dead {
             world.kill(4);
         }
-        world.wish(fill).expect("nothing is in the way");
+        world.change_request(fill).expect("nothing is in the way");
         world.survey.away.clear();
         for tick in 0..400 {
             let before = world.group.cluster.clone();
-            let answer = world.wish(fill);
+            let answer = world.change_request(fill);
             assert!(
                 answer.is_ok() || before.member(NodeId(4)).is_none(),
                 "{number}: {answer:?}"
             );
-            assert_eq!(world.group.cluster, before, "wish {number}, tick {tick}");
+            assert_eq!(world.group.cluster, before, "change request {number}, tick {tick}");
             if (10..10 + joins).contains(&tick) {
                 assert_eq!(before.nodes_awaited(), 10 + joins - tick);
                 world.join();
@@ -214,14 +229,18 @@ fn a_repeated_abort_or_change_of_a_bucket_decides_nothing() {
 
 /// The node that was asked had not heard of the abort yet.
 #[test]
-fn a_wish_that_only_seems_to_be_under_way_is_refused() {
+fn a_change_request_that_only_seems_to_be_under_way_is_refused() {
     let mut world = World::new(4, 1);
-    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
-    let wish = Wish {
+    world
+        .change_request(|change_request| change_request.leave = names(&[4]))
+        .expect("three stay");
+    let change_request = ChangeRequest {
         leave: names(&[4]),
-        ..Wish::default()
+        ..ChangeRequest::default()
     };
-    let repeat = wish.preview(&world.group.cluster, &world.survey).expect("three stay");
+    let repeat = change_request
+        .preview(&world.group.cluster, &world.survey)
+        .expect("three stay");
     world.group.call_off().expect("it always may be");
     assert_eq!(world.group.apply(repeat.command), Err(Refusal::Stale));
 }
@@ -238,7 +257,9 @@ fn copies_rise_to_what_buckets_want_as_nodes_join() {
 #[test]
 fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
     let mut world = World::new(3, 1);
-    world.wish(|wish| wish.expect_nodes = 6).expect("nothing is in the way");
+    world
+        .change_request(|change_request| change_request.expect_nodes = 6)
+        .expect("nothing is in the way");
     world.join();
     world.pass_ms(290_000);
     assert_eq!((world.copied, world.group.cluster.nodes_awaited()), (0, 2));
@@ -249,7 +270,9 @@ fn a_plan_waits_five_minutes_for_nodes_that_were_announced() {
 #[test]
 fn a_leaver_stays_if_a_rescue_leaves_too_few_nodes() {
     let mut world = World::new(4, 1);
-    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    world
+        .change_request(|change_request| change_request.leave = names(&[4]))
+        .expect("three stay");
     world.group.cluster = world.group.cluster.rescued(NodeId(4), &[NodeId(1), NodeId(2)]);
     world.group.index = world.group.cluster.epoch();
     assert_eq!(world.settle(), [16; 2]);
@@ -258,7 +281,9 @@ fn a_leaver_stays_if_a_rescue_leaves_too_few_nodes() {
 #[test]
 fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
     let mut world = World::new(4, 1);
-    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    world
+        .change_request(|change_request| change_request.leave = names(&[4]))
+        .expect("three stay");
     while world.copied < 3 {
         world.pass_ms(TICK_MS);
     }
@@ -268,7 +293,7 @@ fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
     world.group.cluster = Cluster::from_bytes(&world.group.cluster.to_bytes()).expect("it can be read");
     world.pass_ms(60_000);
     assert_eq!((world.group.cluster.phase(), world.copied), (Phase::Aborted, copied));
-    world.wish(|_| ()).expect("nothing is in the way");
+    world.change_request(|_| ()).expect("nothing is in the way");
     assert_eq!(world.settle(), [12; 4]);
 }
 
@@ -291,16 +316,16 @@ fn moves_to_a_dead_target_are_called_off_after_five_minutes_and_planned_again_wh
 fn a_replaced_node_hands_its_share_to_its_successor_alone() {
     let mut world = World::new(4, 1);
     assert_eq!(
-        world.wish(|wish| wish.remove = names(&[2])),
+        world.change_request(|change_request| change_request.remove = names(&[2])),
         Err(Objection::Running("n2".into()))
     );
     world.kill(2);
     assert_eq!(
-        world.wish(|wish| wish.leave = names(&[2])),
+        world.change_request(|change_request| change_request.leave = names(&[2])),
         Err(Objection::Away("n2".into()))
     );
     world
-        .wish(|wish| wish.replace = BTreeMap::from([("n2".into(), None)]))
+        .change_request(|change_request| change_request.replace = BTreeMap::from([("n2".into(), None)]))
         .expect("it is a member");
     world.survey.away.clear();
     world.pass_ms(60_000);
@@ -313,9 +338,9 @@ fn a_replaced_node_hands_its_share_to_its_successor_alone() {
 fn only_a_dead_node_is_removed_and_only_if_that_was_agreed() {
     let mut world = World::new(4, 1);
     let replace = |world: &mut World, agreed: &[u32]| {
-        world.wish(|wish| {
-            wish.replace.insert("n2".into(), None);
-            wish.removes = Some(names(agreed).into_iter().collect());
+        world.change_request(|change_request| {
+            change_request.replace.insert("n2".into(), None);
+            change_request.removes = Some(names(agreed).into_iter().collect());
         })
     };
     world.survey.away.insert(NodeId(2));
@@ -330,7 +355,7 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
     let mut world = World::new(3, 1);
     for name in names(&[2, 3]) {
         world
-            .wish(|wish| wish.replace = [(name, None)].into())
+            .change_request(|change_request| change_request.replace = [(name, None)].into())
             .expect("a successor comes");
     }
     for awaited in [2, 1] {
@@ -348,10 +373,12 @@ fn two_replacements_wait_for_two_nodes_and_the_group_keeps_three_voters() {
 #[test]
 fn a_replacement_during_a_leave_waits_for_one_node() {
     let mut world = World::new(4, 1);
-    world.wish(|wish| wish.leave = names(&[4])).expect("three stay");
+    world
+        .change_request(|change_request| change_request.leave = names(&[4]))
+        .expect("three stay");
     world.kill(3);
     world
-        .wish(|wish| wish.replace = [("n3".into(), None)].into())
+        .change_request(|change_request| change_request.replace = [("n3".into(), None)].into())
         .expect("a successor comes");
     assert_eq!(world.group.cluster.nodes_awaited(), 1);
     world.survey.away.clear();
@@ -371,7 +398,9 @@ fn a_dead_node_is_removed_even_if_its_copies_find_no_room() {
     let mut world = World::new(4, 1);
     (1..=3).for_each(|node| world.measure(node, 1_200, 0));
     world.kill(4);
-    world.wish(|wish| wish.remove = names(&[4])).expect("it is lost anyway");
+    world
+        .change_request(|change_request| change_request.remove = names(&[4]))
+        .expect("it is lost anyway");
     world.pass_ms(20_000);
     assert!(matches!(
         world.group.cluster.phase(),
@@ -396,7 +425,9 @@ fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
         .to_create(bucket, Wanted::ByDc([("dc2".into(), 1)].into()));
     world.group.apply(create).expect("it has a node");
     world.kill(4);
-    world.wish(|wish| wish.remove = names(&[4])).expect("it is lost anyway");
+    world
+        .change_request(|change_request| change_request.remove = names(&[4]))
+        .expect("it is lost anyway");
     world.survey.away.clear();
     world.pass_ms(60_000);
     let cluster = &world.group.cluster;
@@ -413,15 +444,15 @@ fn a_bucket_without_a_place_does_not_keep_the_others_from_being_repaired() {
 fn a_successor_that_is_named_later_gets_the_capacity_that_the_leaver_had() {
     let mut world = World::new(4, 1);
     world
-        .wish(|wish| wish.capacity = [("n2".into(), 4)].into())
+        .change_request(|change_request| change_request.capacity = [("n2".into(), 4)].into())
         .expect("a member");
     world.settle();
     world
-        .wish(|wish| wish.replace = [("n2".into(), None)].into())
+        .change_request(|change_request| change_request.replace = [("n2".into(), None)].into())
         .expect("a member");
     world.join();
     world
-        .wish(|wish| wish.replace = [("n2".into(), Some("n5".into()))].into())
+        .change_request(|change_request| change_request.replace = [("n2".into(), Some("n5".into()))].into())
         .expect("members");
     assert_eq!(world.group.cluster.members[&NodeId(5)].capacity, 4);
 }
@@ -440,7 +471,7 @@ fn a_join_that_would_fill_a_disk_is_blocked_until_there_is_room() {
         room: 1_199,
     };
     assert_eq!(world.group.cluster.phase(), Phase::Blocked(full));
-    assert_eq!(world.wish(|_| ()), Err(Objection::Obstacle(full)));
+    assert_eq!(world.change_request(|_| ()), Err(Objection::Obstacle(full)));
     world.measure(4, 0, 1_200);
     assert_eq!(world.settle(), [12; 4]);
 }
@@ -464,7 +495,7 @@ fn a_node_may_stop_only_if_the_others_make_every_quorum() {
 }
 
 #[test]
-fn any_wishes_come_to_rest_while_nodes_are_away_and_settle_when_all_are_back() {
+fn any_change_requests_come_to_rest_while_nodes_are_away_and_settle_when_all_are_back() {
     for seed in 0..40 {
         let mut world = World::new(4, seed);
         world.lost_of_ten = 2;
@@ -495,11 +526,13 @@ fn disturb(world: &mut World) {
     let number = 1 + world.random.below(4) as u8;
     match world.random.below(10) {
         0..3 => world.join_in(&format!("rack{number}")),
-        3 => drop(world.wish(|wish| wish.leave = names(&[node]))),
-        4 => drop(world.wish(|wish| wish.capacity = BTreeMap::from([(format!("n{node}"), number.into())]))),
+        3 => drop(world.change_request(|change_request| change_request.leave = names(&[node]))),
+        4 => drop(world.change_request(|change_request| {
+            change_request.capacity = BTreeMap::from([(format!("n{node}"), number.into())])
+        })),
         5 => {
             world.kill(node);
-            drop(world.wish(|wish| wish.remove = names(&[node])));
+            drop(world.change_request(|change_request| change_request.remove = names(&[node])));
         }
         6 => world.survey.away = [NodeId(node)].into(),
         7 => {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::NodeId;
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
-use torc_core::cluster::{Cluster, Loss, Member, Preview, Survey, Wish};
+use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, Survey};
 use torc_core::consistent::Rescue;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::quorum::QuorumSize;
@@ -17,7 +17,7 @@ use crate::http::problem::Problem;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct WishBody {
+struct ChangeBody {
     leave: Vec<String>,
     remove: Vec<String>,
     replace: BTreeMap<String, Option<String>>,
@@ -27,9 +27,9 @@ struct WishBody {
     removes: Option<BTreeSet<String>>,
 }
 
-/// A wish, and the epoch of the plan that the client has seen.
-pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
-    let body: WishBody = object::read(body, "a change of the cluster")?;
+/// A change request, and the epoch of the plan that the client has seen.
+pub(crate) fn parse_change_request(body: &[u8]) -> Result<(ChangeRequest, Option<u64>), Problem> {
+    let body: ChangeBody = object::read(body, "a change of the cluster")?;
     if !body
         .capacity
         .values()
@@ -44,7 +44,7 @@ pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
             "'expect_nodes' can be {CLUSTER_MEMBERS_MAX} at most"
         )));
     }
-    let wish = Wish {
+    let change_request = ChangeRequest {
         leave: body.leave,
         remove: body.remove,
         replace: body.replace,
@@ -52,20 +52,20 @@ pub(crate) fn parse_wish(body: &[u8]) -> Result<(Wish, Option<u64>), Problem> {
         expect_nodes: body.expect_nodes,
         removes: body.removes,
     };
-    Ok((wish, body.epoch))
+    Ok((change_request, body.epoch))
 }
 
 /// What a client agrees to in a rescue.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-pub struct RescueWish {
+pub struct RescueRequest {
     /// The members that go.
     pub remove: Vec<String>,
     /// The consistent buckets that may lose writes.
     pub buckets: Vec<String>,
 }
 
-pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueWish, Problem> {
+pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueRequest, Problem> {
     object::read(body, "a rescue")
 }
 
@@ -91,7 +91,7 @@ struct PlanRow {
 }
 
 impl PlanView {
-    /// Of a wish that was tried on this cluster, if a node copies so fast.
+    /// Of a change request that was tried on this cluster, if a node copies so fast.
     #[must_use]
     pub fn of(preview: &Preview, cluster: &Cluster, survey: &Survey, bytes_per_second: u64) -> Self {
         let shares = preview.after.shares();

@@ -130,7 +130,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
-    use torc_core::cluster::{Member, Survey, Wish};
+    use torc_core::cluster::{ChangeRequest, Member, Survey};
     use torc_core::model::bucket::Bucket;
 
     use super::*;
@@ -139,11 +139,11 @@ mod tests {
     #[test]
     fn a_group_says_that_a_removed_home_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);
-        let (mut wish, mut survey) = (Wish::default(), Survey::default());
-        wish.remove.push("n3".into());
+        let (mut change_request, mut survey) = (ChangeRequest::default(), Survey::default());
+        change_request.remove.push("n3".into());
         survey.away.insert(NodeId(3));
         survey.dead.insert(NodeId(3));
-        let preview = wish.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &survey);
+        let preview = change_request.preview(&Cluster::found(7, 16, members.into(), Bucket::initial()), &survey);
         let group = GroupView {
             bucket: BucketId(3),
             is_founded: true,

@@ -7,13 +7,13 @@ mod refusals;
 mod view;
 
 use torc_core::base::id::{BucketId, NodeId};
-use torc_core::cluster::{Cluster, Wish};
+use torc_core::cluster::{ChangeRequest, Cluster};
 use torc_core::model::bucket::Databases;
 
 pub(crate) use buckets::parse_databases;
 pub use buckets::{BucketChange, PlacementView};
-pub use changes::{PlanView, RescueView, RescueWish};
-pub(crate) use changes::{parse_rescue, parse_wish};
+pub use changes::{PlanView, RescueRequest, RescueView};
+pub(crate) use changes::{parse_change_request, parse_rescue};
 pub use groups::BucketGroupView;
 pub use refusals::may_stop;
 pub use view::{ClusterView, GroupView, MovesView};
@@ -27,16 +27,16 @@ pub enum Order {
     DropBucket(BucketId),
     /// Give Redis databases other buckets.
     SetDatabases(Databases),
-    /// Show what a wish would move: `PlanView`.
-    Plan(Wish),
-    /// Make a wish, unless something was decided after this epoch: `PlanView`.
-    Change(Wish, Option<u64>),
+    /// Show what a change request would move: `PlanView`.
+    Plan(ChangeRequest),
+    /// Make a change request, unless something was decided after this epoch: `PlanView`.
+    Change(ChangeRequest, Option<u64>),
     /// Call the change off.
     Abort,
     /// Show what a rescue would remove: `RescueView`.
     PlanRescue,
     /// Rescue the cluster group and these buckets, if that removes exactly these members: `RescueView`.
-    Rescue(RescueWish),
+    Rescue(RescueRequest),
 }
 
 /// A member's name, also of one that was removed and is still listed.

@@ -26,7 +26,7 @@ impl Problem {
         Some(Self::new(Code::Unavailable, format!("{what}; {advice}")))
     }
 
-    /// Why a wish is not proposed.
+    /// Why a change request is not proposed.
     #[must_use]
     pub fn of_objection(objection: Objection, cluster: &Cluster) -> Self {
         match objection {

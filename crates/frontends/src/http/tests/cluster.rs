@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Cluster, Command, Member, Survey, Wish};
+use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, Survey};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
@@ -171,11 +171,11 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
         let mut survey = Survey::default();
         survey.away.extend(lost);
         survey.dead.extend(lost);
-        let wish = Wish {
+        let change_request = ChangeRequest {
             remove: lost.iter().map(|node| format!("n{}", node.0)).collect(),
-            ..Wish::default()
+            ..ChangeRequest::default()
         };
-        let preview = wish.preview(&cluster, &survey).expect("they are members");
+        let preview = change_request.preview(&cluster, &survey).expect("they are members");
         let plan = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
         assert_eq!(plan.contains("'strong' loses its majority"), lost.len() == 2, "{plan}");
     }
@@ -199,11 +199,11 @@ fn a_removal_warns_of_homes_that_may_be_rebuilding_and_of_quorums_that_cannot_be
             usage: (1..=3).map(|id| (NodeId(id), usage(id))).collect(),
             ..Survey::default()
         };
-        let wish = Wish {
+        let change_request = ChangeRequest {
             remove: vec!["n4".into()],
-            ..Wish::default()
+            ..ChangeRequest::default()
         };
-        let preview = wish.preview(&cluster, &survey).expect("it is a member");
+        let preview = change_request.preview(&cluster, &survey).expect("it is a member");
         let told = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
         assert_eq!(told.contains("DATA LOSS is possible: n3"), !is_n3_ready, "{told}");
         assert_eq!(told.contains("'pair'"), !is_n3_ready, "{told}");
@@ -227,10 +227,11 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
         usage: (1..=3).map(|id| (NodeId(id), usage)).collect(),
         ..Survey::default()
     };
-    let Ok(Order::Plan(wish)) = order("POST", "/v1/cluster/plan", &json!({ "replace": { "n4": null } })) else {
+    let Ok(Order::Plan(change_request)) = order("POST", "/v1/cluster/plan", &json!({ "replace": { "n4": null } }))
+    else {
         panic!("another order")
     };
-    let preview = wish.preview(&cluster, &survey).expect("it is a member");
+    let preview = change_request.preview(&cluster, &survey).expect("it is a member");
     let plan = held(&PlanView::of(&preview, &cluster, &survey, 100), "Plan");
     assert_eq!([&plan["copies"], &plan["bytes"], &plan["seconds"]], [16, 16_000, 160]);
     for told in [plan, held(&RescueView::of(&cluster, &[NodeId(4)]), "RescuePlan")] {

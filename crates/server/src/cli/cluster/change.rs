@@ -21,7 +21,7 @@ const RESCUE: &str = "/v1/cluster/rescue";
 
 /// Several changes under one plan.
 #[derive(Debug, Args)]
-pub struct WishArgs {
+pub struct ChangeArgs {
     /// Running nodes that hand over their data and go
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     leave: Vec<String>,
@@ -36,7 +36,7 @@ pub struct WishArgs {
     expect_nodes: Option<u32>,
 }
 
-impl WishArgs {
+impl ChangeArgs {
     pub(super) fn body(&self) -> Value {
         json!({
             "leave": self.leave,
@@ -47,29 +47,29 @@ impl WishArgs {
     }
 }
 
-fn plan_of(wish: &Value, session: &mut Session) -> Result<Value, Failure> {
-    session.send(Intent::Read, Method::POST, "/v1/cluster/plan", &[], wish)
+fn plan_of(change_request: &Value, session: &mut Session) -> Result<Value, Failure> {
+    session.send(Intent::Read, Method::POST, "/v1/cluster/plan", &[], change_request)
 }
 
-/// Shows what a wish would move, with all that is left to move anyway.
-pub fn plan(wish: &Value, session: &mut Session) -> Result<(), Failure> {
-    let plan = plan_of(wish, session)?;
+/// Shows what a change request would move, with all that is left to move anyway.
+pub fn plan(change_request: &Value, session: &mut Session) -> Result<(), Failure> {
+    let plan = plan_of(change_request, session)?;
     session.tell(&plan, &plan_text(&plan));
     Ok(())
 }
 
-pub(super) fn begin(mut wish: Value, consent: &Consent, session: &mut Session) -> Result<(), Failure> {
+pub(super) fn begin(mut change_request: Value, consent: &Consent, session: &mut Session) -> Result<(), Failure> {
     if !consent.yes {
-        let plan = plan_of(&wish, session)?;
+        let plan = plan_of(&change_request, session)?;
         session.tell(&plan, &plan_text(&plan));
         consent.ask("Begin?", session.json)?;
         // The yes is for this plan, and no other.
-        wish["removes"] = plan["removes"].clone();
-        if wish["epoch"].is_null() {
-            wish["epoch"] = plan["epoch"].clone();
+        change_request["removes"] = plan["removes"].clone();
+        if change_request["epoch"].is_null() {
+            change_request["epoch"] = plan["epoch"].clone();
         }
     }
-    let plan = session.send(Intent::Change, Method::POST, CHANGES, &[], &wish)?;
+    let plan = session.send(Intent::Change, Method::POST, CHANGES, &[], &change_request)?;
     if consent.yes && !session.json {
         print_line(&plan_text(&plan));
     }

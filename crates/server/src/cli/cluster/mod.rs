@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::Session;
 use super::consent::Consent;
 use super::failure::Failure;
-use change::WishArgs;
+use change::ChangeArgs;
 pub use change::{plan, shared_buckets};
 use wait::WaitArgs;
 
@@ -21,11 +21,11 @@ pub enum ClusterCommand {
     /// Show the nodes, what moves, and what is in the way
     Status,
     /// Show what a change would move, and change nothing
-    Plan(WishArgs),
+    Plan(ChangeArgs),
     /// Begin a change; without options, go on after an abort
     Apply {
         #[command(flatten)]
-        wish: WishArgs,
+        change_request: ChangeArgs,
         /// Refuse if the cluster has changed since the plan of this epoch
         #[arg(long)]
         epoch: Option<u64>,
@@ -96,11 +96,15 @@ pub enum ClusterCommand {
 pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         ClusterCommand::Status => status::run(session),
-        ClusterCommand::Plan(wish) => change::plan(&wish.body(), session),
-        ClusterCommand::Apply { wish, epoch, consent } => {
-            let mut wish = wish.body();
-            wish["epoch"] = json!(epoch);
-            change::begin(wish, consent, session)
+        ClusterCommand::Plan(change_request) => change::plan(&change_request.body(), session),
+        ClusterCommand::Apply {
+            change_request,
+            epoch,
+            consent,
+        } => {
+            let mut change_request = change_request.body();
+            change_request["epoch"] = json!(epoch);
+            change::begin(change_request, consent, session)
         }
         ClusterCommand::Abort(consent) => change::abort(consent, session),
         ClusterCommand::Leave {

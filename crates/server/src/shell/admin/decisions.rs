@@ -162,7 +162,7 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
             let bucket = ring.catalog().bucket(*id).map(|bucket| &*bucket.name);
             tracing::info!(entry, bucket, "a bucket is dropped");
         }
-        Command::Wish {
+        Command::ChangeRequest {
             capacities,
             removed,
             awaited,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use torc_core::cluster::{Answer, Cluster, Command, Survey, Wish};
+use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, Survey};
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
@@ -26,8 +26,8 @@ static PROPOSER: Semaphore = Semaphore::const_new(1);
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();
-    if let Order::Plan(wish) | Order::Change(wish, _) = &order {
-        let is_known = |node: &Node| wish.in_doubt(node.ring().cluster(), &node.survey()).is_none();
+    if let Order::Plan(change_request) | Order::Change(change_request, _) = &order {
+        let is_known = |node: &Node| change_request.in_doubt(node.ring().cluster(), &node.survey()).is_none();
         until(shell, DOUBT_TIME_MAX, |node| {
             is_known(node) || !node.survey().can_decide()
         })
@@ -61,14 +61,17 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         })
         .await
         .map(done),
-        Order::Plan(wish) => {
-            let (_, plan) = aside(shell, move |cluster, survey| preview(&wish, cluster, survey, rate)).await?;
+        Order::Plan(change_request) => {
+            let (_, plan) = aside(shell, move |cluster, survey| {
+                preview(&change_request, cluster, survey, rate)
+            })
+            .await?;
             Ok(HttpReply::document(&plan))
         }
-        Order::Change(wish, epoch) => {
+        Order::Change(change_request, epoch) => {
             let make = move |cluster: &Cluster, survey: &Survey| {
                 epoch.map_or(Ok(()), |epoch| cluster.expect(epoch))?;
-                preview(&wish, cluster, survey, rate)
+                preview(&change_request, cluster, survey, rate)
             };
             let (_, plan) = change(shell, make).await?;
             Ok(HttpReply::document(&plan))
@@ -80,8 +83,13 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
     }
 }
 
-fn preview(wish: &Wish, cluster: &Cluster, survey: &Survey, rate: u64) -> Result<(Command, PlanView), Problem> {
-    let preview = wish.preview(cluster, survey);
+fn preview(
+    change_request: &ChangeRequest,
+    cluster: &Cluster,
+    survey: &Survey,
+    rate: u64,
+) -> Result<(Command, PlanView), Problem> {
+    let preview = change_request.preview(cluster, survey);
     let preview = preview.map_err(|objection| Problem::of_objection(objection, cluster))?;
     let plan = PlanView::of(&preview, cluster, survey, rate);
     Ok((preview.command, plan))

@@ -9,7 +9,7 @@ use torc_core::cluster::Cluster;
 use torc_core::consistent::{NoRescue, Rescue};
 use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
-use torc_frontends::http::{Problem, RescueView, RescueWish};
+use torc_frontends::http::{Problem, RescueRequest, RescueView};
 
 use crate::shell::Shell;
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, undecided, until, until_known};
@@ -51,7 +51,7 @@ pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueVi
 }
 
 /// Rescues what the operator has agreed to, and says what was done.
-pub(super) async fn carry_out(shell: &Shell, agreed: &RescueWish) -> Result<RescueView, Problem> {
+pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<RescueView, Problem> {
     let (lost, plan) = plan(shell).await?;
     plan.confirm(&agreed.remove)?;
     let mut done = RescueView::of(shell.common.ring().cluster(), lost.as_deref().unwrap_or_default());

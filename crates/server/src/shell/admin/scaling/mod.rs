@@ -5,7 +5,7 @@ mod executor;
 use std::rc::Rc;
 use std::time::Duration;
 
-use torc_core::cluster::Wish;
+use torc_core::cluster::ChangeRequest;
 use torc_core::cluster::scaling::{Action, Order, Scaler, State};
 use torc_frontends::http::ScalingView;
 
@@ -33,7 +33,7 @@ pub(crate) async fn drive(shell: Rc<Shell>) {
     while !shell.common.is_draining() {
         match look(&shell, &mut scaler) {
             Some(Action::Propose(command)) => shell.engine.borrow_mut().propose(command),
-            Some(Action::Drain(wish)) => drain(&shell, wish).await,
+            Some(Action::Drain(change_request)) => drain(&shell, change_request).await,
             Some(Action::Execute(order)) => execute(&shell, &mut scaler, &order).await,
             None => {}
         }
@@ -55,9 +55,9 @@ fn look(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
     action
 }
 
-async fn drain(shell: &Shell, wish: Wish) {
+async fn drain(shell: &Shell, change_request: ChangeRequest) {
     let (ring, survey) = (shell.common.ring(), shell.engine.borrow().node().survey());
-    match tokio::task::spawn_blocking(move || wish.preview(ring.cluster(), &survey)).await {
+    match tokio::task::spawn_blocking(move || change_request.preview(ring.cluster(), &survey)).await {
         Ok(Ok(preview)) if !shell.common.is_draining() => shell.engine.borrow_mut().propose(preview.command),
         Ok(Ok(_)) => {}
         Ok(Err(objection)) => tracing::warn!(?objection, "autoscaler: all nodes stay: there is no plan for fewer"),

@@ -171,7 +171,7 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
     assert_eq!(Plan::new(&group.cluster, &conditions), Err(full));
 }
 
-/// Only the goals that a plan changed were counted, so two wishes in a row could fill a disk.
+/// Only the goals that a plan changed were counted, so two change requests in a row could fill a disk.
 #[test]
 fn moves_that_are_under_way_count_against_a_disk() {
     let mut group = cluster(5, 1);

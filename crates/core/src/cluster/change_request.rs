@@ -1,4 +1,4 @@
-//! What an operator asks of the members, by name. A wish is tried on a copy of the cluster: that shows what it would move and
+//! What an operator asks of the members, by name. A change request is tried on a copy of the cluster: that shows what it would move and
 //! what it could lose, before anything is proposed.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,9 +9,9 @@ use crate::base::limits::CLUSTER_MEMBERS_MAX;
 use crate::cluster::{Cluster, Command, Member, Obstacle, Part, Phase, Plan, Refusal, Survey};
 use crate::model::bucket::Mode;
 
-/// See the module. An empty wish asks for a plan of what is left to do.
+/// See the module. An empty change request asks for a plan of what is left to do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Wish {
+pub struct ChangeRequest {
     /// Running nodes that hand over their copies and go.
     pub leave: Vec<String>,
     /// Lost nodes that go at once.
@@ -27,10 +27,10 @@ pub struct Wish {
     pub removes: Option<BTreeSet<String>>,
 }
 
-/// What would come of a wish.
+/// What would come of a change request.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
-    /// The command that makes it. If the wish asks for what is under way or done, the command changes nothing: a new wish would
+    /// The command that makes it. If the change request asks for what is under way or done, the command changes nothing: a new change request would
     /// begin the steward's plans and waits anew, and a script that repeats it would keep the change from ever ending.
     pub command: Command,
     /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
@@ -45,12 +45,12 @@ pub struct Preview {
     pub obstacle: Option<Obstacle>,
 }
 
-/// Why a wish is not proposed.
+/// Why a change request is not proposed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Objection {
     /// No member has this name.
     NoMember(String),
-    /// The wish says two things of this member.
+    /// The change request says two things of this member.
     NamedTwice(String),
     /// It is to be removed, but it answers, and could hand over its copies.
     Running(String),
@@ -75,7 +75,7 @@ pub struct Loss {
     pub partitions_lost: usize,
 }
 
-/// A wish by ids.
+/// A change request by ids.
 #[derive(Default)]
 struct Resolved {
     capacities: Vec<(NodeId, u32)>,
@@ -84,8 +84,8 @@ struct Resolved {
     vacant: Vec<NodeId>,
 }
 
-impl Wish {
-    /// Tries the wish. This makes a plan: keep it off the node's thread.
+impl ChangeRequest {
+    /// Tries the change request. This makes a plan: keep it off the node's thread.
     ///
     /// # Errors
     /// Why it should not be proposed.
@@ -107,9 +107,11 @@ impl Wish {
         let expected = cluster.epoch;
         let tried = |awaited| {
             let mut after = cluster.clone();
-            after.wish(expected, &capacities, &removed, awaited).map(|_| after)
+            after
+                .change_request(expected, &capacities, &removed, awaited)
+                .map(|_| after)
         };
-        // Earlier wishes go on waiting for their nodes, unless this one is only about that.
+        // Earlier change requests go on waiting for their nodes, unless this one is only about that.
         let is_about_waiting = self.expect_nodes > 0 || self.names_nobody();
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
         let to_come = cluster.nodes_to_come(pending, &vacant);
@@ -129,7 +131,7 @@ impl Wish {
             && capacities.iter().all(|(id, new)| cluster.members[id].capacity == *new)
             && wanted - present == cluster.nodes_awaited()
             && match cluster.phase() {
-                Phase::Wished { .. } | Phase::Planned => true,
+                Phase::Requested { .. } | Phase::Planned => true,
                 Phase::Settled | Phase::Blocked(_) => plan.goals.is_empty(),
                 Phase::Aborted => false,
             };
@@ -137,7 +139,7 @@ impl Wish {
         let command = if is_repeat {
             Command::confirming(expected)
         } else {
-            Command::Wish {
+            Command::ChangeRequest {
                 expected,
                 capacities,
                 removed: removed.clone(),
