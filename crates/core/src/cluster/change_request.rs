@@ -31,7 +31,7 @@ pub struct ChangeRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Preview {
     /// The command that makes it. If the change request asks for what is under way or done, the command changes nothing: a new change request would
-    /// begin the steward's plans and waits anew, and a script that repeats it would keep the change from ever ending.
+    /// begin the planner's plans and waits anew, and a script that repeats it would keep the change from ever ending.
     pub command: Command,
     /// The cluster with the goals of the first plan, and with a made-up member for each successor that has yet to join.
     pub after: Cluster,

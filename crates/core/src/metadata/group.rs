@@ -149,7 +149,7 @@ impl Group {
             return;
         }
         if site.out_of_service {
-            // As a leader it would apply nothing, and its steward would plan on an old cluster for ever.
+            // As a leader it would apply nothing, and its planner would plan on an old cluster for ever.
             self.act(site, |raft, now, _| raft.stand_aside(now));
         } else if self.is_confirmed {
             self.act(site, |raft, now, out| raft.on_time(now, out));
@@ -177,7 +177,7 @@ impl Group {
         }
     }
 
-    /// The leader's steward sees an entry only once it is on this disk. So a slow disk here holds every change up.
+    /// The leader's planner sees an entry only once it is on this disk. So a slow disk here holds every change up.
     fn hand_over_if_slow(&mut self, site: &mut Site) {
         let is_faster = |member_id: &raft::MemberId| {
             !site.circuits.says_slow(member_id.node)

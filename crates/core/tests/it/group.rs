@@ -229,7 +229,7 @@ fn a_node_that_cannot_write_the_log_of_the_group_is_not_ready() {
     );
 }
 
-/// It went on leading, and could apply nothing. So its steward planned on an old cluster for ever, and no lost copy was replaced.
+/// It went on leading, and could apply nothing. So its planner planned on an old cluster for ever, and no lost copy was replaced.
 #[test]
 fn a_leader_whose_store_has_failed_lets_another_lead() {
     let mut cluster = founded(3);

@@ -147,7 +147,7 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
     let written = load.finish();
     cluster.kill_all();
     cluster.start_all();
-    // Once this is decided, there is a new leader with a new steward.
+    // Once this is decided, there is a new leader with a new planner.
     run(&cluster, "bucket create other");
     wait(&cluster);
     assert_eq!(cluster[ASKED].json("/v1/cluster")["state"], "aborted");

@@ -48,7 +48,7 @@ pub fn unrest(world: &World) -> Option<String> {
     if let Some((place, part)) = parts.find(|(_, part)| !part.is_at_rest()) {
         return Some(format!("{place:?} is {part:?}"));
     }
-    if world.scenario.has_steward() && !cluster.is_settled() {
+    if world.scenario.has_planner() && !cluster.is_settled() {
         return Some(format!("the change is {:?}", cluster.phase()));
     }
     let mut hosts = world.hosts.iter();

@@ -208,9 +208,9 @@ impl Scenario {
         self.ring.as_ref().is_some_and(|plan| plan.is_all)
     }
 
-    /// True if the members or the number of copies change. Then the leader's steward makes plans.
+    /// True if the members or the number of copies change. Then the leader's planner makes plans.
     #[must_use]
-    pub fn has_steward(&self) -> bool {
+    pub fn has_planner(&self) -> bool {
         self.ring.as_ref().is_some_and(|plan| plan.spares > 0)
     }
 
@@ -224,7 +224,7 @@ impl Scenario {
     /// promised what holds at every n.
     #[must_use]
     pub fn copies(&self, bucket: &Bucket) -> u8 {
-        if self.has_steward() {
+        if self.has_planner() {
             ANY_COPIES
         } else {
             bucket.n.min(self.nodes as u8)

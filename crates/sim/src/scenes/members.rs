@@ -2,7 +2,7 @@
 
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
-use torc_core::cluster::{Arrival, Chore, Command, Member, Stage, Steward};
+use torc_core::cluster::{Arrival, Chore, Command, Member, Planner, Stage};
 use torc_core::gossip::member::Usage;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
@@ -130,7 +130,7 @@ pub fn two_nodes_join_under_one_name(seed: u64) {
     );
 }
 
-/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the steward.
+/// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the planner.
 pub fn the_load_swings_across_the_thresholds(seed: u64) {
     let mut set = Set::founded(seed, 3, 3);
     let times = Times {
@@ -146,7 +146,7 @@ pub fn the_load_swings_across_the_thresholds(seed: u64) {
         },
         Time(0),
     );
-    let mut steward = Steward::default();
+    let mut planner = Planner::default();
     for second in 0..200 {
         let busy_percent = [240, 90][second / 20 % 2] / set.world.ring.members().len() as u8;
         for node in set.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
@@ -161,7 +161,7 @@ pub fn the_load_swings_across_the_thresholds(seed: u64) {
             set.world.hosts[0].node.as_ref().expect("it runs"),
         );
         let (cluster, survey) = (leader.ring().cluster(), leader.survey());
-        let mut command = steward.look(now, cluster, &survey).and_then(Chore::work);
+        let mut command = planner.look(now, cluster, &survey).and_then(Chore::work);
         match scaler.look(now, leader.group().is_leading(), cluster, &survey) {
             Some(Action::Propose(change_request)) => command = Some(change_request),
             Some(Action::Execute(order)) => {

@@ -188,7 +188,7 @@ impl Set {
         self.come_to_rest();
     }
 
-    /// The plan that a steward would make.
+    /// The plan that a planner would make.
     pub fn replan(&mut self) {
         let goals = Plan::new(self.cluster(), &Conditions::default())
             .expect("there is room")

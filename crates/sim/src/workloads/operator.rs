@@ -4,7 +4,7 @@
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, Steward};
+use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, Planner};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
@@ -18,7 +18,7 @@ use crate::world::{Alarm, Event, World};
 
 /// Of its own, so that it moves nothing else.
 const STREAM: u64 = 32;
-/// How often the operator and the stewards look at the cluster, in microseconds.
+/// How often the operator and the planners look at the cluster, in microseconds.
 const TEND_US: u64 = 250_000;
 /// Shortest and longest time between two deeds while clients rest, in microseconds: tombstone GC needs minutes without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
@@ -36,7 +36,7 @@ pub struct Operator {
     pub may_lose: bool,
     chance: Chance,
     /// By host.
-    stewards: Vec<Steward>,
+    planners: Vec<Planner>,
     /// A host was caught in the middle of a move.
     has_caught: bool,
     /// No deed is done before then.
@@ -53,7 +53,7 @@ impl Operator {
         world.schedule(begins_us, Event::Outside(Alarm::Tend));
         Self {
             chance: Chance::new(world.scenario.seed, STREAM),
-            stewards: world.hosts.iter().map(|_| Steward::default()).collect(),
+            planners: world.hosts.iter().map(|_| Planner::default()).collect(),
             has_caught: false,
             may_lose: true,
             idle_until_us: 0,
@@ -214,11 +214,11 @@ impl Operator {
         if self.chance.percent(25) {
             rescue(self.chance.index(world.hosts.len()), world);
         }
-        if !world.scenario.has_steward() {
+        if !world.scenario.has_planner() {
             return;
         }
         world.dial();
-        (0..world.hosts.len()).for_each(|host| self.run_steward(host, world));
+        (0..world.hosts.len()).for_each(|host| self.run_planner(host, world));
         if let Some(command) = self.repair(world).filter(|_| self.chance.percent(25)) {
             self.propose(command, world);
         }
@@ -247,14 +247,14 @@ impl Operator {
         }
     }
 
-    fn run_steward(&mut self, host: usize, world: &mut World) {
+    fn run_planner(&mut self, host: usize, world: &mut World) {
         let this = &world.hosts[host];
         let Some(node) = this.node.as_ref().filter(|_| leads(host, world) && !this.is_paused) else {
-            self.stewards[host] = Steward::default();
+            self.planners[host] = Planner::default();
             return;
         };
         let now = Time(world.now_us);
-        let chore = self.stewards[host].look(now, node.ring().cluster(), &node.survey());
+        let chore = self.planners[host].look(now, node.ring().cluster(), &node.survey());
         if let Some(command) = chore.and_then(|chore| chore.work()) {
             world.step(host, Input::Propose(Box::new(command)));
         }

@@ -168,7 +168,7 @@ pub enum Alarm {
     Gc,
     /// The ring changes.
     Ring,
-    /// The operator and the stewards look at the cluster.
+    /// The operator and the planners look at the cluster.
     Tend,
     /// The next fault begins.
     Fault,

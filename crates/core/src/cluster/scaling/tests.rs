@@ -1,4 +1,4 @@
-//! Stories of the autoscaler beside the steward, with partitions that move at once.
+//! Stories of the autoscaler beside the planner, with partitions that move at once.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::scaling::{Action, Limits, Order, Scaler, ScalingMode, State, Times};
 use crate::cluster::tests::histories::next_steps;
-use crate::cluster::{Arrival, Chore, Cluster, Command, Member, Steward, Survey};
+use crate::cluster::{Arrival, Chore, Cluster, Command, Member, Planner, Survey};
 use crate::gossip::member::Usage;
 use crate::model::bucket::Bucket;
 
 struct World {
     cluster: Cluster,
-    steward: Steward,
+    planner: Planner,
     survey: Survey,
     /// Of two nodes.
     scalers: [Scaler; 2],
@@ -45,7 +45,7 @@ impl World {
         let members = names.iter().map(|name| Member::named(name)).collect();
         Self {
             cluster: Cluster::found(7, 16, members, Bucket::initial()),
-            steward: Steward::default(),
+            planner: Planner::default(),
             survey: Survey::default(),
             scalers: [(); 2].map(|()| scaler(mode, Time(0))),
             leader: 0,
@@ -86,7 +86,7 @@ impl World {
                 self.apply(step);
             }
             let chore = self
-                .steward
+                .planner
                 .look(self.now, &Arc::new(self.cluster.clone()), &self.survey);
             chore
                 .and_then(Chore::work)

@@ -2,7 +2,7 @@
 
 mod change_requests;
 pub(crate) mod histories;
-mod stewardship;
+mod planning;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What steers the cluster from this node: operators' orders, the steward at the leader, and what both need to know.
+//! What steers the cluster from this node: operators' orders, the planner at the leader, and what both need to know.
 
 mod decisions;
 pub mod documents;
@@ -13,14 +13,14 @@ mod usage;
 use std::rc::Rc;
 use std::time::Duration;
 
-use torc_core::cluster::{Chore, Steward};
+use torc_core::cluster::{Chore, Planner};
 
 use crate::shell::Shell;
 pub use decisions::{Decisions, log};
 pub use listed_buckets::begin_bucket_history;
 pub use orders::carry_out;
 
-/// How often the steward looks at the cluster.
+/// How often the planner looks at the cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a node waits for what others know of a group.
 const CENSUS_TIME: Duration = Duration::from_millis(100);
@@ -42,15 +42,15 @@ async fn take_census(shell: &Shell) {
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
     tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell)));
-    tokio::task::spawn_local(drive_steward(Rc::clone(shell)));
+    tokio::task::spawn_local(drive_planner(Rc::clone(shell)));
     tokio::task::spawn_local(crate::shell::admin::scaling::drive(Rc::clone(shell)));
 }
 
-async fn drive_steward(shell: Rc<Shell>) {
-    let mut steward = Steward::default();
+async fn drive_planner(shell: Rc<Shell>) {
+    let mut planner = Planner::default();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(chore) = look(&shell, &mut steward) else {
+        let Some(chore) = look(&shell, &mut planner) else {
             continue;
         };
         match tokio::task::spawn_blocking(|| chore.work()).await {
@@ -61,12 +61,12 @@ async fn drive_steward(shell: Rc<Shell>) {
     }
 }
 
-fn look(shell: &Shell, steward: &mut Steward) -> Option<Chore> {
+fn look(shell: &Shell, planner: &mut Planner) -> Option<Chore> {
     let engine = shell.engine.borrow();
     let node = engine.node();
     if !node.group().is_leading() {
-        *steward = Steward::default();
+        *planner = Planner::default();
         return None;
     }
-    steward.look(shell.common.clock.now().time, node.ring().cluster(), &node.survey())
+    planner.look(shell.common.clock.now().time, node.ring().cluster(), &node.survey())
 }

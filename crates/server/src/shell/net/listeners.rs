@@ -14,7 +14,7 @@ use crate::shell::common::Stage;
 use crate::shell::net::shards::{Protocol, Shards};
 use crate::shell::{Shell, bind};
 
-/// How often a leaver looks whether it is about to be removed. The steward gives it a second.
+/// How often a leaver looks whether it is about to be removed. The planner gives it a second.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// If the removal takes longer, the group can't decide, and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);

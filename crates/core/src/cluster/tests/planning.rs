@@ -1,4 +1,4 @@
-//! Stories of the steward, with nodes that take their steps at random.
+//! Stories of the planner, with nodes that take their steps at random.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +10,8 @@ use crate::cluster::ring::{Ring, Wanted};
 use crate::cluster::tests::histories::next_steps;
 use crate::cluster::tests::{Group, member};
 use crate::cluster::{
-    ChangeRequest, Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Refusal, Step,
-    Steward, Survey,
+    ChangeRequest, Cluster, Command, Conditions, Duty, Member, Objection, Obstacle, Phase, Plan, Planner, Refusal,
+    Step, Survey,
 };
 use crate::gossip::member::Usage;
 use crate::model::bucket::{Bucket, Conflict};
@@ -20,11 +20,11 @@ const TICK_MS: u64 = 250;
 
 struct World {
     group: Group,
-    steward: Steward,
+    planner: Planner,
     survey: Survey,
     now: Time,
     random: Random,
-    /// Of ten proposals of the steward, so many are lost.
+    /// Of ten proposals of the planner, so many are lost.
     lost_of_ten: u64,
     /// Copies that were made.
     copied: u32,
@@ -35,7 +35,7 @@ impl World {
         let cluster = Cluster::found(7, 16, (1..=nodes).map(member).collect(), Bucket::initial());
         Self {
             group: Group { cluster, index: 1 },
-            steward: Steward::default(),
+            planner: Planner::default(),
             survey: Survey::default(),
             now: Time(0),
             random: Random::new(seed),
@@ -67,7 +67,7 @@ impl World {
         for _ in 0..ms / TICK_MS {
             self.now = self.now.plus_ms(TICK_MS);
             let cluster = Arc::new(self.group.cluster.clone());
-            let chore = self.steward.look(self.now, &cluster, &self.survey);
+            let chore = self.planner.look(self.now, &cluster, &self.survey);
             self.survey.voters = cluster.voters(&self.survey.voters, |_| false, |_| false);
             (0..4).for_each(|_| self.step());
             if let Some(command) = chore.and_then(|chore| chore.work())
@@ -289,7 +289,7 @@ fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
     }
     world.group.call_off().expect("it always may be");
     let copied = world.copied;
-    world.steward = Steward::default();
+    world.planner = Planner::default();
     world.group.cluster = Cluster::from_bytes(&world.group.cluster.to_bytes()).expect("it can be read");
     world.pass_ms(60_000);
     assert_eq!((world.group.cluster.phase(), world.copied), (Phase::Aborted, copied));
@@ -540,7 +540,7 @@ fn disturb(world: &mut World) {
             let _ = world.group.apply(resize.expect("it is a bucket"));
         }
         8 => assert!(world.group.call_off().is_ok()),
-        _ => world.steward = Steward::default(),
+        _ => world.planner = Planner::default(),
     }
     let cluster = &world.group.cluster;
     world.survey.away.retain(|node| !cluster.was_removed(*node));

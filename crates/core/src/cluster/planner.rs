@@ -1,6 +1,6 @@
-//! The steward turns change requests into plans, until every partition is where it should be. It runs at the leader of the cluster
+//! The planner turns change requests into plans, until every partition is where it should be. It runs at the leader of the cluster
 //! group, and keeps nothing but timers: the rest is in the log (`course.rs`). Its commands name the epoch that it saw, so a
-//! lost, late or repeated one does no harm, and neither does a second steward.
+//! lost, late or repeated one does no harm, and neither does a second planner.
 //!
 //! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves goals as they are.
 //! So plans don't chase one another.
@@ -31,7 +31,7 @@ const AGAIN_MS_MAX: u64 = 16_000;
 
 /// See the module. A node that becomes the leader starts with a new one.
 #[derive(Debug, Default)]
-pub struct Steward {
+pub struct Planner {
     away_since: BTreeMap<NodeId, Time>,
     /// The newest member's id, and when it was first seen.
     joined: Option<(u32, Time)>,
@@ -53,7 +53,7 @@ struct Attempt {
     pause_ms: u64,
 }
 
-/// What the steward wants done.
+/// What the planner wants done.
 #[derive(Debug)]
 pub enum Chore {
     /// Propose this.
@@ -62,7 +62,7 @@ pub enum Chore {
     Plan(Arc<Cluster>, Conditions),
 }
 
-impl Steward {
+impl Planner {
     /// What is to be done now. Call it several times a second, but not while a chore is being worked.
     pub fn look(&mut self, now: Time, cluster: &Arc<Cluster>, survey: &Survey) -> Option<Chore> {
         self.note(now, cluster, survey);
@@ -158,7 +158,7 @@ impl Steward {
 }
 
 impl Cluster {
-    /// The leavers that the steward is about to remove: nothing moves, and neither a partition nor the group needs them.
+    /// The leavers that the planner is about to remove: nothing moves, and neither a partition nor the group needs them.
     #[must_use]
     pub fn dismissible(&self, survey: &Survey) -> Vec<NodeId> {
         if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(survey) {
