@@ -250,7 +250,7 @@ impl Cluster {
 
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
-        self.charters.remove(&id);
+        self.descriptors.remove(&id);
         self.last_bucket -= u32::from(active(Mutant::BucketIdReused));
         self.drop_placements();
         Ok(Answer::Done)

@@ -9,8 +9,8 @@ use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{
-    Change, Charter, Cluster, Command, Copies, Course, Member, Obstacle, Part, PartId, Phase, Placement, PlacementId,
-    Stage, Step,
+    Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
+    PlacementId, Stage, Step,
 };
 use crate::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use crate::model::quorum::QuorumSize;
@@ -65,11 +65,11 @@ structs! {
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
     MemberId { node number }
-    Charter { era rescues voters }
+    GroupDescriptor { era rescues voters }
     Course { phase last_settled_node capacities_before }
     Cluster {
         id epoch decided partitions members last_node dcs features buckets last_bucket placements last_placement course
-        databases charters
+        databases descriptors
     }
 }
 

@@ -6,11 +6,11 @@
 mod bucket_history;
 mod buckets;
 mod change_request;
-mod charters;
 mod codec;
 mod command;
 mod course;
 mod databases;
+mod descriptors;
 mod founding;
 pub mod group_view;
 pub mod handshake;
@@ -39,10 +39,10 @@ use crate::base::id::{BucketId, NodeId};
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
-pub use crate::cluster::charters::Charter;
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 use crate::cluster::course::Course;
 pub use crate::cluster::course::Phase;
+pub use crate::cluster::descriptors::GroupDescriptor;
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::pairs::Move;
 pub use crate::cluster::part::{Change, Homes, Part, Stage};
@@ -81,7 +81,7 @@ pub struct Cluster {
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
     course: Course,
-    charters: BTreeMap<BucketId, Charter>,
+    descriptors: BTreeMap<BucketId, GroupDescriptor>,
 }
 
 impl Cluster {

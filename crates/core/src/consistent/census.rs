@@ -121,12 +121,12 @@ impl Census {
 
     /// See [`Rescue`].
     pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
-        let charter = site.places.ring().cluster().charter(bucket);
-        let (charter, part) = charter.zip(part_of(bucket, site)).ok_or(NoRescue::NotNeeded)?;
+        let descriptor = site.places.ring().cluster().descriptor(bucket);
+        let (descriptor, part) = descriptor.zip(part_of(bucket, site)).ok_or(NoRescue::NotNeeded)?;
         let holders = holders(part, site);
         let fresh = |node: NodeId| {
             self.fresh(node, site.now.time)
-                .filter(|status| status.era == charter.era)
+                .filter(|status| status.era == descriptor.era)
         };
         let all: Vec<(MemberId, &Status)> = holders
             .iter()
@@ -164,7 +164,7 @@ impl Census {
         if left > longest.1.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
-        let (after, voters) = (charter.era, vec![*member_id]);
+        let (after, voters) = (descriptor.era, vec![*member_id]);
         Ok(Rescue {
             command: cluster::Command::Found { bucket, after, voters },
             survivor: member_id.node,

@@ -95,7 +95,7 @@ impl BucketGroup {
         !matches!(self.role(site), Role::Former | Role::Nobody)
     }
 
-    /// Becomes a member, or stops being one, as ring and charter say.
+    /// Becomes a member, or stops being one, as ring and group descriptor say.
     pub fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
         let homes = part_of(self.bucket, site).map(|part| part.homes.len() as u8);
@@ -105,17 +105,17 @@ impl BucketGroup {
             return self.clear_out(site);
         };
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
-        let charter = site.places.ring().cluster().charter(self.bucket).cloned();
-        if let Some(charter) = charter {
-            let is_named = |member: &GroupMember| charter.voters.contains(&member.journal.member_id());
-            match self.member.take_if(|member| member.journal.era < charter.era) {
+        let descriptor = site.places.ring().cluster().descriptor(self.bucket).cloned();
+        if let Some(descriptor) = descriptor {
+            let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());
+            match self.member.take_if(|member| member.journal.era < descriptor.era) {
                 Some(member) if is_named(&member) => {
                     let mut journal = member.journal;
-                    journal.found(charter.era, charter.voters, site);
+                    journal.found(descriptor.era, descriptor.voters, site);
                     self.member = Some(GroupMember::new(journal));
                 }
                 Some(_) => self.clearing = Some(Clearing::begin(self.bucket, site)),
-                None => self.take_member_id(charter.era, site),
+                None => self.take_member_id(descriptor.era, site),
             }
         }
         let is_empty =
@@ -334,7 +334,7 @@ impl BucketGroup {
             }
         }
         self.census.note(from, status, now);
-        let is_founded = site.places.ring().cluster().charter(self.bucket).is_some();
+        let is_founded = site.places.ring().cluster().descriptor(self.bucket).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
             let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
             self.proposal = self.census.founding(self.bucket, is_late, site);

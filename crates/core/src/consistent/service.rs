@@ -218,7 +218,7 @@ impl Service {
             return None;
         }
         let bucket = site.catalog.bucket(self.bucket)?;
-        let charter = site.places.ring().cluster().charter(self.bucket)?;
+        let descriptor = site.places.ring().cluster().descriptor(self.bucket)?;
         let moment = Moment {
             time_ms: if active(Mutant::ByCalendar) {
                 site.now.wall.0
@@ -227,7 +227,7 @@ impl Service {
             },
             wall_ms: site.agreed_wall().0,
             seed: site.random.next_u64(),
-            revision_min: u64::from(charter.rescues) << RESCUE_SHIFT,
+            revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
             value_bytes_max: bucket.value_bytes_max,
             limits: journal.share.budget.job_limits(site.places.ring().cluster()),
             default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),

@@ -118,7 +118,7 @@ impl Node {
         let catalog = &self.site.catalog;
         let buckets = catalog.databases().values().filter_map(|name| catalog.named(name));
         let consistent = buckets.filter(|bucket| bucket.mode == Mode::Consistent);
-        let is_unused = |id: &BucketId| self.ring().cluster().charter(*id).is_none();
+        let is_unused = |id: &BucketId| self.ring().cluster().descriptor(*id).is_none();
         consistent.map(|bucket| bucket.id).min_by_key(is_unused)
     }
 

@@ -45,7 +45,7 @@ pub enum GroupMessage {
 /// What goes with every message of Raft.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Header {
-    /// The charter under which the sender keeps its log.
+    /// The group descriptor under which the sender keeps its log.
     pub era: u64,
     /// The group's time.
     pub time_ms: u64,

@@ -77,7 +77,7 @@ enum Awaited {
 #[derive(Debug)]
 pub struct Journal {
     pub bucket: BucketId,
-    /// The charter under which the log is kept; 0 before there is one.
+    /// The group descriptor under which the log is kept; 0 before there is one.
     pub era: u64,
     /// No boot with a lower number has used the member id.
     pub member_since_boot: u64,
@@ -180,7 +180,7 @@ impl Journal {
         })
     }
 
-    /// A charter names this member id. Its log goes on with an entry that names the charter's voters.
+    /// A group descriptor names this member id. Its log goes on with an entry that names the group descriptor's voters.
     pub fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
         // A rescue takes the records as they are: there are no others.

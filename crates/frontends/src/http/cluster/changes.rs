@@ -220,7 +220,7 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey
 
 /// The warning for a consistent bucket that can't go on without these members.
 fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Option<String> {
-    cluster.charter(bucket.id)?;
+    cluster.descriptor(bucket.id)?;
     let (name, homes) = (&bucket.name, &cluster.part(cluster.place_of_group(bucket.id)?)?.homes);
     homes.iter().find(|home| removed.contains(home))?;
     let stays = |home: &&NodeId| !removed.contains(home) && !cluster.was_removed(**home);

@@ -69,7 +69,7 @@ impl Host for TalkHost<'_> {
     }
 
     fn is_founded(&self, bucket: BucketId) -> bool {
-        self.ring.cluster().charter(bucket).is_some()
+        self.ring.cluster().descriptor(bucket).is_some()
     }
 
     fn has_short_cursors(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Charters: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
+//! Group descriptors: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
 
 use crate::base::id::BucketId;
 use crate::base::limits::REPLICAS_MAX;
@@ -10,25 +10,25 @@ use crate::raft::MemberId;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Charter {
+pub struct GroupDescriptor {
     /// The entry that gave it. Members of different eras ignore one another.
     pub era: u64,
-    /// How many charters the bucket had before.
+    /// How many group descriptors the bucket had before.
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
 }
 
 impl Cluster {
-    /// The charter of a consistent bucket; `None` until the bucket is used.
+    /// The group descriptor of a consistent bucket; `None` until the bucket is used.
     #[must_use]
-    pub fn charter(&self, bucket: BucketId) -> Option<&Charter> {
-        self.charters.get(&bucket)
+    pub fn descriptor(&self, bucket: BucketId) -> Option<&GroupDescriptor> {
+        self.descriptors.get(&bucket)
     }
 
     /// The buckets that have one.
     pub fn founded(&self) -> impl Iterator<Item = BucketId> {
-        self.charters.keys().copied()
+        self.descriptors.keys().copied()
     }
 
     /// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
@@ -51,11 +51,11 @@ impl Cluster {
         after: u64,
         voters: Vec<MemberId>,
     ) -> Result<Answer, Refusal> {
-        let before = self.charter(bucket).filter(|_| !active(Mutant::FoundedTwice));
-        if before.map_or(0, |charter| charter.era) != after {
+        let before = self.descriptor(bucket).filter(|_| !active(Mutant::FoundedTwice));
+        if before.map_or(0, |descriptor| descriptor.era) != after {
             return Err(Refusal::Stale);
         }
-        let rescues = before.map_or(0, |charter| charter.rescues.saturating_add(1));
+        let rescues = before.map_or(0, |descriptor| descriptor.rescues.saturating_add(1));
         let is_once = |member_id: &MemberId| voters.iter().filter(|other| other.node == member_id.node).count() == 1;
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
             return Err(Refusal::Unsound);
@@ -77,7 +77,8 @@ impl Cluster {
         let part = self.part_mut(place)?;
         part.epoch = era;
         part.ready.clear();
-        self.charters.insert(bucket, Charter { era, rescues, voters });
+        self.descriptors
+            .insert(bucket, GroupDescriptor { era, rescues, voters });
         self.epoch = era;
         Ok(Answer::Done)
     }
