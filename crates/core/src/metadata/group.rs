@@ -3,8 +3,7 @@
 
 use std::fmt;
 
-use crate::base::id::CLUSTER_GROUP;
-use crate::base::id::{NodeId, Token};
+use crate::base::id::{CLUSTER_GROUP, NodeId, Token};
 use crate::base::limits::FRAME_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
@@ -13,7 +12,7 @@ use crate::cluster::rescue::era_of;
 use crate::cluster::{Cluster, Command, NoRescue, Snapshot};
 use crate::gossip::liveness::Liveness;
 use crate::metadata::gathering::Gathering;
-use crate::metadata::ledger::Ledger;
+use crate::metadata::log::MetadataLog;
 use crate::model::storage::{BootState, GroupLog, LogChange, StoreOp};
 use crate::protocol::message::Message;
 use crate::protocol::metadata::ClusterMessage;
@@ -37,8 +36,8 @@ const LEADERLESS_MS: u64 = 10_000;
 #[derive(Debug)]
 pub struct Group {
     random: Random,
-    ledger: Ledger,
-    /// A log that replaces the ledger once it is on the disk. Until then the ledger does nothing.
+    metadata_log: MetadataLog,
+    /// A log that replaces the metadata log once it is on the disk. Until then the metadata log does nothing.
     next: Option<(Token, GroupLog)>,
     gathering: Gathering,
     ask_at: Time,
@@ -54,7 +53,7 @@ pub struct Group {
 /// What it knows of the group, in a line.
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (applied, raft) = (self.ledger.applied(), self.ledger.raft());
+        let (applied, raft) = (self.metadata_log.applied(), self.metadata_log.raft());
         write!(
             f,
             "entry {applied}, led by {:?}, voters {:?}",
@@ -77,11 +76,11 @@ impl Group {
     pub fn open(boot: &BootState, seed: u64, now: Time) -> Option<Self> {
         let mut random = Random::new(seed);
         let log = boot.logs.iter().find(|log| log.group == CLUSTER_GROUP)?;
-        let ledger = Ledger::open(log, random.next_u64(), now)?;
-        let members = ledger.cluster().living().count();
+        let metadata_log = MetadataLog::open(log, random.next_u64(), now)?;
+        let members = metadata_log.cluster().living().count();
         Some(Self {
-            is_confirmed: members == 1 || ledger.raft().voters() != [ledger.member_id()],
-            ledger,
+            is_confirmed: members == 1 || metadata_log.raft().voters() != [metadata_log.member_id()],
+            metadata_log,
             random,
             next: None,
             gathering: Gathering::default(),
@@ -94,31 +93,31 @@ impl Group {
     /// This node.
     #[must_use]
     pub fn node(&self) -> NodeId {
-        self.ledger.member_id().node
+        self.metadata_log.member_id().node
     }
 
     /// The cluster, as far as this node knows it durably.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
-        self.ledger.cluster()
+        self.metadata_log.cluster()
     }
 
     /// The same for a node that is to begin its log with it.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
-        self.ledger.snapshot()
+        self.metadata_log.snapshot()
     }
 
     /// True if this node leads the group.
     #[must_use]
     pub fn is_leading(&self) -> bool {
-        self.ledger.is_leading() && self.next.is_none()
+        self.metadata_log.is_leading() && self.next.is_none()
     }
 
     /// Who leads. Only voters know that.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
-        self.ledger.raft().leader().map(|member_id| member_id.node)
+        self.metadata_log.raft().leader().map(|member_id| member_id.node)
     }
 
     /// True if this node has heard of no leader for several elections.
@@ -129,7 +128,7 @@ impl Group {
 
     /// Who votes, as far as this node knows.
     pub fn voters(&self) -> impl Iterator<Item = NodeId> {
-        self.ledger.raft().voters().iter().map(|voter| voter.node)
+        self.metadata_log.raft().voters().iter().map(|voter| voter.node)
     }
 
     /// When `go_on` is due.
@@ -138,7 +137,10 @@ impl Group {
         match self.next {
             Some(_) => Time::NEVER,
             None if !self.is_confirmed => self.ask_at,
-            None => self.ask_at.min(self.ledger.raft().deadline()).min(self.gathering.due()),
+            None => self
+                .ask_at
+                .min(self.metadata_log.raft().deadline())
+                .min(self.gathering.due()),
         }
     }
 
@@ -164,7 +166,7 @@ impl Group {
             let is_dead = |node| node != site.id && site.peers.liveness(node) == Liveness::Dead;
             let is_away = |node: &NodeId| is_dead(*node) && site.peers.since(*node).plus_ms(AWAY_MS) <= now;
             let away: Vec<NodeId> = self.cluster().members().map(|(id, _)| id).filter(is_away).collect();
-            self.ledger.choose_voters(|node| away.contains(&node), site);
+            self.metadata_log.choose_voters(|node| away.contains(&node), site);
             self.hand_over_if_slow(site);
         }
         if now >= self.ask_at {
@@ -181,9 +183,9 @@ impl Group {
     fn hand_over_if_slow(&mut self, site: &mut Site) {
         let is_faster = |member_id: &raft::MemberId| {
             !site.circuits.says_slow(member_id.node)
-                && (site.health.slow || self.ledger.timing().is_much_faster(*member_id))
+                && (site.health.slow || self.metadata_log.timing().is_much_faster(*member_id))
         };
-        let heir = self.ledger.raft().heirs(site.now.time).find(is_faster);
+        let heir = self.metadata_log.raft().heirs(site.now.time).find(is_faster);
         if let Some(heir) = heir {
             self.act(site, |raft, now, out| raft.hand_over(now, heir, out));
         }
@@ -191,7 +193,7 @@ impl Group {
 
     fn act(&mut self, site: &mut Site, action: impl FnOnce(&mut Raft, Time, &mut Vec<raft::Effect>)) {
         if self.next.is_none() {
-            self.ledger.act(site, action);
+            self.metadata_log.act(site, action);
         }
     }
 
@@ -212,8 +214,8 @@ impl Group {
 
     /// A message names the ring of its sender: if that is a newer one, the sender is asked for it.
     pub fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
-        let (applied, now) = (self.ledger.applied(), site.now.time);
-        if number <= applied || number <= self.ledger.raft().settled() {
+        let (applied, now) = (self.metadata_log.applied(), site.now.time);
+        if number <= applied || number <= self.metadata_log.raft().settled() {
             return;
         }
         if self.asked.0 != applied || self.asked.1.plus_ms(ASK_AGAIN_MS) <= now {
@@ -224,7 +226,7 @@ impl Group {
 
     fn ask(&self, peers: &[NodeId], site: &mut Site) {
         if !peers.is_empty() && !active(Mutant::NewsUnasked) {
-            let after = self.ledger.applied();
+            let after = self.metadata_log.applied();
             site.send(peers, Message::Cluster(ClusterMessage::Ask { after }));
         }
     }
@@ -234,7 +236,10 @@ impl Group {
         match message {
             ClusterMessage::Ask { after } => {
                 let is_led = self.leader().is_some();
-                let answer = self.ledger.since(after).unwrap_or(ClusterMessage::Level { is_led });
+                let answer = self
+                    .metadata_log
+                    .since(after)
+                    .unwrap_or(ClusterMessage::Level { is_led });
                 site.send(&[from], Message::Cluster(answer));
             }
             ClusterMessage::Entries { after, entries } if self.is_of_this_era(after) => {
@@ -270,11 +275,11 @@ impl Group {
     pub fn on_snapshot(&mut self, snapshot: Snapshot, site: &mut Site) {
         let (ours, theirs) = (self.cluster(), &snapshot.cluster);
         let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
-        if !is_ours || snapshot.start.at.index <= self.ledger.applied() || self.next.is_some() {
+        if !is_ours || snapshot.start.at.index <= self.metadata_log.applied() || self.next.is_some() {
             return;
         }
         if self.is_of_this_era(snapshot.start.at.index) {
-            self.ledger.take(snapshot, site);
+            self.metadata_log.take(snapshot, site);
         } else {
             // The rescuer leads. A second rescue would undo what it decides.
             self.led_at = site.now.time;
@@ -284,7 +289,7 @@ impl Group {
     }
 
     fn is_of_this_era(&self, index: u64) -> bool {
-        era_of(index) == era_of(self.ledger.applied())
+        era_of(index) == era_of(self.metadata_log.applied())
     }
 
     /// A member of the Raft group, which acts on the ring of this number, says something.
@@ -371,13 +376,13 @@ impl Group {
     /// Something is durable, or the store has failed; true if it was asked for here.
     pub fn on_stored(&mut self, token: Token, is_done: bool, site: &mut Site) -> bool {
         let Some((asked, log)) = &self.next else {
-            return self.ledger.on_stored(token, is_done, site);
+            return self.metadata_log.on_stored(token, is_done, site);
         };
         if *asked != token {
             return false;
         }
-        if is_done && let Some(ledger) = Ledger::open(log, self.random.next_u64(), site.now.time) {
-            (self.ledger, self.next, self.is_confirmed) = (ledger, None, true);
+        if is_done && let Some(metadata_log) = MetadataLog::open(log, self.random.next_u64(), site.now.time) {
+            (self.metadata_log, self.next, self.is_confirmed) = (metadata_log, None, true);
         }
         true
     }

@@ -2,6 +2,6 @@
 
 mod gathering;
 pub mod group;
-mod ledger;
+mod log;
 
 pub use group::known;

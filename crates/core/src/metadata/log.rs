@@ -21,7 +21,7 @@ const KEPT: u64 = 1_000;
 
 /// See the module.
 #[derive(Debug)]
-pub struct Ledger {
+pub struct MetadataLog {
     member_id: MemberId,
     raft: Raft,
     timing: Timing,
@@ -55,7 +55,7 @@ struct Write {
     committed: u64,
 }
 
-impl Ledger {
+impl MetadataLog {
     /// As it is on the disk; `None` if nothing is there that goes on.
     pub fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
         let Head {
@@ -73,7 +73,7 @@ impl Ledger {
             applied: committed,
             copying: None,
         };
-        let mut ledger = Self {
+        let mut metadata_log = Self {
             member_id,
             raft: Raft::new(member_id, stored, seed, now)?,
             timing: Timing::default(),
@@ -89,8 +89,8 @@ impl Ledger {
             writes: VecDeque::new(),
             member_ids: BTreeMap::new(),
         };
-        ledger.apply(drop);
-        Some(ledger)
+        metadata_log.apply(drop);
+        Some(metadata_log)
     }
 
     /// The cluster, as far as this node knows it durably.
