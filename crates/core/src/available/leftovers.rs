@@ -94,7 +94,7 @@ impl Leftovers {
         } else {
             (PAGE_RECORDS_MAX, PAGE_BYTES_MAX)
         };
-        let whole = site.places.partitions().range(place);
+        let whole = site.routing.partitions().range(place);
         let start = self.next.clone().unwrap_or_else(|| whole.start.clone());
         let scan = StoreOp::Scan {
             range: Range { start, ..whole },
@@ -197,7 +197,7 @@ mod tests {
     fn a_place_is_clear_once_a_look_at_it_finds_nothing() {
         let mut site = alone();
         let place = (PartitionId(3), BucketId(1));
-        let key = site.places.partitions().head(place).with_sort_key(b"s");
+        let key = site.routing.partitions().head(place).with_sort_key(b"s");
         let mut leftovers = Leftovers::default();
         leftovers.add(place, Extent::Records);
         for is_there in [true, false] {

@@ -121,7 +121,7 @@ impl Census {
 
     /// See [`Rescue`].
     pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
-        let descriptor = site.places.ring().cluster().descriptor(bucket);
+        let descriptor = site.routing.ring().cluster().descriptor(bucket);
         let (descriptor, part) = descriptor.zip(part_of(bucket, site)).ok_or(NoRescue::NotNeeded)?;
         let holders = holders(part, site);
         let fresh = |node: NodeId| {

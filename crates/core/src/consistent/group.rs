@@ -105,7 +105,7 @@ impl BucketGroup {
             return self.clear_out(site);
         };
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
-        let descriptor = site.places.ring().cluster().descriptor(self.bucket).cloned();
+        let descriptor = site.routing.ring().cluster().descriptor(self.bucket).cloned();
         if let Some(descriptor) = descriptor {
             let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());
             match self.member.take_if(|member| member.journal.era < descriptor.era) {
@@ -301,7 +301,7 @@ impl BucketGroup {
 
     /// Does nothing unless the bucket is unused.
     fn propose_creation(&mut self, site: &Site) {
-        if let Some(command) = site.places.ring().cluster().to_create_unused(self.bucket) {
+        if let Some(command) = site.routing.ring().cluster().to_create_unused(self.bucket) {
             (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
         }
     }
@@ -334,7 +334,7 @@ impl BucketGroup {
             }
         }
         self.census.note(from, status, now);
-        let is_founded = site.places.ring().cluster().descriptor(self.bucket).is_some();
+        let is_founded = site.routing.ring().cluster().descriptor(self.bucket).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
             let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
             self.proposal = self.census.founding(self.bucket, is_late, site);

@@ -98,7 +98,7 @@ pub fn place_of(ring: &Ring, bucket: BucketId) -> Option<Place> {
 }
 
 fn part_of(bucket: BucketId, site: &Site) -> Option<&Part> {
-    let cluster = site.places.ring().cluster();
+    let cluster = site.routing.ring().cluster();
     cluster.part(cluster.place_of_group(bucket)?)
 }
 
@@ -243,7 +243,7 @@ impl Groups {
     }
 
     fn job_limits(&self, site: &Site) -> JobLimits {
-        self.settings.budget.job_limits(site.places.ring().cluster())
+        self.settings.budget.job_limits(site.routing.ring().cluster())
     }
 
     /// Era and term, if this node leads a bucket and serves it.
@@ -334,13 +334,13 @@ impl Groups {
 
     /// The node acts on a new ring.
     pub fn follow_ring(&mut self, site: &mut Site) {
-        for bucket in site.places.ring().cluster().founded().collect::<Vec<_>>() {
+        for bucket in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
             self.groups
                 .entry(bucket)
                 .or_insert_with(|| BucketGroup::new(bucket, None, site));
         }
         self.with_each(site, BucketGroup::follow_ring);
-        self.balance.follow_ring(site.id, site.places.ring().cluster());
+        self.balance.follow_ring(site.id, site.routing.ring().cluster());
         self.groups
             .retain(|bucket, group| !group.is_clear() || site.catalog.bucket(*bucket).is_some());
     }
@@ -348,7 +348,7 @@ impl Groups {
     /// True if no group at this place holds up this node's next step there.
     #[must_use]
     pub fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
-        let (cluster, role) = (site.places.ring().cluster(), role_of(site.id, part));
+        let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
         let buckets = cluster
             .founded()
             .filter(|bucket| cluster.place_of_group(*bucket) == Some(place));

@@ -218,7 +218,7 @@ impl Service {
             return None;
         }
         let bucket = site.catalog.bucket(self.bucket)?;
-        let descriptor = site.places.ring().cluster().descriptor(self.bucket)?;
+        let descriptor = site.routing.ring().cluster().descriptor(self.bucket)?;
         let moment = Moment {
             time_ms: if active(Mutant::ByCalendar) {
                 site.now.wall.0
@@ -229,7 +229,7 @@ impl Service {
             seed: site.random.next_u64(),
             revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
             value_bytes_max: bucket.value_bytes_max,
-            limits: journal.share.budget.job_limits(site.places.ring().cluster()),
+            limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
             default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
             is_full: site.health.space != DiskSpace::Enough,
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),

@@ -26,7 +26,7 @@ impl Groups {
         let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
         GroupView {
             bucket,
-            is_founded: site.places.ring().cluster().descriptor(bucket).is_some(),
+            is_founded: site.routing.ring().cluster().descriptor(bucket).is_some(),
             homes: part_of(bucket, site)
                 .map(|part| part.next_homes().to_vec())
                 .unwrap_or_default(),

@@ -349,10 +349,10 @@ impl Group {
         }
         let is_ahead =
             |peer| site.peers.ring_number_of(peer) > self.cluster().epoch() && !active(Mutant::RescueTrustsRing);
-        if self.next.is_some() || site.places.is_changing() || site.peers.connected().any(is_ahead) {
+        if self.next.is_some() || site.routing.is_changing() || site.peers.connected().any(is_ahead) {
             return Err(NoRescue::Behind);
         }
-        let members = site.places.members().iter().map(|member| member.id);
+        let members = site.routing.members().iter().map(|member| member.id);
         Ok(members
             .filter(|node| !site.peers.is_heard(*node) && *node != site.id)
             .collect())

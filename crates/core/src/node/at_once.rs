@@ -170,11 +170,11 @@ fn alone<'a>(
         return None;
     }
     let key = site.record_key(bucket, key, sort);
-    let homes = site.places.only_home(key.hash64(), bucket)?;
+    let homes = site.routing.only_home(key.hash64(), bucket)?;
     let size = asked.unwrap_or_else(|| of_bucket(bucket));
     let is_met = homes[0].node == site.id
         && size
-            .need(homes, site.places.own_dc())
+            .need(homes, site.routing.own_dc())
             .is_ok_and(|need| need.count() == 1);
     is_met.then_some((bucket, key))
 }

@@ -127,7 +127,7 @@ impl Node {
         let catalog = &self.site.catalog;
         let bucket = catalog.named(catalog.database(0)?)?;
         let homes = self.homes_of_group(Some(bucket.id).filter(|_| bucket.mode == Mode::Consistent)?);
-        let members = self.site.places.members();
+        let members = self.site.routing.members();
         let homes_up = homes.iter().filter(|home| self.is_reachable(**home)).count();
         let members_up = members.iter().filter(|member| self.is_reachable(member.id)).count();
         (homes_up <= homes.len() / 2 && members_up <= members.len() / 2).then(|| {

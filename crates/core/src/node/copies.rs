@@ -42,10 +42,10 @@ impl Node {
             held,
             is_short,
         } = pull;
-        let partitions = self.site.places.partitions();
+        let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
         // A home that does not know of a change yet may still acknowledge something, or forget what the asking node copies.
-        let is_in_time = place.is_some_and(|place| self.site.places.is_in_time(epoch, place));
+        let is_in_time = place.is_some_and(|place| self.site.routing.is_in_time(epoch, place));
         if !is_in_time && !active(Mutant::ComparedEarly) {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
             return;
@@ -65,7 +65,7 @@ impl Node {
     }
 
     fn is_complete(&self, range: &Range) -> bool {
-        let partitions = self.site.places.partitions();
+        let partitions = self.site.routing.partitions();
         self.site.holdings.are_complete(range, partitions)
     }
 
@@ -90,7 +90,7 @@ impl Node {
         page.records
             .retain(|(key, record)| giving.held.is_empty() || !giving.held.contains(&fingerprint(key, record)));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
-        let place = self.site.places.partitions().touched(&giving.range);
+        let place = self.site.routing.partitions().touched(&giving.range);
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));
         let reply = PullReply {
             op: giving.op,
@@ -199,7 +199,7 @@ impl Node {
     /// This node's disk has forgotten something: nothing that it holds can be relied on.
     pub(super) fn rebuild_everything(&mut self) {
         for place in Arc::clone(self.ring()).places() {
-            if self.site.places.is_home(self.site.id, place) {
+            if self.site.routing.is_home(self.site.id, place) {
                 self.begin_rebuild(place);
             } else if self.site.holdings.of(place).is_some() {
                 self.clear_out(place);

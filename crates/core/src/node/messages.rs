@@ -31,7 +31,7 @@ impl Node {
             return;
         }
         // Numbers may differ while a change spreads: what was planned with another than this node's says so itself.
-        if epoch.hash != self.site.places.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
+        if epoch.hash != self.site.routing.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
             self.site.stats.wrong_epoch += 1;
             self.site.notice(Notice::RingConflict { node: from });
             if let Some(op) = message.awaited_op() {
@@ -158,11 +158,11 @@ impl Node {
 
     /// Asks what of a key this node holds: its own copy, or what it keeps for others.
     pub(super) fn read(&mut self, asker: Asker, want: ReadWant) {
-        if !self.site.places.is_question_in_time(asker.epoch, &want) {
+        if !self.site.routing.is_question_in_time(asker.epoch, &want) {
             return asker.refuse(&mut self.site);
         }
         match &want {
-            ReadWant::Records { keys, .. } if keys.iter().any(|key| !self.site.places.is_own(key)) => {
+            ReadWant::Records { keys, .. } if keys.iter().any(|key| !self.site.routing.is_own(key)) => {
                 let answer = ReadAnswer {
                     records: self.hints.read(keys),
                     ..ReadAnswer::default()
@@ -197,7 +197,7 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;
         }
-        let places = &self.site.places;
+        let places = &self.site.routing;
         let place = write.records.first().map(|record| places.place_of(&record.0));
         // Before all else: who is no home any more must not be taken for one that fails.
         if write.op.is_some() && place.is_some_and(|place| !places.is_in_time(write.epoch, place)) {
@@ -213,7 +213,7 @@ impl Node {
             }
             return;
         }
-        if !write.records.iter().all(|record| self.site.places.is_own(&record.0)) {
+        if !write.records.iter().all(|record| self.site.routing.is_own(&record.0)) {
             self.site.refuse(from, write.op, write.attempt, Refusal::NotHome);
             return;
         }
@@ -266,7 +266,7 @@ impl Node {
     }
 
     fn is_in_time(&self, planned: Epoch, plan: &CheckedTarget) -> bool {
-        let places = &self.site.places;
+        let places = &self.site.routing;
         places.is_in_time(planned, places.place_of(&plan.key))
     }
 
@@ -275,7 +275,7 @@ impl Node {
         let site = &self.site;
         let (is_in_place, can_run) = match place {
             RunsAt::Fallback => (
-                put::may_be_stamped_by_fallback(command) && site.places.is_fallback(site.places.place_of(&plan.key)),
+                put::may_be_stamped_by_fallback(command) && site.routing.is_fallback(site.routing.place_of(&plan.key)),
                 can_be_fallback(command, site),
             ),
             RunsAt::Here | RunsAt::Anywhere => (

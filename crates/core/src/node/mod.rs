@@ -131,11 +131,11 @@ impl Node {
         let generations = boot.generations.iter();
         site.generations = generations.map(|entry| ((entry.0, entry.1), entry.2)).collect();
         let boots = Boots::new(&boot, &site);
-        let members = site.places.members().iter().map(|member| member.id);
+        let members = site.routing.members().iter().map(|member| member.id);
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
-        let may_be_old = site.places.members().len() > 1;
+        let may_be_old = site.routing.members().len() > 1;
         let mut node = Self {
-            replica: Replica::new(&boot.cleared, site.places.partitions()),
+            replica: Replica::new(&boot.cleared, site.routing.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
             consistent: Groups::open(&boot.logs, &mut site),
             site,
@@ -168,7 +168,7 @@ impl Node {
             pulse_at: now.time.plus_ms(PULSE_MS),
         };
         node.follow_members();
-        node.site.trees.follow(id, node.site.places.ring());
+        node.site.trees.follow(id, node.site.routing.ring());
         node.site.trees.restore(&boot.trees);
         node.take_stock(&boot);
         std::mem::swap(out, &mut node.site.out);
@@ -474,7 +474,7 @@ impl Node {
                     self.site.refuse(node, Some(op), 0, why);
                 }
                 // Until this node acts on the ring it would refuse the command again.
-                Local::HandOver(Refusal::WrongEpoch, origin, command, deadline) if self.site.places.is_changing() => {
+                Local::HandOver(Refusal::WrongEpoch, origin, command, deadline) if self.site.routing.is_changing() => {
                     self.postponed.push((origin, command, deadline));
                 }
                 Local::HandOver(_, origin, command, deadline) => {

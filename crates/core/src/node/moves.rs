@@ -67,13 +67,13 @@ impl Node {
     }
 
     fn role(&self, place: Place) -> Role {
-        let part = self.site.places.part(place);
+        let part = self.site.routing.part(place);
         part.map_or(Role::Nobody, |part| role_of(self.site.id, part))
     }
 
     fn inherits(&self, place: Place) -> bool {
         self.site
-            .places
+            .routing
             .part(place)
             .is_some_and(|part| inherits(self.site.id, part) && !active(Mutant::ShrinkUnread))
     }
@@ -197,7 +197,7 @@ impl Node {
     /// Takes out the steps that another first home is to propose. False while updates have to end here first.
     fn hand_over(&mut self, steps: &mut Vec<(cluster::PartId, u64, Step)>) -> bool {
         let (now, site) = (self.site.now.time, &mut self.site);
-        let cluster = site.places.ring().cluster();
+        let cluster = site.routing.ring().cluster();
         let first = |place| cluster.part(place).and_then(Part::outgoing_first);
         let ready = steps
             .iter()

@@ -18,21 +18,21 @@ pub(super) const DOUBT_MS: u64 = 2_000;
 
 impl Node {
     pub(super) fn hear_of_ring(&mut self) {
-        if self.site.places.hear(self.group.cluster()) {
+        if self.site.routing.hear(self.group.cluster()) {
             self.asked_before_ring = self.replica.last_commit();
         }
     }
 
     /// From now on a node that copies from this one under the new ring finds all that this one has ever acknowledged.
     pub(super) fn act_on_ring(&mut self) {
-        if !self.site.places.is_changing() {
+        if !self.site.routing.is_changing() {
             return;
         }
         if !self.replica.is_answered_up_to(self.asked_before_ring) && !active(Mutant::ServesWhileChanging) {
             return;
         }
-        let Some(before) = self.site.places.take() else { return };
-        let ring = Arc::clone(self.site.places.ring());
+        let Some(before) = self.site.routing.take() else { return };
+        let ring = Arc::clone(self.site.routing.ring());
         self.site.out.push(Effect::Ring(Arc::clone(&ring)));
         self.site.catalog = Arc::clone(ring.catalog());
         if before.members() != ring.members() && !active(Mutant::BannedAccepted) {
@@ -68,7 +68,7 @@ impl Node {
 
     /// The peers are the other members of the ring.
     pub(super) fn follow_members(&mut self) {
-        let members = self.site.places.members().iter().map(|member| member.id);
+        let members = self.site.routing.members().iter().map(|member| member.id);
         let peers: Vec<NodeId> = members.filter(|node| *node != self.site.id).collect();
         let is_removed = |node: &NodeId| peers.binary_search(node).is_err();
         for node in self.site.peers.connected().filter(is_removed).collect::<Vec<_>>() {
@@ -105,8 +105,8 @@ impl Node {
     /// enough: a restored node and a wiped one would confirm each other.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
-        let (peers, members) = (&self.site.peers, self.site.places.members());
-        let (is_late, own) = (until <= self.site.now.time, self.site.places.ring_epoch().number);
+        let (peers, members) = (&self.site.peers, self.site.routing.members());
+        let (is_late, own) = (until <= self.site.now.time, self.site.routing.ring_epoch().number);
         // A connection that has broken is soon back. A peer that stays away must not hold this node up.
         let is_ahead = |peer| (!is_late || peers.is_heard(peer)) && peers.ring_number_of(peer) > own;
         let has_accepted = |node| node == self.site.id || peers.is_up(node);

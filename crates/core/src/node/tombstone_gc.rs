@@ -88,7 +88,7 @@ impl Node {
     /// Places of which this node can't say what was collected.
     pub(super) fn unsure_of(&self) -> Vec<Place> {
         if self.quarantine.is_open() {
-            return self.site.places.own_places();
+            return self.site.routing.own_places();
         }
         self.site.holdings.rebuilding().collect()
     }
@@ -112,7 +112,7 @@ impl Node {
             }
             self.site.keep_generation(partition, bucket, known);
             // What had come before it was known to be behind is gone with the rest.
-            if was_behind && self.site.places.is_home(self.site.id, place) {
+            if was_behind && self.site.routing.is_home(self.site.id, place) {
                 self.begin_rebuild(place);
             }
         }

@@ -35,7 +35,7 @@ impl Node {
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
         // The next boot has the newer ring, on which trees may stand for other buckets.
-        if self.site.places.is_changing() {
+        if self.site.routing.is_changing() {
             return Vec::new();
         }
         self.site.trees.checkpoint()
@@ -93,7 +93,7 @@ impl Node {
             return Err(format!("bucket '{name}' is being copied from its leader"));
         }
         // If another data centre is lost, a load balancer must still find the nodes of this one.
-        let places = &self.site.places;
+        let places = &self.site.routing;
         let near = || {
             places
                 .members()
@@ -113,7 +113,7 @@ impl Node {
         let is_missed = |peer: NodeId| {
             self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer) && !self.site.peers.has_met_before(peer)
         };
-        let mut others = self.site.places.members().iter();
+        let mut others = self.site.routing.members().iter();
         if let Some(other) = others.find(|other| is_missed(other.id))
             && self.boots.is_new_here(&self.site)
         {
@@ -123,7 +123,7 @@ impl Node {
     }
 
     fn name_of(&self, node: NodeId) -> &str {
-        self.site.places.ring().member(node).map_or("", |member| &member.name)
+        self.site.routing.ring().member(node).map_or("", |member| &member.name)
     }
 
     /// Counters.
@@ -268,7 +268,7 @@ impl Node {
     /// The ring that this node serves.
     #[must_use]
     pub fn ring(&self) -> &Arc<Ring> {
-        self.site.places.ring()
+        self.site.routing.ring()
     }
 
     /// The buckets that this node serves.

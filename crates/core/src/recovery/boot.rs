@@ -57,13 +57,13 @@ impl Boots {
     /// As the disk says.
     #[must_use]
     pub fn new(state: &BootState, site: &Site) -> Self {
-        let members = site.places.members().iter().map(|member| member.id);
+        let members = site.routing.members().iter().map(|member| member.id);
         let copying = state
             .holdings
             .iter()
             .filter(|held| held.1 == Holding::Copying)
             .map(|held| held.0);
-        let hinted = state.hints.iter().map(|hint| site.places.place_of(&hint.key));
+        let hinted = state.hints.iter().map(|hint| site.routing.place_of(&hint.key));
         let kept: BTreeSet<Place> = hinted.chain(copying).collect();
         let since = |(partition, bucket)| (partition, bucket, site.generation(partition, bucket).epoch.0);
         Self {
@@ -146,7 +146,7 @@ impl Boots {
         let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
         let is_behind = !is_judged && is_behind(from, boot, site);
         // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
-        if is_behind && site.peers.ring_number_of(from) > site.places.ring_epoch().number {
+        if is_behind && site.peers.ring_number_of(from) > site.routing.ring_epoch().number {
             return;
         }
         let memory = remember(known, boot);
@@ -319,7 +319,7 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
     let promised = site
         .generations
         .iter()
-        .filter(|entry| entry.1.pinned > 0 && site.places.part(*entry.0).is_some());
+        .filter(|entry| entry.1.pinned > 0 && site.routing.part(*entry.0).is_some());
     promised
         .map(|(place, generation)| (place.0, place.1, number(generation)))
         .collect()
@@ -328,8 +328,8 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
 /// True if a node has promised what was collected of a place: it is a home, and whoever becomes one takes over the promises with the copy;
 /// or it may stand in for one, and could then.
 fn has_promised(node: NodeId, place: Place, collected: Generation, site: &Site) -> bool {
-    let is_as_then = site.places.epoch_at(place) == collected.epoch;
-    site.places.is_home(node, place) || (is_as_then && site.places.fallbacks(place).contains(&node))
+    let is_as_then = site.routing.epoch_at(place) == collected.epoch;
+    site.routing.is_home(node, place) || (is_as_then && site.routing.fallbacks(place).contains(&node))
 }
 
 /// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all
@@ -342,7 +342,7 @@ fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
     let mut collected = site
         .generations
         .iter()
-        .filter(|entry| site.places.is_home(site.id, *entry.0));
+        .filter(|entry| site.routing.is_home(site.id, *entry.0));
     collected.any(|(place, generation)| {
         let kept_then = kept_since.get(place).is_some_and(|since| *since <= generation.epoch.0);
         (kept_then || has_promised(peer, *place, *generation, site))

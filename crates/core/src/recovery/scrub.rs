@@ -273,7 +273,7 @@ impl Scrub {
 /// The places of this node that may have records between two names on disk, and whether other nodes have copies of all of them.
 #[must_use]
 pub fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
-    let partitions = site.places.partitions();
+    let partitions = site.routing.partitions();
     let is_touched = |place: &Place| {
         let is_on_disk = site
             .bucket(place.1)
@@ -283,14 +283,14 @@ pub fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
         is_on_disk && !is_before && range.start <= corrupt.last
     };
     let places: Vec<Place> = site
-        .places
+        .routing
         .ring()
         .places()
-        .filter(|place| site.places.is_to_hold(*place))
+        .filter(|place| site.routing.is_to_hold(*place))
         .filter(is_touched)
         .collect();
     let all_have_others = places
         .iter()
-        .all(|place| site.places.homes(*place).iter().any(|home| home.node != site.id));
+        .all(|place| site.routing.homes(*place).iter().any(|home| home.node != site.id));
     (places, all_have_others)
 }

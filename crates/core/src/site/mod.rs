@@ -32,8 +32,8 @@ use crate::base::id::{ActorEpoch, ActorId, BucketId, Epoch, NodeId, OpId, Partit
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::{HlcClock, Now, Time};
-use crate::cluster::places::Places;
 use crate::cluster::ring::{Ring, placement_hash};
+use crate::cluster::routing::Routing;
 use crate::model::bucket::{Bucket, Catalog, StorageClass};
 use crate::model::causality::{ContextLimits, Record};
 use crate::model::command::Command;
@@ -88,7 +88,7 @@ pub struct Site {
     /// The clocks of this step.
     pub now: Now,
     /// Where things are.
-    pub places: Places,
+    pub routing: Routing,
     /// The buckets.
     pub catalog: Arc<Catalog>,
     /// Where the records of buckets are that were dropped since this node started.
@@ -167,11 +167,11 @@ impl Site {
         let peers = Peers::new(std::iter::empty(), now, &mut random);
         let trees = Trees::new(ring.partitions());
         let catalog = Arc::clone(ring.catalog());
-        let places = Places::new(id, ring);
+        let routing = Routing::new(id, ring);
         Self {
             id,
             now,
-            places,
+            routing,
             catalog,
             dropped: BTreeMap::new(),
             clock,
@@ -235,7 +235,7 @@ impl Site {
     /// True if this node's copy of a record is the only one there is.
     #[must_use]
     pub fn is_only_copy(&self, key: &RecordKey) -> bool {
-        self.places.homes_of(key).len() == 1
+        self.routing.homes_of(key).len() == 1
     }
 
     /// A command of which nothing was done goes to whoever is to run it now.
@@ -266,7 +266,7 @@ impl Site {
 
     /// Asks replicas to read the same; each answer comes as `Event::Read`.
     pub fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
-        let Attempt { op, number, epoch } = self.as_planned(attempt, |places| places.epoch_of(want));
+        let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
         if to.contains(&self.id) {
             let attempt = Attempt { op, number, epoch };
             self.local.push_back(Local::Read(attempt, want.clone()));
@@ -326,11 +326,11 @@ impl Site {
     /// of its homes and can be asked.
     #[must_use]
     pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Home; 3]> {
-        let fallbacks = self.places.fallbacks(self.places.place_of(key));
+        let fallbacks = self.routing.fallbacks(self.routing.place_of(key));
         let reachable = fallbacks.into_iter().filter(|&node| self.is_reachable(node));
         let home_at = |node| Home {
             node,
-            dc: self.places.dc_of(node),
+            dc: self.routing.dc_of(node),
         };
         reachable.map(home_at).collect()
     }
@@ -338,8 +338,8 @@ impl Site {
     /// True if this node may keep a key's records for `home`, which is one of the key's.
     #[must_use]
     pub fn may_be_fallback(&self, home: NodeId, key: &RecordKey) -> bool {
-        let place = self.places.place_of(key);
-        self.places.is_home(home, place) && self.places.is_fallback(place)
+        let place = self.routing.place_of(key);
+        self.routing.is_home(home, place) && self.routing.is_fallback(place)
     }
 
     /// Asks a node to keep records for a home that can't be reached; the answer comes as `Event::Wrote`.
@@ -372,16 +372,16 @@ impl Site {
     }
 
     fn of_write<T>(&self, attempt: Attempt, records: &[(RecordKey, T)]) -> Attempt {
-        self.as_planned(attempt, |places| {
-            let place = records.first().map(|record| places.place_of(&record.0));
-            place.map_or(attempt.epoch, |place| places.epoch_at(place))
+        self.as_planned(attempt, |routing| {
+            let place = records.first().map(|record| routing.place_of(&record.0));
+            place.map_or(attempt.epoch, |place| routing.epoch_at(place))
         })
     }
 
     /// What is asked names the epoch that it was planned with; the mutant names the node's newest.
-    fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Places) -> Epoch) -> Attempt {
+    fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
         if active(Mutant::EpochOfNode) {
-            let epoch = newest(&self.places);
+            let epoch = newest(&self.routing);
             return Attempt { epoch, ..attempt };
         }
         attempt
@@ -415,7 +415,7 @@ impl Site {
     /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that collects under this epoch or a
     /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
     pub fn begin_keeping(&mut self, place: Place) {
-        let (own, epoch) = (self.generation(place.0, place.1), self.places.epoch_at(place));
+        let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {
             let collected = 0;
             self.keep_generation(
@@ -473,7 +473,7 @@ impl Site {
     #[must_use]
     pub fn envelope(&self, message: Message) -> Envelope {
         Envelope {
-            epoch: self.places.ring_epoch(),
+            epoch: self.routing.ring_epoch(),
             hlc: self.clock.last(),
             wall: self.now.wall,
             session: self.peers.session(),

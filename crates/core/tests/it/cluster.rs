@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use torc_core::base::id::{BucketId, NodeId, Place, RequestId, Token};
 use torc_core::base::time::{Now, Time, Wall};
-use torc_core::cluster::places::Places;
 use torc_core::cluster::ring::placement_hash;
+use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Member, Snapshot};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{ClientContext, Value, codec};
@@ -256,7 +256,7 @@ impl Cluster {
 
     /// What a disk says that lacks nothing.
     pub fn all_complete(&self, node: NodeId) -> Vec<(Place, Holding)> {
-        let places = Places::new(node, Arc::clone(self.ring())).own_places();
+        let places = Routing::new(node, Arc::clone(self.ring())).own_places();
         places.into_iter().map(|place| (place, Holding::Complete)).collect()
     }
 

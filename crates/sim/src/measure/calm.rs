@@ -7,8 +7,8 @@ use std::sync::Arc;
 use torc_core::base::id::{NodeId, RequestId};
 use torc_core::base::map::FastMap;
 use torc_core::base::time::{Now, Time, Wall};
-use torc_core::cluster::places::Places;
 use torc_core::cluster::ring::Ring;
+use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Cluster, Member};
 use torc_core::model::bucket::{Bucket, Catalog};
 use torc_core::model::causality::Record;
@@ -67,7 +67,7 @@ impl Calm {
             wall: Wall(1_800_000_000_000),
         };
         let node = |(number, &id): (usize, &NodeId)| {
-            let places = Places::new(id, Arc::clone(&ring));
+            let places = Routing::new(id, Arc::clone(&ring));
             let own = places.own_places().into_iter();
             let mut boot = BootState {
                 incarnation: 2,

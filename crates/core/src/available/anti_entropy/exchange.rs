@@ -289,7 +289,7 @@ impl Exchange {
             return;
         };
         let buckets = site.trees.buckets(self.group);
-        let partitions = site.places.partitions();
+        let partitions = site.routing.partitions();
         let range_of = |bucket| range_of_leaves((partition, bucket), (first, last), partitions);
         self.listing = Some(KeysAsked {
             partition,
@@ -358,7 +358,7 @@ impl Exchange {
     fn list_later(&mut self, range: &Range, next: Bytes, site: &Site) {
         let Some(listing) = &mut self.listing else { return };
         let place = (listing.partition, range.bucket);
-        let names = |leaf| range_of_leaves(place, (leaf, leaf), site.places.partitions());
+        let names = |leaf| range_of_leaves(place, (leaf, leaf), site.routing.partitions());
         let is_before = |leaf| names(leaf).end.is_some_and(|end| end <= next);
         let at = listing.run.partition_point(|&leaf| is_before(leaf));
         let Some(&leaf) = listing.run.get(at) else { return };
@@ -440,8 +440,8 @@ impl Exchange {
             .iter()
             .chain(&there)
             .next()
-            .map(|record| site.places.place_of(&record.0));
-        let epoch = place.map_or_else(Epoch::default, |place| site.places.epoch_at(place));
+            .map(|record| site.routing.place_of(&record.0));
+        let epoch = place.map_or_else(Epoch::default, |place| site.routing.epoch_at(place));
         let (op, number) = (self.op, 0);
         if !here.is_empty() {
             let attempt = Attempt { op, number, epoch };

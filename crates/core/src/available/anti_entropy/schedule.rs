@@ -95,7 +95,7 @@ impl Entropy {
     /// or keeps something for is compared by its homes.
     pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
-            && site.places.is_home(site.id, (partition, bucket))
+            && site.routing.is_home(site.id, (partition, bucket))
         {
             self.dirty.insert((TreeId { partition, group }, peer));
         }
@@ -172,8 +172,8 @@ impl Entropy {
             return;
         };
         // A target counts a partition as gently as it copies it. Other counts go at full pace, or the one after a crash would take days.
-        let touched = site.places.partitions().touched(&range);
-        let change = touched.and_then(|(first, _)| site.places.part((first, range.bucket))?.change);
+        let touched = site.routing.partitions().touched(&range);
+        let change = touched.and_then(|(first, _)| site.routing.part((first, range.bucket))?.change);
         let is_target = change.is_some_and(|change| change.target == Some(site.id));
         let (records_max, bytes_max) = if is_target && site.traffic.has_clients {
             self.count_due = site.background.transfers.after_gap(SHORT_GAP_US, site.now.time);
@@ -286,7 +286,7 @@ impl Entropy {
                         .filter(|&partition| {
                             self.dirty.contains(&(TreeId { partition, group }, peer)) == is_dirty
                                 && (is_dirty || self.runs.is_going() || is_turn(partition, self.rounds, site.id < peer))
-                                && TreeId { partition, group }.is_at(peer, site.places.ring())
+                                && TreeId { partition, group }.is_at(peer, site.routing.ring())
                         })
                         .collect();
                     self.open += wanted.len();
@@ -397,7 +397,7 @@ impl Entropy {
 
     /// The ring has changed: what two nodes don't share any more is not compared.
     pub fn on_ring(&mut self, site: &Site) {
-        let ring = site.places.ring();
+        let ring = site.routing.ring();
         let is_home = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
         self.dirty
             .retain(|(id, peer)| is_home(site.id, *id) && is_home(*peer, *id));

@@ -67,7 +67,7 @@ impl Batching {
         if let Err(failure) = checked {
             return validate::fail(meta, failure, site);
         }
-        let puts = site.places.partitions().all().map(|partition| {
+        let puts = site.routing.partitions().all().map(|partition| {
             let key = Bytes::copy_from_slice(&partition.0.to_be_bytes());
             Command::Put(Put {
                 target: Target {

@@ -64,7 +64,7 @@ impl Forwarding {
         let mut candidates: Vec<&Home> = others.filter(|home| site.peers.is_up(home.node)).collect();
         // Those that would keep it waiting come last, in their order. Updates of a key take turns at its first home, wherever
         // they were asked for: near homes come first for puts alone.
-        let (own, is_put) = (site.places.own_dc(), matches!(command, Command::Put(_)));
+        let (own, is_put) = (site.routing.own_dc(), matches!(command, Command::Put(_)));
         candidates.sort_by_key(|home| (drawback_of(home.node, site), is_put && home.dc != own));
         let candidates = candidates.into_iter().map(|home| home.node).collect();
         let plan = plan_of(&command, site).ok();
@@ -358,7 +358,7 @@ fn fix_quorums(command: &mut Command, site: &Site) {
     let Some(bucket) = site.bucket(target.bucket) else {
         return;
     };
-    let own = site.places.own_dc();
+    let own = site.routing.own_dc();
     for (size, of_bucket) in [(&mut options.read, bucket.r), (&mut options.write, bucket.w)] {
         let asked = size.unwrap_or(of_bucket);
         if asked.is_local() {

@@ -113,12 +113,12 @@ impl Walking {
             return Ok(());
         };
         let is_wide = site
-            .places
+            .routing
             .partitions()
             .touched(range)
             .is_some_and(|(first, last)| first != last);
         let is_refused = matches!(event, Event::Refused(_, _, Refusal::WrongEpoch));
-        if is_wide && (is_refused || site.places.epoch_of(want) != epoch) {
+        if is_wide && (is_refused || site.routing.epoch_of(want) != epoch) {
             let (from, most) = ((range.start.clone(), Width::OnePartition), (*records_max, *bytes_max));
             (self.round, self.window_end) = window(self.meta, &self.bucket, &self.command, from, most, site)?;
         }
@@ -187,7 +187,7 @@ impl Walking {
             }
             let next = match (&merged.complete_up_to, self.window_end) {
                 (Some(next), _) => self.past_given(next),
-                (None, Some(partition)) => site.places.partitions().range((partition, self.bucket.id)).start,
+                (None, Some(partition)) => site.routing.partitions().range((partition, self.bucket.id)).start,
                 (None, None) => return self.finish(None, site),
             };
             let next = next.max(self.begin.clone());
@@ -354,12 +354,12 @@ fn window(
     // Where a page begins, a peer may say that answered the one before.
     let hash = RecordKey::hash_from(bucket.id, &start);
     let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
-    let first = site.places.partitions().of_hash(hash);
-    let mut homes = site.places.homes((first, bucket.id));
+    let first = site.routing.partitions().of_hash(hash);
+    let mut homes = site.routing.homes((first, bucket.id));
     let end = end_of_window(first, &homes, width, bucket, site);
     let size = command.options.read.unwrap_or(bucket.r);
     validate::need("r", size, &homes, site)?;
-    let range_end = end.map(|partition| site.places.partitions().range((partition, bucket.id)).start);
+    let range_end = end.map(|partition| site.routing.partitions().range((partition, bucket.id)).start);
     let range = Range {
         bucket: bucket.id,
         start,
@@ -371,7 +371,7 @@ fn window(
         bytes_max,
         above: Hlc::ZERO,
     };
-    homes.epoch = site.places.epoch_of(&want);
+    homes.epoch = site.routing.epoch_of(&want);
     let round = ReadRound::start(meta, &homes, size, want, command.options.strict, site);
     Ok((round, end))
 }
@@ -385,9 +385,9 @@ fn end_of_window(first: PartitionId, homes: &Homes, width: Width, bucket: &Bucke
     let sides = |homes: &Homes| (set(homes), set(homes.others()));
     let wanted = sides(homes);
     let is_other = |partition: &PartitionId| {
-        width == Width::OnePartition || sides(&site.places.homes((*partition, bucket.id))) != wanted
+        width == Width::OnePartition || sides(&site.routing.homes((*partition, bucket.id))) != wanted
     };
-    site.places
+    site.routing
         .partitions()
         .all()
         .skip(usize::from(first.0) + 1)

@@ -45,7 +45,7 @@ impl OtherRing {
 
 /// Why it is in vain to wait for the ring of a peer: a ring counts only once it is on this node's disk.
 pub fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
-    let is_ahead = site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
+    let is_ahead = site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
     let why =
         "this node's store is out of service, so it can't follow the ring; ask another node, and restart this one";
     (site.out_of_service && is_ahead).then(|| Cause::Unavailable(why.into()))

@@ -197,7 +197,7 @@ impl Putting {
                 let reachable = homes.filter(|home| site.is_reachable(home.node)).count() as u8;
                 let lookup = overlap.min(reachable);
                 // What it replaces it must find all the same.
-                if self.is_read_first() && r.need_or_all(&self.plan.homes, site.places.own_dc()).count() >= lookup {
+                if self.is_read_first() && r.need_or_all(&self.plan.homes, site.routing.own_dc()).count() >= lookup {
                     r
                 } else {
                     QuorumSize::Count(lookup)
@@ -225,14 +225,14 @@ impl Putting {
             return Progress::Done;
         }
         // What was stamped before, and outbid, is this node's to bring to its end.
-        if site.places.is_changing() {
+        if site.routing.is_changing() {
             self.stage = Stage::Waiting;
             return Progress::Continue;
         }
-        if self.fallback_for.is_some() || !site.places.is_own(&self.plan.key) {
+        if self.fallback_for.is_some() || !site.routing.is_own(&self.plan.key) {
             return self.fail(ring_changed(), site);
         }
-        self.plan.homes = site.places.homes_of(&self.plan.key);
+        self.plan.homes = site.routing.homes_of(&self.plan.key);
         if self.reads_first() {
             self.read(site)
         } else {
@@ -461,7 +461,7 @@ impl Putting {
 
 /// The home in whose place a fallback stamps: the first that is away, of this node's data centre if one is.
 fn home_to_cover(homes: &[Home], site: &Site) -> Option<NodeId> {
-    let own = site.places.own_dc();
+    let own = site.routing.own_dc();
     let mut away = homes.iter().filter(|home| !site.is_reachable(home.node));
     let near = away.clone().find(|home| home.dc == own);
     near.or_else(|| away.next()).or(homes.first()).map(|home| home.node)
@@ -483,7 +483,7 @@ pub fn homes_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Home]
     } else {
         placement_hash(&bucket.name, &command.target.key)
     };
-    Some(site.places.homes_at(hash, bucket))
+    Some(site.routing.homes_at(hash, bucket))
 }
 
 /// Checks a put's target, which for a partition head is the partition's number.
@@ -501,7 +501,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Fai
         )));
     };
     let partition = crate::base::id::PartitionId(u16::from_be_bytes(number));
-    let partitions = site.places.partitions();
+    let partitions = site.routing.partitions();
     if !partitions.has(partition) {
         return Err(Failure::refused(Cause::BadRequest(format!(
             "there is no partition {}",
@@ -512,7 +512,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Fai
     Ok(CheckedTarget {
         key: partitions.head(place),
         bucket,
-        homes: site.places.homes(place),
+        homes: site.routing.homes(place),
     })
 }
 

@@ -115,7 +115,7 @@ impl ReadRound {
         site: &mut Site,
     ) -> Self {
         let long_answers = LongAnswers::expected(&mut want, homes.len(), site);
-        let partitions = site.places.partitions();
+        let partitions = site.routing.partitions();
         let (op, number, epoch) = (meta.id, 0, Epoch::default());
         let mut round = Self {
             meta,
@@ -124,7 +124,7 @@ impl ReadRound {
             places: ReadPlaces::of(&want, partitions),
             homes: homes.clone(),
             r,
-            tally: Tally::new(homes, r.need_or_all(homes, site.places.own_dc())),
+            tally: Tally::new(homes, r.need_or_all(homes, site.routing.own_dc())),
             answers: Vec::with_capacity(homes.len()),
             sources,
             may_ask_fallbacks: false,
@@ -168,7 +168,7 @@ impl ReadRound {
         if self.other_ring.is_empty() {
             return;
         }
-        let epoch = site.places.epoch_of(&self.want);
+        let epoch = site.routing.epoch_of(&self.want);
         let due = self.other_ring.take_due(site);
         // Who has refused to take what was written back has answered the question before.
         if epoch != self.attempt.epoch || (!due.is_empty() && self.write_back.is_some()) {
@@ -187,9 +187,9 @@ impl ReadRound {
 
     /// Nobody has answered.
     fn begin_anew(&mut self, site: &mut Site) {
-        let homes = site.places.homes_of_want(&self.want);
+        let homes = site.routing.homes_of_want(&self.want);
         self.other_ring = OtherRing::default();
-        self.tally = Tally::new(&homes, self.r.need_or_all(&homes, site.places.own_dc()));
+        self.tally = Tally::new(&homes, self.r.need_or_all(&homes, site.routing.own_dc()));
         self.homes = homes;
         self.answers.clear();
         self.write_back = None;
@@ -204,7 +204,7 @@ impl ReadRound {
         if let Some(bytes) = self.long_answers.find_room(copies, self.meta, site) {
             self.want.set_bytes_max(bytes);
             self.begin_anew(site);
-            self.ask(site.places.epoch_of(&self.want), site);
+            self.ask(site.routing.epoch_of(&self.want), site);
         }
     }
 
@@ -411,7 +411,7 @@ impl ReadRound {
         };
         let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
         let mut answers = of_homes.map(|(_, answer)| answer);
-        answers.clone().count() >= site.places.living(&self.homes)
+        answers.clone().count() >= site.routing.living(&self.homes)
             && answers.clone().all(speaks_of)
             && answers.any(|answer| !answer.damaged.contains(key))
     }
@@ -511,7 +511,7 @@ impl ReadRound {
     fn start_write_back(&mut self, site: &mut Site) {
         let merged = self.merged();
         let clears = self.clears();
-        let nobody = self.holders(site.places.own_dc());
+        let nobody = self.holders(site.routing.own_dc());
         let is_short = |record: &(RecordKey, Arc<Record>)| {
             let mut holders = nobody.clone();
             let held = self.answers.iter().filter(|(_, answer)| self.holds(answer, record));

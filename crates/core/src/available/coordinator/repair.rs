@@ -21,8 +21,8 @@ pub struct Repair {
 impl Repair {
     /// Asks the homes; `None` if there are no others, or this node is no home any more.
     pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
-        let homes = site.places.homes_of(&key);
-        if site.places.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
+        let homes = site.routing.homes_of(&key);
+        if site.routing.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
             site.damage.on_repaired(&key, Repaired::Never, site.now.time);
             return None;
         }
@@ -41,7 +41,7 @@ impl Repair {
         let answered = self.round.answered();
         let repaired = if self.round.has_counted(site.id) {
             Repaired::Readable
-        } else if usize::from(answered.answered) + 1 == site.places.living(&site.places.homes_of(&self.key)) {
+        } else if usize::from(answered.answered) + 1 == site.routing.living(&site.routing.homes_of(&self.key)) {
             self.round.repair(site);
             Repaired::Sent
         } else {

@@ -190,7 +190,7 @@ impl Riders {
 
 /// True if `waiting` may go along: it may share the read, wants to be as sure, and is about as patient.
 fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Site) -> bool {
-    let own = site.places.own_dc();
+    let own = site.routing.own_dc();
     // What was asked here and what was forwarded by a node of the same data centre differ in words.
     let quorums = |command: &UpdateKey| {
         let bucket = site.bucket(command.target.bucket)?;

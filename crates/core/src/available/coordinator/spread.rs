@@ -110,12 +110,12 @@ impl Spread {
             Some((key, _)) if stamped_by != (StampedBy::Home { strict: true }) => site.fallbacks(key),
             Some(_) | None => SmallVec::new(),
         };
-        let mut tally = Tally::of_write(homes, size, site.places.own_dc());
+        let mut tally = Tally::of_write(homes, size, site.routing.own_dc());
         let mut hired = SmallVec::new();
         if let StampedBy::Fallback(home) = stamped_by {
             let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
             if let Some(own) = own.map(|own| fallbacks.remove(own)) {
-                let dc = site.places.dc_of(home);
+                let dc = site.routing.dc_of(home);
                 tally.hire(own, Home { node: home, dc });
                 hired.push((own.node, home));
             }
@@ -189,7 +189,7 @@ impl Spread {
     /// may have left since and come back with nothing.
     #[must_use]
     pub fn again(&self, attempt: u16, site: &mut Site) -> Self {
-        let homes = self.records.first().map(|(key, _)| site.places.homes_of(key));
+        let homes = self.records.first().map(|(key, _)| site.routing.homes_of(key));
         let homes = homes.unwrap_or_default();
         let mut spread = Self::start(
             self.meta,
@@ -217,8 +217,8 @@ impl Spread {
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
-        let place = self.records.first().map(|record| site.places.place_of(&record.0));
-        place.is_some_and(|place| site.places.epoch_at(place) != self.attempt.epoch)
+        let place = self.records.first().map(|record| site.routing.place_of(&record.0));
+        place.is_some_and(|place| site.routing.epoch_at(place) != self.attempt.epoch)
     }
 
     /// Lets the greater timestamp stand: a home that holds it is waited for and counts like any other, for it holds something
@@ -267,7 +267,7 @@ impl Spread {
         }
         let is_fallback = self.tally.is_fallback(node);
         if let Some((key, _)) = self.records.first().filter(|_| !is_fallback && node != site.id) {
-            let (partition, bucket) = site.places.place_of(key);
+            let (partition, bucket) = site.routing.place_of(key);
             site.dirty.push((partition, bucket, node));
         }
         if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
@@ -287,7 +287,7 @@ impl Spread {
         let home = stood_in.map_or(node, |hired| hired.1);
         let home = Home {
             node: home,
-            dc: site.places.dc_of(home),
+            dc: site.routing.dc_of(home),
         };
         self.replace(&[home], site);
     }
@@ -306,7 +306,7 @@ impl Spread {
         for home in without {
             if pairs.iter().all(|pair| pair.1.node != home.node) {
                 // Nobody keeps it for that home: it is compared with first when it is back.
-                let (partition, bucket) = site.places.place_of(key);
+                let (partition, bucket) = site.routing.place_of(key);
                 site.dirty.push((partition, bucket, home.node));
             }
         }

@@ -147,7 +147,7 @@ impl Updating {
         let read_size = plan.read_size(&command.options, site)?;
         let write_need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let reading = Tally::new(&plan.homes, read_size.need_or_all(&plan.homes, site.places.own_dc()));
+        let reading = Tally::new(&plan.homes, read_size.need_or_all(&plan.homes, site.routing.own_dc()));
         validate::reachable(&plan, reading, command.options.strict, site)?;
         let want = keyspace::want_of(&command.update);
         validate::one_step(&want)?;
@@ -178,7 +178,7 @@ impl Updating {
             return Progress::Done;
         }
         let command = Command::Update(self.command.clone());
-        if self.is_outdated(site) || site.places.is_changing() {
+        if self.is_outdated(site) || site.routing.is_changing() {
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
             return Progress::Done;
         }
@@ -189,7 +189,7 @@ impl Updating {
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
-        site.places.epoch_at(site.places.place_of(&self.plan.key)) != self.plan.homes.epoch
+        site.routing.epoch_at(site.routing.place_of(&self.plan.key)) != self.plan.homes.epoch
     }
 
     /// The ring has changed, and another home may run the key's updates by now: nobody goes on with what it has read before.
@@ -208,11 +208,11 @@ impl Updating {
     /// Its partition and that one's epoch, if this node is the first home there.
     fn led(&self, site: &Site) -> Option<(cluster::PartId, u64)> {
         self.plan.homes.first().filter(|first| first.node == site.id)?;
-        let (partition, bucket) = site.places.place_of(&self.plan.key);
-        let placement = site.places.ring().placement_of(bucket)?;
+        let (partition, bucket) = site.routing.place_of(&self.plan.key);
+        let placement = site.routing.ring().placement_of(bucket)?;
         Some((
             cluster::PartId { placement, partition },
-            site.places.epoch_at((partition, bucket)).0,
+            site.routing.epoch_at((partition, bucket)).0,
         ))
     }
 
@@ -333,7 +333,7 @@ impl Updating {
         self.attempt += 1;
         let space = Space::of_write(self.command.update.frees_space());
         if active(Mutant::ReadOfOldRing) {
-            self.plan.homes = site.places.homes_of(&self.plan.key);
+            self.plan.homes = site.routing.homes_of(&self.plan.key);
         }
         let attempt = Attempt {
             op: self.meta.id,
@@ -424,7 +424,7 @@ impl Updating {
 
     /// True if the first home is the same since this was planned: then no other node has run an update of the key because of the ring.
     fn may_go_on(&self, site: &Site) -> bool {
-        let part = site.places.part(site.places.place_of(&self.plan.key));
+        let part = site.routing.part(site.routing.place_of(&self.plan.key));
         self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.homes.epoch.0)
     }
 

@@ -81,7 +81,7 @@ pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
     }
     key_fits(&target.sort, SORT_KEY_BYTES_MAX)?;
     let key = site.record_key(&bucket, &target.key, &target.sort);
-    let homes = site.places.homes_of(&key);
+    let homes = site.routing.homes_of(&key);
     Ok(CheckedTarget { bucket, key, homes })
 }
 
@@ -90,7 +90,7 @@ pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
 /// # Errors
 /// `BadRequest` if it can never be met.
 pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result<Need, Failure> {
-    size.need(homes, site.places.own_dc())
+    size.need(homes, site.routing.own_dc())
         .map_err(|QuorumTooLarge { asked, n }| {
             let place = if size.is_local() {
                 " in the data centre that was asked"
@@ -110,7 +110,7 @@ pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result
 /// # Errors
 /// `NotEnoughReplicas`.
 pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
-    let tally = Tally::of_write(&plan.homes, size, site.places.own_dc());
+    let tally = Tally::of_write(&plan.homes, size, site.routing.own_dc());
     reachable(plan, tally, strict, site)
 }
 

@@ -59,7 +59,7 @@ impl Hints {
     fn is_given_up(&self, home: NodeId, key: &RecordKey, since: Wall, site: &Site) -> bool {
         let age_ms = site.now.wall.0.saturating_sub(since.0);
         let has_left =
-            !site.places.is_home(home, site.places.place_of(key)) || site.places.ring().member(home).is_none();
+            !site.routing.is_home(home, site.routing.place_of(key)) || site.routing.ring().member(home).is_none();
         has_left || (age_ms > self.limits.age_ms_max && !site.peers.is_up(home))
     }
 
@@ -203,7 +203,7 @@ impl Hints {
                 continue;
             }
             if let Some((first, _)) = records.first()
-                && site.places.place_of(first) != site.places.place_of(key)
+                && site.routing.place_of(first) != site.routing.place_of(key)
             {
                 break;
             }
@@ -233,13 +233,13 @@ impl Hints {
             self.look_on(home, looked_at, last, kept, site);
             return;
         };
-        let epoch = site.places.epoch_at(site.places.place_of(last));
+        let epoch = site.routing.epoch_at(site.routing.place_of(last));
         self.looked_at.remove(&home);
         self.sent_up_to.insert(home, last.clone());
         self.op = self.op.wrapping_add(1);
         let op = OpId(self.op);
         for (key, _) in &records {
-            self.sent_at.insert(site.places.place_of(key), site.now.time);
+            self.sent_at.insert(site.routing.place_of(key), site.now.time);
         }
         let attempt = Attempt { op, number: 0, epoch };
         site.ask_merge(&to, Some(attempt), records.clone(), Space::NotNeeded);
@@ -277,7 +277,7 @@ impl Hints {
 
     /// Whom to send a hint to: its home, if that has not confirmed it, and other homes until w would hold it.
     fn missing(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<[NodeId; 3]> {
-        let homes = site.places.homes_of(key);
+        let homes = site.routing.homes_of(key);
         let mut tally = tally_of(key, &homes, site);
         let confirmed = confirmed(key, hint, site);
         confirmed.iter().for_each(|&node| tally.count(node));
@@ -394,7 +394,7 @@ impl Hints {
 
     /// Its home holds it, or is not waited for any longer; and w homes hold it.
     fn may_go(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> bool {
-        let mut tally = tally_of(key, &site.places.homes_of(key), site);
+        let mut tally = tally_of(key, &site.routing.homes_of(key), site);
         let confirmed = confirmed(key, hint, site);
         confirmed.iter().for_each(|&node| tally.count(node));
         let is_home_served = confirmed.contains(&home) || self.is_given_up(home, key, hint.since, site);
@@ -420,7 +420,7 @@ impl Hints {
             self.resting.remove(&home);
         }
         // Until now it may have been read.
-        self.sent_at.insert(site.places.place_of(key), site.now.time);
+        self.sent_at.insert(site.routing.place_of(key), site.now.time);
         let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(home, key.clone())));
         self.forgetting.insert(token, (home, key.clone()));
         true
@@ -430,7 +430,7 @@ impl Hints {
 /// The homes that hold a hint's record. What a home said before the ring changed does not count: it may have left since.
 fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
     let (epoch, nodes) = &hint.confirmed;
-    if *epoch == site.places.epoch_at(site.places.place_of(key)) {
+    if *epoch == site.routing.epoch_at(site.routing.place_of(key)) {
         nodes
     } else {
         &[]

@@ -342,7 +342,7 @@ impl Hints {
         record: &Arc<Record>,
         site: &mut Site,
     ) -> Option<(Arc<Record>, Wall)> {
-        let place = site.places.place_of(key);
+        let place = site.routing.place_of(key);
         if !self.has_for(place, site) {
             site.begin_keeping(place);
         }

@@ -15,8 +15,8 @@ impl Hints {
     /// True if there may be a hint for a place: what it says may be older than what its homes agree on.
     #[must_use]
     pub fn has_for(&self, place: Place, site: &Site) -> bool {
-        let is_of_it = |key: &RecordKey| site.places.place_of(key) == place;
-        let head = site.places.partitions().head(place);
+        let is_of_it = |key: &RecordKey| site.routing.place_of(key) == place;
+        let head = site.routing.partitions().head(place);
         let mut firsts = self.kept.values().filter_map(|of_home| of_home.range(&head..).next());
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
     }
@@ -34,7 +34,7 @@ impl Hints {
     #[must_use]
     pub fn old_places(&self, site: &Site) -> BTreeSet<Place> {
         let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
-        kept.map(|(key, _)| site.places.place_of(key)).collect()
+        kept.map(|(key, _)| site.routing.place_of(key)).collect()
     }
 
     /// The ring has changed: hints that could not be sent may have other homes now.
@@ -54,7 +54,7 @@ impl Hints {
     /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Their bucket was dropped; or this
     /// node has delivered them, has said so, and works on an older disk now.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
-        let (ring, own) = (Arc::clone(site.places.ring()), site.id);
+        let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
             // Removed homes never answer, and their successor may be this node, once it has cleared out. It will read all others.
@@ -77,7 +77,7 @@ impl Hints {
         for (&home, hints) in &self.kept {
             let of_home = hints
                 .iter()
-                .filter(|(key, hint)| must_go(site.places.place_of(key), hint));
+                .filter(|(key, hint)| must_go(site.routing.place_of(key), hint));
             going.extend(of_home.map(|(key, hint)| (home, key.clone(), Arc::clone(&hint.record))));
         }
         for (home, key, record) in going {

@@ -32,7 +32,7 @@ impl Hints {
             number: attempt,
             epoch,
         } = attempt;
-        if !site.places.is_in_time(epoch, site.places.place_of(&key)) {
+        if !site.routing.is_in_time(epoch, site.routing.place_of(&key)) {
             return site.notify(op, Event::Refused(site.id, attempt, Refusal::WrongEpoch));
         }
         if let Some(result) = reason_not_to_stamp(&put, site) {

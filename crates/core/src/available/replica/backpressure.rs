@@ -111,7 +111,7 @@ impl Replica {
     /// Has those planned anew that a faster home can stamp. What was stamped here before has to end here.
     pub fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
-            let homes = job.changes.first().map(|(key, _)| site.places.homes_of(key));
+            let homes = job.changes.first().map(|(key, _)| site.routing.homes_of(key));
             job.asker.is_some_and(|asker| asker.attempt == 1)
                 && homes.is_some_and(|homes| !is_fast_enough(&homes, site))
         };

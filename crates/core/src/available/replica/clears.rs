@@ -178,7 +178,7 @@ impl Replica {
     }
 
     fn begin_survey(&mut self, id: JobId, place: Place, site: &mut Site) {
-        let partitions = site.places.partitions();
+        let partitions = site.routing.partitions();
         let range = partitions.range(place);
         // What is being written may not be in the store's pages.
         let held = self.held.iter().filter(|(key, _)| partitions.place_of(key) == place);
@@ -232,7 +232,7 @@ impl Replica {
             }
         };
         // Other homes may hold what is damaged here, and give it back. Where there are none it is lost.
-        let has_others = site.places.homes(place).len() > 1;
+        let has_others = site.routing.homes(place).len() > 1;
         *is_sound &= page.damaged.is_empty() || !has_others;
         page.damaged.iter().for_each(|key| site.note_damage(key));
         let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();

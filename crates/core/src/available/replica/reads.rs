@@ -92,7 +92,7 @@ impl Replica {
                 for key in keys {
                     self.note_bucket(id, &mut job, &key, site);
                     if key.is_partition_head() {
-                        self.survey(id, &mut job, site.places.place_of(&key), site);
+                        self.survey(id, &mut job, site.routing.place_of(&key), site);
                     }
                     self.read_record(id, &mut job, key, site);
                 }
@@ -106,8 +106,8 @@ impl Replica {
                 job.above = above;
                 let class = site.class_of(range.bucket);
                 // A partition in it may have another home by now.
-                job.answer.rebuilding =
-                    !site.places.is_own_range(&range) || !site.holdings.are_complete(&range, site.places.partitions());
+                job.answer.rebuilding = !site.routing.is_own_range(&range)
+                    || !site.holdings.are_complete(&range, site.routing.partitions());
                 job.awaited = 1;
                 let clears: Vec<_> = self.cleared.of_range(&range).collect();
                 for (partition, at, commit) in clears {
@@ -167,7 +167,7 @@ impl Replica {
         let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
         // What clears the partition must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
-        if site.out_of_service || is_held || !site.holdings.is_complete(site.places.place_of(key)) {
+        if site.out_of_service || is_held || !site.holdings.is_complete(site.routing.place_of(key)) {
             return None;
         }
         storage.at_hand(key, bucket.storage)
@@ -195,7 +195,7 @@ impl Replica {
 
     /// What the answer must say of the partition and bucket that it touches.
     fn note_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
-        let place = site.places.place_of(key);
+        let place = site.routing.place_of(key);
         job.answer.rebuilding |= !site.holdings.is_complete(place);
         let at = self.cleared.at(key);
         if at == Hlc::ZERO {
@@ -228,12 +228,12 @@ impl Replica {
         if result == Err(StoreError::Damaged) {
             site.note_damage(&key);
         }
-        let place = site.places.place_of(&key);
+        let place = site.routing.place_of(&key);
         if !site.holdings.is_complete(place)
             && let Some(Job::Read(job)) = self.jobs.get_mut(&id)
         {
             job.answer.rebuilding = true;
-            job.is_late |= !site.places.is_in_time(job.asker.epoch, place);
+            job.is_late |= !site.routing.is_in_time(job.asker.epoch, place);
         }
         // A write may have begun while the store was looking: what it found may not be durable yet.
         let commit = self.held.find(&key).and_then(|held| self.unanswered_commit_of(held));
@@ -264,7 +264,7 @@ impl Replica {
         for (key, record) in page.records {
             // As the answer says it: a clear that came since may never become durable.
             let cleared = &job.answer.cleared;
-            let at = cleared.binary_search_by_key(&site.places.place_of(&key).0, |entry| entry.0);
+            let at = cleared.binary_search_by_key(&site.routing.place_of(&key).0, |entry| entry.0);
             let cleared_at = at.map_or(Hlc::ZERO, |at| cleared[at].2);
             let hidden_up_to = cleared_at.max(job.above);
             let is_gone = record.as_lww().is_some_and(|lww| lww.highest() <= hidden_up_to);

@@ -215,7 +215,7 @@ impl Replica {
             if purpose == Purpose::Rebuild
                 && let Some((key, _)) = changes.first()
             {
-                self.missed.insert(site.places.place_of(key));
+                self.missed.insert(site.routing.place_of(key));
                 self.end_merge(key, site);
             }
             answer_write(asker, result, site);
@@ -319,7 +319,7 @@ impl Replica {
             let is_damaged = matches!(held.current, Current::Damaged);
             let is_leftover = is_damaged
                 && job.purpose == Purpose::Gc
-                && site.holdings.clearing().contains(&site.places.place_of(&key));
+                && site.holdings.clearing().contains(&site.routing.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
@@ -329,7 +329,7 @@ impl Replica {
                 }
                 Current::Damaged | Current::Loading | Current::Unreadable => {
                     if job.purpose == Purpose::Rebuild {
-                        self.missed.insert(site.places.place_of(&key));
+                        self.missed.insert(site.routing.place_of(&key));
                     }
                     job.result = WriteResult::Failed;
                     continue;

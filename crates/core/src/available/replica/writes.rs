@@ -88,7 +88,7 @@ impl Replica {
     /// Merges a page of a rebuild.
     pub fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
-        *self.merging.entry(site.places.place_of(first)).or_default() += 1;
+        *self.merging.entry(site.routing.place_of(first)).or_default() += 1;
         let changes = records
             .into_iter()
             .map(|(key, record)| (key, Change::Merge(record)))
@@ -98,7 +98,7 @@ impl Replica {
 
     /// A page, of which this is the first record, is durable, or could not be made so.
     pub(super) fn end_merge(&mut self, first: &RecordKey, site: &Site) {
-        if let Entry::Occupied(mut pages) = self.merging.entry(site.places.place_of(first)) {
+        if let Entry::Occupied(mut pages) = self.merging.entry(site.routing.place_of(first)) {
             *pages.get_mut() -= 1;
             if *pages.get() == 0 {
                 pages.remove();
@@ -234,22 +234,22 @@ impl Replica {
 /// True if nobody has asked for it, and this node is not to hold it any more: nobody would ever remove it.
 pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let is_unasked = matches!(purpose, Purpose::Repair | Purpose::Rebuild);
-    let place = changes.first().map(|change| site.places.place_of(&change.0));
-    is_unasked && place.is_some_and(|place| !site.places.is_to_hold(place))
+    let place = changes.first().map(|change| site.routing.place_of(&change.0));
+    is_unasked && place.is_some_and(|place| !site.routing.is_to_hold(place))
 }
 
 /// True for a hint that must replace a damaged record: no other home is left to repair that, and a node can't clear out of the
 /// partition before its hints are delivered.
 pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
-    let part = site.places.part(site.places.place_of(key));
+    let part = site.routing.part(site.routing.place_of(key));
     let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
-    purpose == Purpose::Merge && is_awaited && site.places.living(&site.places.homes_of(key)) == 1
+    purpose == Purpose::Merge && is_awaited && site.routing.living(&site.routing.homes_of(key)) == 1
 }
 
 /// True if the place is being cleared out: what is written now would go with the leftovers.
 pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let clearing = site.holdings.clearing();
-    let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.places.place_of(&change.0));
+    let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.routing.place_of(&change.0));
     !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
 }
 
@@ -273,10 +273,10 @@ pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
 
 /// True if the partition is as it was when the changes were planned, and this node takes its writes.
 pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
-    let place = changes.first().map(|change| site.places.place_of(&change.0));
+    let place = changes.first().map(|change| site.routing.place_of(&change.0));
     place.is_none_or(|place| {
-        site.places.is_in_time(asker.epoch, place)
-            && (site.places.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
+        site.routing.is_in_time(asker.epoch, place)
+            && (site.routing.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
     })
 }
 

@@ -94,11 +94,11 @@ impl HomeSide {
         let is_sound = entries.len() <= ENTRIES_MAX
             && entries.iter().all(|entry| {
                 let key = &entry.0;
-                site.places.place_of(key) == place && !key.is_partition_head()
+                site.routing.place_of(key) == place && !key.is_partition_head()
             });
         let found = site.bucket(bucket);
-        let is_home = site.places.is_home(site.id, place);
-        let is_able = site.holdings.is_complete(place) && site.places.is_at_rest(place) && !site.out_of_service;
+        let is_home = site.routing.is_home(site.id, place);
+        let is_able = site.holdings.is_complete(place) && site.routing.is_at_rest(place) && !site.out_of_service;
         let is_new = generation == 0 || generation > site.generation(partition, bucket).pinned;
         if !is_sound || !is_home || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
             return Some(unable(op, place, site));
@@ -135,7 +135,7 @@ impl HomeSide {
             asker,
             op,
             place,
-            epoch: site.places.epoch_at(place),
+            epoch: site.routing.epoch_at(place),
             generation,
             entries,
             waiting,
@@ -216,7 +216,7 @@ impl HomeSide {
         if check.generation == 0 {
             return Some(answer_to(&check, false, own.pinned, site));
         }
-        if check.generation <= own.pinned || !site.places.is_in_time(check.epoch, check.place) {
+        if check.generation <= own.pinned || !site.routing.is_in_time(check.epoch, check.place) {
             return Some(answer_to(&check, true, own.pinned, site));
         }
         let pinned = Generation {
@@ -284,7 +284,7 @@ impl HomeSide {
         spared: &[u16],
         site: &mut Site,
     ) -> Vec<(RecordKey, u128)> {
-        let is_of_now = |pin: &Pin| site.places.is_in_time(pin.epoch, place) && pin.until > site.now.time;
+        let is_of_now = |pin: &Pin| site.routing.is_in_time(pin.epoch, place) && pin.until > site.now.time;
         let is_pinned = |pin: &Pin| pin.lead == lead && pin.generation == generation && is_of_now(pin);
         if !self.pins.get(&place).is_some_and(is_pinned) {
             return Vec::new();
@@ -295,7 +295,7 @@ impl HomeSide {
         let collected = Generation {
             pinned: site.generation(place.0, place.1).pinned,
             collected: generation,
-            epoch: site.places.epoch_at(place),
+            epoch: site.routing.epoch_at(place),
         };
         // Facts and commits become durable in order: nothing is forgotten before this is known.
         site.keep_generation(place.0, place.1, collected);

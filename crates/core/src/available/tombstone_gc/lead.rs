@@ -139,9 +139,9 @@ impl Lead {
         self.batches.push_back(Batch {
             op: OpId(0),
             place,
-            epoch: site.places.epoch_at(place),
-            homes: site.places.homes(place).iter().map(|home| home.node).collect(),
-            keepers: site.places.fallbacks(place).iter().copied().collect(),
+            epoch: site.routing.epoch_at(place),
+            homes: site.routing.homes(place).iter().map(|home| home.node).collect(),
+            keepers: site.routing.fallbacks(place).iter().copied().collect(),
             goal,
             found_at: site.expiry_wall(),
             entries,
@@ -193,7 +193,7 @@ impl Lead {
                 self.batches.push_back(batch);
                 continue;
             }
-            if !site.places.is_in_time(batch.epoch, batch.place) {
+            if !site.routing.is_in_time(batch.epoch, batch.place) {
                 self.has_left_some = true;
                 continue;
             }
@@ -309,7 +309,7 @@ impl Lead {
     fn pin(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         let generation = batch.generation;
         // If the clock was set back since, what had expired may live again.
-        if !site.places.is_in_time(batch.epoch, batch.place) || site.expiry_wall() < batch.found_at {
+        if !site.routing.is_in_time(batch.epoch, batch.place) || site.expiry_wall() < batch.found_at {
             self.has_left_some = true;
             return false;
         }

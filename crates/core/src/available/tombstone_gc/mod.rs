@@ -339,7 +339,7 @@ impl TombstoneGc {
 
 /// True if this node knows the place, and the asking node knows its last change: else that one leaves out new homes and fallbacks.
 fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
-    let part = site.places.part(place);
+    let part = site.routing.part(place);
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)
 }
 

@@ -45,7 +45,7 @@ impl Quarantine {
     /// The disk's ring was an old one too: the homes of today are asked about the places that have changed.
     pub fn on_ring(&mut self, before: &Ring, site: &Site) {
         if self.is_open {
-            let has_changed = |place| before.epoch_of(place) != site.places.ring().epoch_of(place);
+            let has_changed = |place| before.epoch_of(place) != site.routing.ring().epoch_of(place);
             self.unknown.retain(|place, homes| {
                 homes.retain(|home| site.peers.is_known(*home));
                 !has_changed(*place) && !homes.is_empty()
@@ -59,16 +59,16 @@ impl Quarantine {
             if bucket.mode != Mode::Available {
                 continue;
             }
-            for partition in site.places.partitions().all() {
+            for partition in site.routing.partitions().all() {
                 let place = (partition, bucket.id);
-                let homes = site.places.homes(place);
+                let homes = site.routing.homes(place);
                 let others = homes
                     .iter()
                     .map(|home| home.node)
                     .filter(|&node| site.peers.is_known(node));
                 let others: BTreeSet<NodeId> = others.collect();
                 // Also in a memory bucket: this node may have handed an old hint to itself.
-                let is_concerned = site.places.is_to_hold(place) || self.kept.contains(&place);
+                let is_concerned = site.routing.is_to_hold(place) || self.kept.contains(&place);
                 if is_concerned && is_asked(place) && !others.is_empty() {
                     self.unknown.insert(place, others);
                 }
@@ -92,7 +92,7 @@ impl Quarantine {
     pub fn on_generations(&mut self, from: NodeId, collected: &Generations, leftovers: &mut Leftovers, site: &Site) {
         // It is asked again once this node knows who is a home today.
         let theirs = site.peers.ring_number_of(from);
-        if !self.is_open || theirs > site.places.ring_epoch().number {
+        if !self.is_open || theirs > site.routing.ring_epoch().number {
             return;
         }
         let epochs: BTreeMap<Place, Epoch> = collected
@@ -103,7 +103,7 @@ impl Quarantine {
         for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
             // Of a place with one home nobody else can say what it holds: those who stand in for it have promised as well.
-            if !site.places.is_home(from, place) {
+            if !site.routing.is_home(from, place) {
                 continue;
             }
             self.heard.insert(place);
@@ -127,7 +127,7 @@ impl Quarantine {
         }
         let rebuilding: BTreeSet<Place> = collected.rebuilding.iter().copied().collect();
         self.unknown.retain(|place, homes| {
-            let was_there = theirs >= site.places.epoch_at(*place).0 && homes.remove(&from);
+            let was_there = theirs >= site.routing.epoch_at(*place).0 && homes.remove(&from);
             let is_known = was_there && !rebuilding.contains(place);
             !is_known && !homes.is_empty()
         });
@@ -142,8 +142,8 @@ impl Quarantine {
     /// Once nothing is left to learn or remove: the generations to take over.
     pub fn take_known(&mut self, leftovers: &Leftovers, site: &Site) -> Option<BTreeMap<Place, Generation>> {
         // Also a peer whose connection has broken since: its ring may name homes that this node has not asked.
-        let mut members = site.places.members().iter().map(|member| member.id);
-        let is_ahead = |peer| site.peers.ring_number_of(peer) > site.places.ring_epoch().number;
+        let mut members = site.routing.members().iter().map(|member| member.id);
+        let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| leftovers.is_clear(*place));
         if !self.is_open || !self.unknown.is_empty() || !is_clear || members.any(is_ahead) {
             return None;
@@ -155,5 +155,5 @@ impl Quarantine {
 
 /// True if this node holds a place, or may keep hints of it: then it has promised, or would have.
 fn is_concerned(place: Place, site: &Site) -> bool {
-    site.places.part(place).is_some_and(|part| part.names(site.id))
+    site.routing.part(place).is_some_and(|part| part.names(site.id))
 }

@@ -113,14 +113,14 @@ impl Walk {
             let Some(place) = self.left.pop_front() else {
                 return begins;
             };
-            let homes = site.places.homes(place);
+            let homes = site.routing.homes(place);
             let is_away = |home: &&Home| !site.is_reachable(home.node) && !active(Mutant::GcWithoutAHome);
             if let Some(home) = homes.iter().find(is_away) {
                 away(home.node);
                 continue;
             }
             self.head = None;
-            self.range = Some(site.places.partitions().range(place));
+            self.range = Some(site.routing.partitions().range(place));
         }
         let Some(range) = &self.range else { return begins };
         let class = site
@@ -160,7 +160,7 @@ impl Walk {
             if key.sort_key().is_empty() {
                 self.head = Some((key.clone(), Arc::clone(record)));
             }
-            let of_place = site.places.place_of(key);
+            let of_place = site.routing.place_of(key);
             place = Some(of_place);
             let head = self
                 .head
@@ -221,11 +221,11 @@ fn idle_actors(record: &Record, site: &Site) -> Vec<ActorId> {
 fn places(site: &Site) -> VecDeque<Place> {
     let mut places = VecDeque::new();
     for bucket in site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available) {
-        for partition in site.places.partitions().all() {
+        for partition in site.routing.partitions().all() {
             let place = (partition, bucket.id);
-            let homes = site.places.homes(place);
+            let homes = site.routing.homes(place);
             let is_first = homes.first().is_some_and(|home| home.node == site.id);
-            if is_first && site.places.is_at_rest(place) {
+            if is_first && site.routing.is_at_rest(place) {
                 places.push_back(place);
             }
         }

@@ -210,7 +210,7 @@ impl Rebuild {
         let mut idle = allowed.filter(|((_, place), _)| !self.pulling.contains_key(place));
         idle.find_map(|(&(aim, place), sources)| {
             let (from, next) = sources.next(|node| !self.refused.contains_key(&node), site)?;
-            let whole = site.places.partitions().range(place);
+            let whole = site.routing.partitions().range(place);
             let start = next.unwrap_or_else(|| whole.start.clone());
             Some((aim, place, from, Range { start, ..whole }))
         })
@@ -231,7 +231,7 @@ impl Rebuild {
         pulling.range.end = own.next.or(pulling.range.end.take());
         let pull = Pull {
             op: pulling.op,
-            epoch: site.places.epoch_at(place),
+            epoch: site.routing.epoch_at(place),
             range: pulling.range.clone(),
             is_short: self.gap_until.is_some(),
             held: own
@@ -255,7 +255,7 @@ impl Rebuild {
         else {
             return false;
         };
-        let is_of_place = reply.records.iter().all(|(key, _)| site.places.place_of(key) == place);
+        let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
         let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold what all homes have forgotten since.
         if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
@@ -273,7 +273,7 @@ impl Rebuild {
         self.count(aim, place, reply, site);
         let took_us = site.now.time.plus_ms(PULL_TIMEOUT_MS).0 - deadline.0;
         self.gap_us = (took_us * GAP_FACTOR).clamp(GAP_US_MIN, GAP_US_MAX);
-        let end = site.places.partitions().range(place).end;
+        let end = site.routing.partitions().range(place).end;
         let next = reply
             .next
             .clone()
@@ -309,8 +309,8 @@ impl Rebuild {
             Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
         }
         // A copy that is missing is more urgent than the clients' latency.
-        let homes = site.places.homes(place);
-        let is_urgent = !self.begun.is_empty() || site.places.living(&homes) < homes.len();
+        let homes = site.routing.homes(place);
+        let is_urgent = !self.begun.is_empty() || site.routing.living(&homes) < homes.len();
         let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
         self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
         let mut pace = site.background.transfers;

@@ -78,7 +78,7 @@ struct Source {
 
 impl Sources {
     pub fn new(place: Place, aim: Aim, site: &Site) -> Self {
-        let (homes, own_dc) = (site.places.homes(place), site.places.own_dc());
+        let (homes, own_dc) = (site.routing.homes(place), site.routing.own_dc());
         let mut others: SmallVec<[_; 3]> = homes.iter().filter(|home| site.peers.is_known(home.node)).collect();
         if others.is_empty() {
             // The only home has lost its copy: the one before it may not have cleared out yet.
@@ -98,7 +98,7 @@ impl Sources {
             }
             Aim::FirstCopy => 1,
         };
-        let source = site.places.part(place).and_then(|part| part.change?.source);
+        let source = site.routing.part(place).and_then(|part| part.change?.source);
         Self {
             failures: 0,
             needed: needed.min(others.len()),

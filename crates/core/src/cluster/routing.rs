@@ -18,14 +18,14 @@ use crate::model::storage::Range;
 
 /// See the module.
 #[derive(Debug)]
-pub struct Places {
+pub struct Routing {
     own: NodeId,
     ring: Arc<Ring>,
     /// A newer one, on which this node does not act yet: what it changes is served to nobody.
     coming: Option<Arc<Ring>>,
 }
 
-impl Places {
+impl Routing {
     /// As seen from the node `own`.
     #[must_use]
     pub fn new(own: NodeId, ring: Arc<Ring>) -> Self {
