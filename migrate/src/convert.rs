@@ -14,7 +14,7 @@ use torc_core::cluster;
 use torc_core::base::id::{BucketId, ActorEpoch, PartitionId};
 use torc_core::model::key::RecordKey;
 use torc_core::cluster::ring::Ring;
-use torc_core::model::storage::{CleanMarker, HintMemory, Holding, Meta, Range, StoreOp, StoreReply, Write};
+use torc_core::model::storage::{CleanMarker, HintMemory, ReplicaState, Meta, Range, StoreOp, StoreReply, Write};
 use torc_core::base::time::Hlc;
 
 use crate::cluster::Derived;
@@ -56,7 +56,7 @@ pub fn run(old: &Path, work: &Path, new: &Path, identity: &Identity, layout: &La
     let mut past = Past::default();
     engine.each_fact(|fact| conversion.copy_fact(fact, &mut past))?;
     drop(engine);
-    conversion.write_holdings(&past)?;
+    conversion.write_replica_states(&past)?;
     conversion.finish(new, identity, past.stopped_at)
 }
 
@@ -141,17 +141,17 @@ impl Conversion {
     }
 
     /// The old release said which copies it can't rely on; this one says which it can.
-    fn write_holdings(&mut self, past: &Past) -> anyhow::Result<()> {
+    fn write_replica_states(&mut self, past: &Past) -> anyhow::Result<()> {
         let own = self.derived.own;
         let places = Vec::from_iter(self.ring.places().filter(|place| self.ring.is_home(own, *place)));
         for (partition, bucket) in places {
             let is_complete = past.knows_copies && !past.rebuilding.contains(&bucket);
-            let holding = if is_complete {
-                Holding::Complete
+            let replica_state = if is_complete {
+                ReplicaState::Complete
             } else {
-                Holding::Rebuilding
+                ReplicaState::Rebuilding
             };
-            self.put(Meta::Holding(partition, bucket, Some(holding)), 0)?;
+            self.put(Meta::ReplicaState(partition, bucket, Some(replica_state)), 0)?;
         }
         Ok(())
     }

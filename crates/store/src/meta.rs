@@ -8,7 +8,7 @@ use torc_core::base::id::{self, ActorEpoch, BucketId, Epoch, NodeId, PartitionId
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::Holding::{self, Clearing, Complete, Copying, Rebuilding};
+use torc_core::model::storage::ReplicaState::{self, Clearing, Complete, Copying, Rebuilding};
 use torc_core::model::storage::{
     BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
 };
@@ -20,7 +20,7 @@ const VERSION: u8 = 1;
 /// What the names of facts begin with: the bucket of no record.
 const FACTS: [u8; 4] = [0xff; 4];
 /// How much there is of a copy: stored as 1, 2 and so on.
-const HOLDINGS: [Holding; 4] = [Complete, Rebuilding, Copying, Clearing];
+const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
 
 /// What a fact becomes on disk.
 ///
@@ -91,9 +91,12 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
             let words = [memory.incarnation, memory.nonce, memory.before, a, b, c, d];
             Stored::new(b'p', &node.0.to_be_bytes(), &words, &[])
         }
-        Meta::Holding(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
-        Meta::Holding(partition, bucket, Some(holding)) => {
-            let (number, _) = (1..).zip(HOLDINGS).find(|(_, it)| it == holding).expect("listed");
+        Meta::ReplicaState(partition, bucket, None) => Stored::removed(b'c', &of_place(*partition, *bucket)),
+        Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
+            let (number, _) = (1..)
+                .zip(REPLICA_STATES)
+                .find(|(_, it)| it == replica_state)
+                .expect("listed");
             Stored::new(b'c', &of_place(*partition, *bucket), &[number], &[])
         }
         Meta::Hint(hint) => {
@@ -191,7 +194,9 @@ impl Facts {
                 };
                 state.peers.push((NodeId(number()?), memory));
             }
-            (b'c', &[at @ (1..)]) => state.holdings.push((place(of_what)?, *HOLDINGS.get(at as usize - 1)?)),
+            (b'c', &[at @ (1..)]) => state
+                .replica_states
+                .push((place(of_what)?, *REPLICA_STATES.get(at as usize - 1)?)),
             (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
             (b'g', &[pinned, collected, epoch]) => {
                 let (partition, bucket) = place(of_what)?;

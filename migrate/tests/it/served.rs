@@ -6,7 +6,7 @@ use torc_core::cluster;
 use torc_core::base::id::BucketId;
 use torc_core::model::key::RecordKey;
 use torc_core::cluster::ring::{Ring, placement_hash};
-use torc_core::model::storage::{AtHand, Holding};
+use torc_core::model::storage::{AtHand, ReplicaState};
 
 use crate::fixture::{Fixture, run};
 use crate::node::{Process, until};
@@ -72,7 +72,7 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
         let (own, cluster) = cluster::known(&boot).expect("a cluster");
         assert_eq!(cluster.named(&format!("n{node}")), Some(own));
         assert_eq!(boot.marker.is_none(), node == 2, "only n2 was killed");
-        assert!(boot.holdings.iter().all(|held| held.1 == Holding::Complete));
+        assert!(boot.replica_states.iter().all(|held| held.1 == ReplicaState::Complete));
 
         let (ring, away) = (Ring::of(cluster.clone().into()), cluster.named("n5").expect("a member"));
         assert_eq!(

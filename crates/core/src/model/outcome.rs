@@ -167,12 +167,12 @@ pub struct InspectedCopy {
     /// The home.
     pub node: NodeId,
     /// Its answer.
-    pub state: HoldingState,
+    pub state: InspectedState,
 }
 
 /// What a home holds.
 #[derive(Clone, PartialEq, Debug)]
-pub enum HoldingState {
+pub enum InspectedState {
     /// This record.
     Record(Box<Record>),
     /// Nothing.

@@ -197,7 +197,7 @@ pub enum Meta {
     /// This node's own incarnation, where a peer has seen a higher one than the disk held.
     Incarnation(u64),
     /// What this node holds of a partition of a bucket; `None`: nothing.
-    Holding(PartitionId, BucketId, Option<Holding>),
+    ReplicaState(PartitionId, BucketId, Option<ReplicaState>),
     /// Where the scrub is.
     Scrub(ScrubMemory),
     /// A record that is kept for a home; it takes the place of one kept before for the same home and name.
@@ -210,7 +210,7 @@ pub enum Meta {
 
 /// What a node holds of a partition of a bucket. Where its disk says nothing, it holds nothing that anybody may rely on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Holding {
+pub enum ReplicaState {
     /// All that it has ever said to hold there.
     Complete,
     /// Less, or nobody knows: it takes writes, and counts for no read until other homes have given it what it lacks.
@@ -394,7 +394,7 @@ pub struct BootState {
     /// What is remembered of each peer's boots.
     pub peers: Vec<(NodeId, PeerMemory)>,
     /// What it holds.
-    pub holdings: Vec<(Place, Holding)>,
+    pub replica_states: Vec<(Place, ReplicaState)>,
     /// `cleared_at` of every partition head on disk.
     pub cleared: Vec<(RecordKey, Hlc)>,
     /// Where the scrub was.
@@ -421,7 +421,9 @@ impl BootState {
     /// True if some copy was being rebuilt when the node stopped.
     #[must_use]
     pub fn is_rebuilding(&self) -> bool {
-        self.holdings.iter().any(|held| held.1 == Holding::Rebuilding)
+        self.replica_states
+            .iter()
+            .any(|held| held.1 == ReplicaState::Rebuilding)
     }
 }
 

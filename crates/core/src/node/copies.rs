@@ -12,7 +12,7 @@ use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT}
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, Mode, StorageClass};
 use crate::model::key::RecordKey;
-use crate::model::storage::{BootState, Corruption, Holding, Range, StoreError, StoreReply};
+use crate::model::storage::{BootState, Corruption, Range, ReplicaState, StoreError, StoreReply};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::{ask_page, fingerprint};
@@ -66,7 +66,7 @@ impl Node {
 
     fn is_complete(&self, range: &Range) -> bool {
         let partitions = self.site.routing.partitions();
-        self.site.holdings.are_complete(range, partitions)
+        self.site.replica_states.are_complete(range, partitions)
     }
 
     /// The page is read: it goes to whoever has asked for it.
@@ -164,10 +164,10 @@ impl Node {
             self.site.trees.forget(place);
             let clearing = self
                 .site
-                .holdings
+                .replica_states
                 .of(place)
-                .filter(|holding| *holding == Holding::Clearing);
-            last = Some(self.site.hold(place, clearing.or(Some(Holding::Rebuilding))));
+                .filter(|replica_state| *replica_state == ReplicaState::Clearing);
+            last = Some(self.site.hold(place, clearing.or(Some(ReplicaState::Rebuilding))));
         }
         let Some(last) = last else {
             return self.scrub.discard(corrupt, places, &mut self.site);
@@ -178,8 +178,8 @@ impl Node {
 
     /// The copy of a place can't be relied on: it is rebuilt, unless there is no other.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
-        if self.site.holdings.is_complete(place) {
-            self.hold(place, Some(Holding::Rebuilding));
+        if self.site.replica_states.is_complete(place) {
+            self.hold(place, Some(ReplicaState::Rebuilding));
         }
         self.take_up(place);
     }
@@ -201,7 +201,7 @@ impl Node {
         for place in Arc::clone(self.ring()).places() {
             if self.site.routing.is_home(self.site.id, place) {
                 self.begin_rebuild(place);
-            } else if self.site.holdings.of(place).is_some() {
+            } else if self.site.replica_states.of(place).is_some() {
                 self.clear_out(place);
             }
         }
@@ -211,12 +211,12 @@ impl Node {
     pub(super) fn take_stock(&mut self, boot: &BootState) {
         let ring = Arc::clone(self.ring());
         self.site.generations.retain(|place, _| ring.part(*place).is_some());
-        for &(place, holding) in &boot.holdings {
+        for &(place, replica_state) in &boot.replica_states {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            if holding == Holding::Clearing || ring.part(place).is_none() {
+            if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
                 self.clear_out(place);
             } else if is_kept || !ring.is_home(self.site.id, place) {
-                self.site.holdings.set(place, Some(holding));
+                self.site.replica_states.set(place, Some(replica_state));
             }
         }
         ring.places().for_each(|place| self.take_up(place));

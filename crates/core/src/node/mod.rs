@@ -38,7 +38,7 @@ use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
 use crate::model::outcome::{Cause, Failure, Outcome};
-use crate::model::storage::{AtHand, BootState, Holding, StoreReply};
+use crate::model::storage::{AtHand, BootState, ReplicaState, StoreReply};
 use crate::node::admitted::WaitingRequest;
 use crate::node::clients::Clients;
 use crate::node::copies::Giving;
@@ -361,7 +361,7 @@ impl Node {
             }
             Err(_) => {
                 if is_done {
-                    self.on_holding_saved(token);
+                    self.on_replica_state_saved(token);
                 }
                 if !self.hints.on_stored(token, is_done, &mut self.site) {
                     self.boots.on_stored(token, is_done, &mut self.site);
@@ -413,7 +413,7 @@ impl Node {
         self.replica.tighten();
         self.site.traffic.look(self.site.stats.requests);
         self.boots.retain_kept(|place| {
-            self.hints.has_for(place, &self.site) || self.site.holdings.of(place) == Some(Holding::Copying)
+            self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
         });
         self.boots.go_on(&mut self.site);
         self.tombstone_gc.on_tick(&mut self.site);

@@ -11,7 +11,7 @@ use crate::base::time::Time;
 use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Command, Part, Step};
-use crate::model::storage::{DiskSpace, Holding};
+use crate::model::storage::{DiskSpace, ReplicaState};
 use crate::recovery::moves::{BEAT_MS, inherits, next_step};
 use crate::recovery::rebuild::Aim;
 use crate::site::background::YIELD_FACTOR;
@@ -25,11 +25,11 @@ impl Node {
         let ring = Arc::clone(self.ring());
         let has_lost_member = before.members().iter().any(|member| ring.member(member.id).is_none());
         // A disk that was lost may have known a bucket that is new to this one.
-        let remembers_all = !self.site.is_unsettled && self.site.holdings.buckets_rebuilding().next().is_none();
+        let remembers_all = !self.site.is_unsettled && self.site.replica_states.buckets_rebuilding().next().is_none();
         for place in ring.places() {
             let is_new = before.part(place).is_none();
             if is_new && remembers_all && matches!(self.role(place), Role::Home | Role::Leaving) {
-                self.hold(place, Some(Holding::Complete));
+                self.hold(place, Some(ReplicaState::Complete));
             }
             if has_lost_member || before.epoch_of(place) != ring.epoch_of(place) {
                 self.take_up(place);
@@ -85,29 +85,31 @@ impl Node {
         if self.scrub.is_discarding(place) {
             return;
         }
-        match (self.role(place), self.site.holdings.of(place)) {
-            (Role::Former, Some(Holding::Copying)) if active(Mutant::CopyKept) => self.hold(place, None),
-            (Role::Target, Some(Holding::Complete)) if active(Mutant::FormerJoins) => {
+        match (self.role(place), self.site.replica_states.of(place)) {
+            (Role::Former, Some(ReplicaState::Copying)) if active(Mutant::CopyKept) => self.hold(place, None),
+            (Role::Target, Some(ReplicaState::Complete)) if active(Mutant::FormerJoins) => {
                 self.on_pulled(place, Aim::FirstCopy)
             }
             // It is taken up again when it is clear.
-            (_, Some(Holding::Clearing)) | (Role::Former | Role::Nobody, None) => {}
-            (Role::Home, Some(Holding::Complete)) if self.inherits(place) => {
-                self.pull(place, Aim::CatchUp, Holding::Complete)
+            (_, Some(ReplicaState::Clearing)) | (Role::Former | Role::Nobody, None) => {}
+            (Role::Home, Some(ReplicaState::Complete)) if self.inherits(place) => {
+                self.pull(place, Aim::CatchUp, ReplicaState::Complete)
             }
-            (Role::Home | Role::Leaving | Role::Joining, Some(Holding::Complete)) => {}
-            (Role::Home | Role::Leaving, _) => self.pull(place, Aim::Restore, Holding::Rebuilding),
-            (Role::Joining, _) => self.pull(place, Aim::CatchUp, Holding::Copying),
-            (Role::Target, Some(Holding::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
-            (Role::Target, None | Some(Holding::Copying)) => self.pull(place, Aim::FirstCopy, Holding::Copying),
+            (Role::Home | Role::Leaving | Role::Joining, Some(ReplicaState::Complete)) => {}
+            (Role::Home | Role::Leaving, _) => self.pull(place, Aim::Restore, ReplicaState::Rebuilding),
+            (Role::Joining, _) => self.pull(place, Aim::CatchUp, ReplicaState::Copying),
+            (Role::Target, Some(ReplicaState::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
+            (Role::Target, None | Some(ReplicaState::Copying)) => {
+                self.pull(place, Aim::FirstCopy, ReplicaState::Copying)
+            }
             (Role::Target | Role::Former | Role::Nobody, Some(_)) => self.clear_out(place),
         }
     }
 
-    fn pull(&mut self, place: Place, aim: Aim, meanwhile: Holding) {
+    fn pull(&mut self, place: Place, aim: Aim, meanwhile: ReplicaState) {
         if self.rebuild.begin(place, aim, &self.site) {
             self.on_pulled(place, aim);
-        } else if self.site.holdings.of(place) != Some(meanwhile) {
+        } else if self.site.replica_states.of(place) != Some(meanwhile) {
             // Its hints may be older than the copy.
             if aim == Aim::FirstCopy && !self.hints.has_for(place, &self.site) {
                 self.site.begin_keeping(place);
@@ -119,7 +121,7 @@ impl Node {
     /// All that was to be read of a place is here, durably.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
         self.moves.look_soon(&self.site);
-        if aim == Aim::FirstCopy || self.site.holdings.is_complete(place) {
+        if aim == Aim::FirstCopy || self.site.replica_states.is_complete(place) {
             self.moves.copied.insert(place);
             return;
         }
@@ -127,27 +129,27 @@ impl Node {
             // What the copy held before may have been given up, or forgotten.
             self.site.trees.forget(place);
         }
-        self.hold(place, Some(Holding::Complete));
+        self.hold(place, Some(ReplicaState::Complete));
         self.take_up(place);
     }
 
     pub(super) fn clear_out(&mut self, place: Place) {
         self.rebuild.forget(place);
         self.moves.copied.remove(&place);
-        self.hold(place, Some(Holding::Clearing));
+        self.hold(place, Some(ReplicaState::Clearing));
     }
 
-    pub(super) fn hold(&mut self, place: Place, holding: Option<Holding>) {
-        let token = self.site.hold(place, holding);
+    pub(super) fn hold(&mut self, place: Place, replica_state: Option<ReplicaState>) {
+        let token = self.site.hold(place, replica_state);
         self.moves.on_asked(place, token);
     }
 
     /// The disk says what is held of a place. All earlier writes are there too, so clearing out misses none.
-    pub(super) fn on_holding_saved(&mut self, token: Token) {
+    pub(super) fn on_replica_state_saved(&mut self, token: Token) {
         let Some(place) = self.moves.on_stored(token) else {
             return;
         };
-        if self.site.holdings.of(place) == Some(Holding::Clearing) {
+        if self.site.replica_states.of(place) == Some(ReplicaState::Clearing) {
             self.leftovers.add(place, Extent::Everything);
         }
         self.moves.look_soon(&self.site);
@@ -162,7 +164,7 @@ impl Node {
         let is_clear = |place: &Place| self.moves.is_saved(*place) && self.leftovers.is_clear(*place);
         for place in self
             .site
-            .holdings
+            .replica_states
             .clearing()
             .iter()
             .copied()
@@ -221,13 +223,13 @@ impl Node {
     fn has_done_its_share(&self, place: Place) -> bool {
         let is_done = match self.role(place) {
             Role::Target => self.moves.copied.contains(&place) && self.site.health.space == DiskSpace::Enough,
-            Role::Joining => self.site.holdings.is_complete(place),
+            Role::Joining => self.site.replica_states.is_complete(place),
             Role::Home if self.inherits(place) => {
-                self.moves.copied.contains(&place) && self.site.holdings.is_complete(place)
+                self.moves.copied.contains(&place) && self.site.replica_states.is_complete(place)
             }
-            Role::Former if active(Mutant::HintsStray) => self.site.holdings.of(place).is_none(),
-            Role::Former => self.site.holdings.of(place).is_none() && !self.hints.has_for(place, &self.site),
-            Role::Home => self.site.holdings.is_complete(place),
+            Role::Former if active(Mutant::HintsStray) => self.site.replica_states.of(place).is_none(),
+            Role::Former => self.site.replica_states.of(place).is_none() && !self.hints.has_for(place, &self.site),
+            Role::Home => self.site.replica_states.is_complete(place),
             Role::Leaving | Role::Nobody => true,
         };
         is_done && self.moves.is_saved(place)

@@ -90,7 +90,7 @@ impl Node {
         if self.quarantine.is_open() {
             return self.site.routing.own_places();
         }
-        self.site.holdings.rebuilding().collect()
+        self.site.replica_states.rebuilding().collect()
     }
 
     /// Settles once everything is known.

@@ -76,7 +76,7 @@ impl Node {
                 names.join(", ")
             ));
         }
-        if let Some(bucket) = self.site.holdings.buckets_rebuilding().next() {
+        if let Some(bucket) = self.site.replica_states.buckets_rebuilding().next() {
             let name = self
                 .site
                 .catalog
@@ -417,7 +417,7 @@ impl Node {
     /// Buckets being rebuilt, with the share done, 0 to 1.
     #[must_use]
     pub fn rebuilding(&self) -> Vec<(BucketId, f64)> {
-        let buckets = self.site.holdings.buckets_rebuilding();
+        let buckets = self.site.replica_states.buckets_rebuilding();
         buckets.map(|bucket| (bucket, self.rebuild.progress(bucket))).collect()
     }
 }

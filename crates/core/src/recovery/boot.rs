@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{BucketId, NodeId, PartitionId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::model::storage::{BootState, CleanMarker, Generation, Holding, Meta, PeerMemory, StoreOp};
+use crate::model::storage::{BootState, CleanMarker, Generation, Meta, PeerMemory, ReplicaState, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Boot, BootReply, Generations, Message};
 use crate::site::Site;
@@ -59,9 +59,9 @@ impl Boots {
     pub fn new(state: &BootState, site: &Site) -> Self {
         let members = site.routing.members().iter().map(|member| member.id);
         let copying = state
-            .holdings
+            .replica_states
             .iter()
-            .filter(|held| held.1 == Holding::Copying)
+            .filter(|held| held.1 == ReplicaState::Copying)
             .map(|held| held.0);
         let hinted = state.hints.iter().map(|hint| site.routing.place_of(&hint.key));
         let kept: BTreeSet<Place> = hinted.chain(copying).collect();

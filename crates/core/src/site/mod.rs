@@ -12,12 +12,12 @@ pub(crate) mod damage;
 pub(crate) mod event;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
-pub(crate) mod holdings;
 pub mod key_locks;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
 pub mod merkle;
 pub(crate) mod peers;
+pub(crate) mod replica_states;
 pub(crate) mod silence;
 pub(crate) mod stats;
 
@@ -41,7 +41,7 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Home;
 use crate::model::read::ReadWant;
-use crate::model::storage::{Corruption, Generation, Holding, Meta, Space, StoreHealth, StoreOp};
+use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, Space, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
 use crate::site::actor::Stamper;
@@ -52,12 +52,12 @@ use crate::site::circuit::Circuits;
 use crate::site::damage::{Damage, Repaired};
 use crate::site::event::Event;
 use crate::site::handovers::Handovers;
-use crate::site::holdings::Holdings;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
 use crate::site::peers::Peers;
+use crate::site::replica_states::ReplicaStates;
 use crate::site::stats::Stats;
 
 /// Writes of one operation are numbered from 1 to at most this.
@@ -140,7 +140,7 @@ pub struct Site {
     /// Effects of this step.
     pub out: Outbox,
     /// What this node's copies are worth.
-    pub holdings: Holdings,
+    pub replica_states: ReplicaStates,
     /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all homes must have held a dead record before it is forgotten, in milliseconds.
@@ -197,7 +197,7 @@ impl Site {
             corrupt: Vec::new(),
             local: VecDeque::new(),
             out: Outbox::new(),
-            holdings: Holdings::default(),
+            replica_states: ReplicaStates::default(),
             generations: BTreeMap::new(),
             gc_grace_ms: crate::base::limits::GC_GRACE_MS,
             context_limits: ContextLimits::default(),
@@ -394,16 +394,16 @@ impl Site {
     }
 
     /// This node holds this of a place from now on. The answer that its disk says so comes under the token.
-    pub fn hold(&mut self, place: Place, holding: Option<Holding>) -> Token {
+    pub fn hold(&mut self, place: Place, replica_state: Option<ReplicaState>) -> Token {
         let (partition, bucket) = place;
-        let was_rebuilding = self.holdings.is_rebuilding(bucket);
-        self.holdings.set(place, holding);
-        match (was_rebuilding, self.holdings.is_rebuilding(bucket)) {
+        let was_rebuilding = self.replica_states.is_rebuilding(bucket);
+        self.replica_states.set(place, replica_state);
+        match (was_rebuilding, self.replica_states.is_rebuilding(bucket)) {
             (false, true) => self.notice(Notice::Rebuilding { bucket }),
             (true, false) => self.notice(Notice::Rebuilt { bucket }),
             (true, true) | (false, false) => {}
         }
-        self.ask_store(StoreOp::PutMeta(Meta::Holding(partition, bucket, holding)))
+        self.ask_store(StoreOp::PutMeta(Meta::ReplicaState(partition, bucket, replica_state)))
     }
 
     /// How far tombstone GC has come in a place.

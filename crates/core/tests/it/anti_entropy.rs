@@ -28,7 +28,7 @@ fn a_home_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     let boot = BootState {
         incarnation: 2,
         lineage: vec![102, 103],
-        holdings: cluster.all_complete(c),
+        replica_states: cluster.all_complete(c),
         ..Default::default()
     };
     cluster.cut(c);

@@ -28,7 +28,7 @@ fn restart(cluster: &mut Cluster, node: NodeId, actor_epoch: u64) {
     let boot = BootState {
         incarnation: 2,
         lineage: vec![actor_epoch, actor_epoch + 10],
-        holdings: cluster.all_complete(node),
+        replica_states: cluster.all_complete(node),
         ..BootState::default()
     };
     cluster.restart(node, boot);
@@ -499,7 +499,7 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     let boot = BootState {
         incarnation: 9,
         lineage: vec![21, 22],
-        holdings: cluster.all_complete(fallback),
+        replica_states: cluster.all_complete(fallback),
         hints: vec![hint],
         ..BootState::default()
     };

@@ -21,7 +21,7 @@ fn boot(cluster: &Cluster, node: NodeId, incarnation: u64, lineage: &[u64]) -> B
     BootState {
         incarnation,
         lineage: lineage.to_vec(),
-        holdings: cluster.all_complete(node),
+        replica_states: cluster.all_complete(node),
         ..BootState::default()
     }
 }

@@ -13,7 +13,7 @@ use torc_core::model::causality::{ClientContext, Value, codec};
 use torc_core::model::command::{Command, Options, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Found, Outcome};
-use torc_core::model::storage::{BootState, Holding, LogChange, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, LogChange, ReplicaState, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
@@ -255,9 +255,12 @@ impl Cluster {
     }
 
     /// What a disk says that lacks nothing.
-    pub fn all_complete(&self, node: NodeId) -> Vec<(Place, Holding)> {
+    pub fn all_complete(&self, node: NodeId) -> Vec<(Place, ReplicaState)> {
         let places = Routing::new(node, Arc::clone(self.ring())).own_places();
-        places.into_iter().map(|place| (place, Holding::Complete)).collect()
+        places
+            .into_iter()
+            .map(|place| (place, ReplicaState::Complete))
+            .collect()
     }
 
     /// A node starts on a new disk.

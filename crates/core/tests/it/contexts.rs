@@ -28,7 +28,7 @@ fn crash(cluster: &mut Cluster, node: NodeId, lineage: &[u64]) {
     let boot = BootState {
         incarnation: lineage.len() as u64,
         lineage: lineage.to_vec(),
-        holdings: cluster.all_complete(node),
+        replica_states: cluster.all_complete(node),
         ..BootState::default()
     };
     cluster.restart(node, boot);

@@ -12,18 +12,18 @@ const RECORDS: usize = 500;
 
 /// A boot under this life with a whole copy, which knows of a forgetting or does not.
 fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collected: u64) -> BootState {
-    let holdings = cluster.all_complete(node);
+    let replica_states = cluster.all_complete(node);
     let generation = Generation {
         pinned,
         collected,
         epoch: Epoch::default(),
     };
-    let generations = holdings.iter().map(|(place, _)| (place.0, place.1, generation));
+    let generations = replica_states.iter().map(|(place, _)| (place.0, place.1, generation));
     BootState {
         incarnation: 2,
         lineage: vec![actor_epoch, 7],
         generations: generations.collect(),
-        holdings,
+        replica_states,
         ..BootState::default()
     }
 }

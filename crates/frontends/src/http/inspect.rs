@@ -8,7 +8,7 @@ use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{
     ClientContext, Context, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, codec, token,
 };
-use torc_core::model::outcome::{HoldingState, Inspected};
+use torc_core::model::outcome::{Inspected, InspectedState};
 use torc_core::model::seal::Seal;
 
 use crate::http::json::OCTET_STREAM;
@@ -46,10 +46,10 @@ pub(crate) fn reply(
         .iter()
         .map(|holding| {
             let (state, held) = match &holding.state {
-                HoldingState::Record(held) => ("record", record(held, seal, nodes)),
-                HoldingState::Absent => ("absent", Value::Null),
-                HoldingState::Damaged => ("damaged", Value::Null),
-                HoldingState::Silent => ("silent", Value::Null),
+                InspectedState::Record(held) => ("record", record(held, seal, nodes)),
+                InspectedState::Absent => ("absent", Value::Null),
+                InspectedState::Damaged => ("damaged", Value::Null),
+                InspectedState::Silent => ("silent", Value::Null),
             };
             json!({ "node": names::node(holding.node, nodes), "state": state, "record": held })
         })

@@ -11,7 +11,7 @@ use torc_core::base::limits::GATHER_BYTES_MAX;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::codec;
 use torc_core::model::outcome::{
-    Answered, Cause, Certainty, Failure, Found, HoldingState, Inspected, KeysPage, Listed, Outcome, Written,
+    Answered, Cause, Certainty, Failure, Found, Inspected, InspectedState, KeysPage, Listed, Outcome, Written,
 };
 use torc_core::model::seal::Seal;
 
@@ -167,7 +167,7 @@ fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) ->
 /// The record that all homes hold together, in its stored form. More than half of them must have answered: an export of
 /// less could be an old state of the key.
 fn exported(inspected: &Inspected) -> HttpReply {
-    let spoke = |state: &HoldingState| matches!(state, HoldingState::Record(_) | HoldingState::Absent);
+    let spoke = |state: &InspectedState| matches!(state, InspectedState::Record(_) | InspectedState::Absent);
     let n = inspected.homes.len() as u8;
     let answered = inspected.homes.iter().filter(|home| spoke(&home.state)).count() as u8;
     let needed = n / 2 + 1;

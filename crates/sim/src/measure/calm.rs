@@ -15,7 +15,7 @@ use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{BootState, Holding, Range, ScanPage, Scrubbed, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, Range, ReplicaState, ScanPage, Scrubbed, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::Envelope;
@@ -72,7 +72,7 @@ impl Calm {
             let mut boot = BootState {
                 incarnation: 2,
                 lineage: vec![100 + number as u64],
-                holdings: own.map(|place| (place, Holding::Complete)).collect(),
+                replica_states: own.map(|place| (place, ReplicaState::Complete)).collect(),
                 ..BootState::default()
             };
             boot.change_log(&if number == 0 {

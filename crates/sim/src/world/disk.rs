@@ -17,8 +17,8 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, Holding, LogChange, Meta, StoreError, StoreOp, StoreReply,
-    Write,
+    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, LogChange, Meta, ReplicaState, StoreError, StoreOp,
+    StoreReply, Write,
 };
 
 use crate::chance::Chance;
@@ -372,7 +372,7 @@ impl Disk {
     /// True if it says that a place is being cleared out.
     #[must_use]
     pub fn is_clearing(&self, place: Place) -> bool {
-        self.durable.holdings.get(&place) == Some(&Holding::Clearing)
+        self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
     }
 
     /// What the next boot finds. Its number is durable, and the marker gone, before the node starts.
@@ -467,7 +467,7 @@ impl Disk {
                 batch.delivered.extend(self.hints.remove(&name));
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Collected(..),
+                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::ReplicaState(..) | Meta::Collected(..),
             )
             | Entry::Log(_)
             | Entry::Boot(_)
@@ -513,7 +513,7 @@ impl Disk {
                 return;
             }
             Entry::Meta(
-                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::Holding(..) | Meta::Collected(..),
+                Meta::Peer(..) | Meta::Incarnation(_) | Meta::Scrub(_) | Meta::ReplicaState(..) | Meta::Collected(..),
             )
             | Entry::Log(_)
             | Entry::Boot(_)

@@ -8,7 +8,7 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CleanMarker, Generation, GroupLog, HintMemory, Holding, LogChange, Meta, PeerMemory, ScrubMemory, Write,
+    CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, ReplicaState, ScrubMemory, Write,
 };
 
 /// Records by name.
@@ -31,7 +31,7 @@ pub struct Image {
     /// What is remembered of peers.
     pub peers: BTreeMap<NodeId, PeerMemory>,
     /// What it holds.
-    pub holdings: BTreeMap<Place, Holding>,
+    pub replica_states: BTreeMap<Place, ReplicaState>,
     /// Where the scrub was.
     pub scrub: ScrubMemory,
     /// Trees, as the last clean stop kept them.
@@ -83,11 +83,11 @@ impl Image {
             Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);
             }
-            Entry::Meta(Meta::Holding(partition, bucket, holding)) => {
+            Entry::Meta(Meta::ReplicaState(partition, bucket, replica_state)) => {
                 let place = (*partition, *bucket);
-                match holding {
-                    Some(holding) => self.holdings.insert(place, *holding),
-                    None => self.holdings.remove(&place),
+                match replica_state {
+                    Some(replica_state) => self.replica_states.insert(place, *replica_state),
+                    None => self.replica_states.remove(&place),
                 };
             }
             Entry::Log(change) => self.logs.entry(change.group).or_default().change(change),

@@ -442,10 +442,10 @@ fn boot_state(image: &Image, nonce: u64) -> BootState {
         lineage: image.lineage.iter().copied().chain([nonce]).collect(),
         marker: image.marker,
         peers: image.peers.iter().map(|(&node, &memory)| (node, memory)).collect(),
-        holdings: image
-            .holdings
+        replica_states: image
+            .replica_states
             .iter()
-            .map(|(&place, &holding)| (place, holding))
+            .map(|(&place, &replica_state)| (place, replica_state))
             .collect(),
         scrub: image.scrub.clone(),
         hints: image.hints.values().cloned().collect(),

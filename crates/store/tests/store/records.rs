@@ -9,7 +9,7 @@ use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Generation, HintMemory, Holding, Meta, PeerMemory, Range, ScrubMemory, StoreError, StoreOp, StoreReply,
+    Generation, HintMemory, Meta, PeerMemory, Range, ReplicaState, ScrubMemory, StoreError, StoreOp, StoreReply,
 };
 use torc_store::FsyncFault;
 
@@ -113,9 +113,9 @@ fn facts_and_heads_are_found_at_the_next_boot() {
         Meta::Hint(Box::new(hint(1, b"changed"))),
         Meta::Delivered(NodeId(8), key(2)),
         Meta::Collected(PartitionId(300), BucketId(70_000), generation),
-        Meta::Holding(PartitionId(1), BucketId(1), Some(Holding::Rebuilding)),
-        Meta::Holding(PartitionId(2), BucketId(1), Some(Holding::Rebuilding)),
-        Meta::Holding(PartitionId(1), BucketId(1), Some(Holding::Complete)),
+        Meta::ReplicaState(PartitionId(1), BucketId(1), Some(ReplicaState::Rebuilding)),
+        Meta::ReplicaState(PartitionId(2), BucketId(1), Some(ReplicaState::Rebuilding)),
+        Meta::ReplicaState(PartitionId(1), BucketId(1), Some(ReplicaState::Complete)),
         Meta::Scrub(scrub(None, None)),
         Meta::Scrub(scrub(Some(b"\x01\x02"), Some(Wall(6)))),
         // A peer has seen a higher one than the disk held.
@@ -138,8 +138,8 @@ fn facts_and_heads_are_found_at_the_next_boot() {
     assert_eq!(boot.hints, [hint(1, b"changed")]);
     assert_eq!(boot.generations, [(PartitionId(300), BucketId(70_000), generation)]);
     let place = |partition| (PartitionId(partition), BucketId(1));
-    let holdings = [(place(1), Holding::Complete), (place(2), Holding::Rebuilding)];
-    assert_eq!(boot.holdings, holdings);
+    let replica_states = [(place(1), ReplicaState::Complete), (place(2), ReplicaState::Rebuilding)];
+    assert_eq!(boot.replica_states, replica_states);
     assert_eq!(boot.scrub, scrub(Some(b"\x01\x02"), Some(Wall(6))));
     assert_eq!(boot.cleared, heads);
     let boot = tested.end().open().boot;

@@ -8,7 +8,7 @@ use crate::base::id::NodeId;
 use crate::base::limits::FRAME_BYTES_MAX;
 use crate::model::causality::Record;
 use crate::model::command;
-use crate::model::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
+use crate::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcome};
 use crate::model::read::ReadWant;
 use crate::protocol::message::{Attempt, ReadAnswer};
 use crate::site::Site;
@@ -90,13 +90,13 @@ impl Inspecting {
                 .find(|known| known.0 == home.node)
                 .and_then(|known| known.1.as_ref());
             let state = match answer {
-                None => HoldingState::Silent,
-                Some(answer) if !answer.damaged.is_empty() => HoldingState::Damaged,
+                None => InspectedState::Silent,
+                Some(answer) if !answer.damaged.is_empty() => InspectedState::Damaged,
                 Some(answer) => match answer.records.first() {
-                    None => HoldingState::Absent,
+                    None => InspectedState::Absent,
                     Some((_, record)) => {
                         merge(&mut merged, record);
-                        HoldingState::Record(Box::new((**record).clone()))
+                        InspectedState::Record(Box::new((**record).clone()))
                     }
                 },
             };

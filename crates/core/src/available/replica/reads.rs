@@ -107,7 +107,7 @@ impl Replica {
                 let class = site.class_of(range.bucket);
                 // A partition in it may have another home by now.
                 job.answer.rebuilding = !site.routing.is_own_range(&range)
-                    || !site.holdings.are_complete(&range, site.routing.partitions());
+                    || !site.replica_states.are_complete(&range, site.routing.partitions());
                 job.awaited = 1;
                 let clears: Vec<_> = self.cleared.of_range(&range).collect();
                 for (partition, at, commit) in clears {
@@ -167,7 +167,7 @@ impl Replica {
         let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
         // What clears the partition must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
-        if site.out_of_service || is_held || !site.holdings.is_complete(site.routing.place_of(key)) {
+        if site.out_of_service || is_held || !site.replica_states.is_complete(site.routing.place_of(key)) {
             return None;
         }
         storage.at_hand(key, bucket.storage)
@@ -196,7 +196,7 @@ impl Replica {
     /// What the answer must say of the partition and bucket that it touches.
     fn note_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
         let place = site.routing.place_of(key);
-        job.answer.rebuilding |= !site.holdings.is_complete(place);
+        job.answer.rebuilding |= !site.replica_states.is_complete(place);
         let at = self.cleared.at(key);
         if at == Hlc::ZERO {
             return;
@@ -229,7 +229,7 @@ impl Replica {
             site.note_damage(&key);
         }
         let place = site.routing.place_of(&key);
-        if !site.holdings.is_complete(place)
+        if !site.replica_states.is_complete(place)
             && let Some(Job::Read(job)) = self.jobs.get_mut(&id)
         {
             job.answer.rebuilding = true;

@@ -319,7 +319,7 @@ impl Replica {
             let is_damaged = matches!(held.current, Current::Damaged);
             let is_leftover = is_damaged
                 && job.purpose == Purpose::Gc
-                && site.holdings.clearing().contains(&site.routing.place_of(&key));
+                && site.replica_states.clearing().contains(&site.routing.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,

@@ -248,7 +248,7 @@ pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> b
 
 /// True if the place is being cleared out: what is written now would go with the leftovers.
 pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
-    let clearing = site.holdings.clearing();
+    let clearing = site.replica_states.clearing();
     let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.routing.place_of(&change.0));
     !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
 }

@@ -98,7 +98,7 @@ impl HomeSide {
             });
         let found = site.bucket(bucket);
         let is_home = site.routing.is_home(site.id, place);
-        let is_able = site.holdings.is_complete(place) && site.routing.is_at_rest(place) && !site.out_of_service;
+        let is_able = site.replica_states.is_complete(place) && site.routing.is_at_rest(place) && !site.out_of_service;
         let is_new = generation == 0 || generation > site.generation(partition, bucket).pinned;
         if !is_sound || !is_home || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
             return Some(unable(op, place, site));

@@ -16,7 +16,7 @@ use crate::base::time::Time;
 use crate::model::causality::Record;
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, Generation, Holding, Range, ScanPage, StoreOp, StoreReply};
+use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreOp, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 use crate::recovery::rebuild::sources::Sources;
 pub use crate::recovery::rebuild::sources::{Aim, Shortfall};
@@ -154,7 +154,8 @@ impl Rebuild {
             self.rest(pulling.aim, place, Some(pulling.from), site);
         }
         self.refused.retain(|_, until| *until > now);
-        self.begun.retain(|bucket, _| site.holdings.is_rebuilding(*bucket));
+        self.begun
+            .retain(|bucket, _| site.replica_states.is_rebuilding(*bucket));
         if self.runs.ends_pause(&site.background.transfers) {
             self.paced_until = now;
         }
@@ -376,7 +377,8 @@ impl Rebuild {
 /// A target takes over what the homes have promised of the partition. A home that has lost something must find out what.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
-    let is_target = site.holdings.of((partition, bucket)) == Some(Holding::Copying) && !active(Mutant::NewHomeIsOld);
+    let is_target =
+        site.replica_states.of((partition, bucket)) == Some(ReplicaState::Copying) && !active(Mutant::NewHomeIsOld);
     if is_target && (given.pinned > own.pinned || given.collected > own.collected) {
         let last = if given.collected > own.collected { given } else { own };
         let pinned = given.pinned.max(own.pinned);

@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use torc_core::base::id::NodeId;
 use torc_core::model::causality::token;
-use torc_core::model::outcome::{HoldingState, Inspected, InspectedCopy, Outcome};
+use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcome};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::background::Background;
 
@@ -255,7 +255,7 @@ fn homes_that_are_silent_or_damaged_are_shown_so() {
     let Route::Command(planned) = server.route(&http::Method::GET, "/v1/inspect/default/k", &[], b"") else {
         panic!("a command")
     };
-    let homes = [("n1", HoldingState::Damaged), ("n9", HoldingState::Silent)].map(|(name, state)| InspectedCopy {
+    let homes = [("n1", InspectedState::Damaged), ("n9", InspectedState::Silent)].map(|(name, state)| InspectedCopy {
         node: server.ring.cluster().named(name).unwrap_or(NodeId(9)),
         state,
     });

@@ -49,7 +49,7 @@ pub async fn enter(
 ) -> anyhow::Result<Option<Opened>> {
     let dir = config.dir.display();
     ensure!(
-        opened.boot.holdings.is_empty() && opened.boot.logs.is_empty(),
+        opened.boot.replica_states.is_empty() && opened.boot.logs.is_empty(),
         "{dir} holds data, but this release can't read which cluster they belong to; start the release that wrote them, or use --rebuild=always"
     );
     Departure::forget(&config.dir).with_context(|| format!("cannot write to {dir}"))?;

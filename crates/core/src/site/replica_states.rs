@@ -6,29 +6,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{BucketId, Place};
 use crate::base::map::FastMap;
 use crate::cluster::ring::Partitions;
-use crate::model::storage::{Holding, Range};
+use crate::model::storage::{Range, ReplicaState};
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Holdings {
+pub struct ReplicaStates {
     /// Every read looks here.
-    held: FastMap<Place, Holding>,
+    held: FastMap<Place, ReplicaState>,
     /// How many places of a bucket are being rebuilt, if any.
     rebuilding: BTreeMap<BucketId, usize>,
     clearing: BTreeSet<Place>,
 }
 
-impl Holdings {
+impl ReplicaStates {
     /// What is held of a place; `None`: nothing.
     #[must_use]
-    pub fn of(&self, place: Place) -> Option<Holding> {
+    pub fn of(&self, place: Place) -> Option<ReplicaState> {
         self.held.get(&place).copied()
     }
 
     /// True if the copy of a place can be relied on.
     #[must_use]
     pub fn is_complete(&self, place: Place) -> bool {
-        self.of(place) == Some(Holding::Complete)
+        self.of(place) == Some(ReplicaState::Complete)
     }
 
     /// True if that is so of all partitions that a range touches.
@@ -39,7 +39,7 @@ impl Holdings {
 
     /// Places whose copies are being rebuilt, in order.
     pub fn rebuilding(&self) -> impl Iterator<Item = Place> {
-        let held = self.held.iter().filter(|entry| *entry.1 == Holding::Rebuilding);
+        let held = self.held.iter().filter(|entry| *entry.1 == ReplicaState::Rebuilding);
         BTreeSet::from_iter(held.map(|entry| *entry.0)).into_iter()
     }
 
@@ -61,19 +61,19 @@ impl Holdings {
     }
 
     /// Notes what is held of a place from now on.
-    pub fn set(&mut self, place: Place, holding: Option<Holding>) {
-        let before = match holding {
-            Some(holding) => self.held.insert(place, holding),
+    pub fn set(&mut self, place: Place, replica_state: Option<ReplicaState>) {
+        let before = match replica_state {
+            Some(replica_state) => self.held.insert(place, replica_state),
             None => self.held.remove(&place),
         };
-        if holding == Some(Holding::Clearing) {
+        if replica_state == Some(ReplicaState::Clearing) {
             self.clearing.insert(place);
         } else {
             self.clearing.remove(&place);
         }
         let count = self.rebuilding.entry(place.1).or_default();
-        *count += usize::from(holding == Some(Holding::Rebuilding));
-        *count -= usize::from(before == Some(Holding::Rebuilding));
+        *count += usize::from(replica_state == Some(ReplicaState::Rebuilding));
+        *count -= usize::from(before == Some(ReplicaState::Rebuilding));
         if *count == 0 {
             self.rebuilding.remove(&place.1);
         }
@@ -93,14 +93,14 @@ mod tests {
             end: partitions.range(place(3)).end,
             ..partitions.range(place(2))
         };
-        let mut holdings = Holdings::default();
-        assert!(!holdings.is_complete(place(2)), "of which nothing is known");
-        holdings.set(place(2), Some(Holding::Rebuilding));
-        holdings.set(place(3), Some(Holding::Rebuilding));
-        holdings.set(place(2), Some(Holding::Complete));
-        assert!(holdings.is_complete(place(2)) && holdings.is_rebuilding(bucket));
-        assert!(!holdings.are_complete(&whole, partitions));
-        holdings.set(place(3), Some(Holding::Complete));
-        assert!(holdings.are_complete(&whole, partitions) && !holdings.is_rebuilding(bucket));
+        let mut replica_states = ReplicaStates::default();
+        assert!(!replica_states.is_complete(place(2)), "of which nothing is known");
+        replica_states.set(place(2), Some(ReplicaState::Rebuilding));
+        replica_states.set(place(3), Some(ReplicaState::Rebuilding));
+        replica_states.set(place(2), Some(ReplicaState::Complete));
+        assert!(replica_states.is_complete(place(2)) && replica_states.is_rebuilding(bucket));
+        assert!(!replica_states.are_complete(&whole, partitions));
+        replica_states.set(place(3), Some(ReplicaState::Complete));
+        assert!(replica_states.are_complete(&whole, partitions) && !replica_states.is_rebuilding(bucket));
     }
 }
