@@ -3,10 +3,10 @@
 
 pub mod anti_entropy;
 mod apply;
+pub(crate) mod cleanup;
 pub(crate) mod coordinator;
 pub(crate) mod eligibility;
 pub mod hinted_handoff;
-pub(crate) mod leftovers;
 pub(crate) mod operations;
 pub(crate) mod replica;
 pub mod tombstone_gc;

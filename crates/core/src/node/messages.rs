@@ -104,8 +104,8 @@ impl Node {
                 if let Some(collected) = &reply.collected
                     && self.boots.is_answer(&reply)
                 {
-                    let (quarantine, leftovers) = (&mut self.quarantine, &mut self.leftovers);
-                    quarantine.on_generations(from, collected, leftovers, &self.site);
+                    let (quarantine, cleanup) = (&mut self.quarantine, &mut self.cleanup);
+                    quarantine.on_generations(from, collected, cleanup, &self.site);
                 }
                 if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {
                     self.rebuild_everything();

@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::available::anti_entropy::Entropy;
+use crate::available::cleanup::Cleanup;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::{Meta, Operation, Progress, validate};
 use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
 use crate::available::hinted_handoff::Hints;
-use crate::available::leftovers::Leftovers;
 use crate::available::operations::Operations;
 use crate::available::replica::{Asker, Replica};
 use crate::available::tombstone_gc::TombstoneGc;
@@ -83,7 +83,7 @@ pub struct Node {
     hints: Hints,
     tombstone_gc: TombstoneGc,
     quarantine: Quarantine,
-    leftovers: Leftovers,
+    cleanup: Cleanup,
     moves: Moves,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
@@ -151,7 +151,7 @@ impl Node {
             hints: Hints::new(boot.hints.clone(), seed, now.time),
             tombstone_gc: TombstoneGc::new(seed, now.time),
             quarantine: Quarantine::default(),
-            leftovers: Leftovers::default(),
+            cleanup: Cleanup::default(),
             moves: Moves::default(),
             postponed: Vec::new(),
             doubts_ring_until: may_be_old.then(|| now.time.plus_ms(ring::DOUBT_MS)),
@@ -246,7 +246,7 @@ impl Node {
             .min(self.entropy.due(&self.site))
             .min(self.hints.next_deadline(&self.site))
             .min(self.tombstone_gc.due())
-            .min(self.leftovers.due())
+            .min(self.cleanup.due())
             .min(self.rebuild.due())
             .min(self.moves.due)
             .min(self.group.due())
@@ -394,8 +394,7 @@ impl Node {
         self.entropy.go_on(&mut self.site);
         self.hints.go_on(&mut self.site);
         self.go_on_with_gc();
-        self.leftovers
-            .go_on(|key| self.replica.is_busy_with(key), &mut self.site);
+        self.cleanup.go_on(|key| self.replica.is_busy_with(key), &mut self.site);
         self.go_on_settling();
         self.group.go_on(&mut self.site);
         if now.time >= self.rebuild.due().min(self.housekeeping_at) {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::Node;
+use crate::available::cleanup::Extent;
 use crate::available::coordinator::Operation;
-use crate::available::leftovers::Extent;
 use crate::base::id::{NodeId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -150,7 +150,7 @@ impl Node {
             return;
         };
         if self.site.replica_states.of(place) == Some(ReplicaState::Clearing) {
-            self.leftovers.add(place, Extent::Everything);
+            self.cleanup.add(place, Extent::Everything);
         }
         self.moves.look_soon(&self.site);
     }
@@ -161,7 +161,7 @@ impl Node {
             return self.moves.look_soon(&self.site);
         }
         self.moves.due = Time::NEVER;
-        let is_clear = |place: &Place| self.moves.is_saved(*place) && self.leftovers.is_clear(*place);
+        let is_clear = |place: &Place| self.moves.is_saved(*place) && self.cleanup.is_clear(*place);
         for place in self
             .site
             .replica_states

@@ -66,7 +66,7 @@ impl Node {
             hints: &self.hints,
         };
         let reply = self.tombstone_gc.on_stored(token, reply, &mut held, &mut self.site)?;
-        self.leftovers.on_stored(token, reply, &mut held, &mut self.site)
+        self.cleanup.on_stored(token, reply, &mut held, &mut self.site)
     }
 
     /// This node's disk is not the one that it had. What it holds may have been forgotten by all others since, so that it
@@ -95,7 +95,7 @@ impl Node {
 
     /// Settles once everything is known.
     pub(super) fn go_on_settling(&mut self) {
-        let Some(collected) = self.quarantine.take_known(&self.leftovers, &self.site) else {
+        let Some(collected) = self.quarantine.take_known(&self.cleanup, &self.site) else {
             return;
         };
         let was_behind = self.site.is_unsettled;

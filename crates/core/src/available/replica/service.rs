@@ -317,12 +317,12 @@ impl Replica {
         for (key, change) in std::mem::take(&mut job.changes) {
             let Some(held) = self.held.find_mut(&key) else { continue };
             let is_damaged = matches!(held.current, Current::Damaged);
-            let is_leftover = is_damaged
+            let is_obsolete = is_damaged
                 && job.purpose == Purpose::Gc
                 && site.replica_states.clearing().contains(&site.routing.place_of(&key));
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
-                Current::Damaged if is_leftover || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
+                Current::Damaged if is_obsolete || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
                 Current::Damaged if job.purpose == Purpose::Stamp || holds_up_move(job.purpose, &key, site) => {
                     site.note_only_copy_replaced(&key);
                     None
@@ -338,7 +338,7 @@ impl Replica {
             lost_dots |= is_damaged && may_have_held_dots(&key, site);
             let sent = sent_timestamp(&change);
             let change = above_clear(&key, change, self.cleared.at(&key));
-            let changed = if is_leftover {
+            let changed = if is_obsolete {
                 site.damage.on_repaired(&key, Repaired::Readable, site.now.time);
                 Changed::Removed
             } else {

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::available::leftovers::{Extent, Leftovers};
+use crate::available::cleanup::{Cleanup, Extent};
 use crate::base::id::{Epoch, NodeId, Place};
 use crate::cluster::ring::Ring;
 use crate::model::bucket::Mode;
@@ -89,7 +89,7 @@ impl Quarantine {
     }
 
     /// Another home says what was collected.
-    pub fn on_generations(&mut self, from: NodeId, collected: &Generations, leftovers: &mut Leftovers, site: &Site) {
+    pub fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
         // It is asked again once this node knows who is a home today.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.routing.ring_epoch().number {
@@ -121,7 +121,7 @@ impl Quarantine {
                     },
                 );
                 if !self.is_new {
-                    leftovers.add(place, Extent::Records);
+                    cleanup.add(place, Extent::Records);
                 }
             }
         }
@@ -140,11 +140,11 @@ impl Quarantine {
     }
 
     /// Once nothing is left to learn or remove: the generations to take over.
-    pub fn take_known(&mut self, leftovers: &Leftovers, site: &Site) -> Option<BTreeMap<Place, Generation>> {
+    pub fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
         // Also a peer whose connection has broken since: its ring may name homes that this node has not asked.
         let mut members = site.routing.members().iter().map(|member| member.id);
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
-        let is_clear = self.behind.keys().all(|place| leftovers.is_clear(*place));
+        let is_clear = self.behind.keys().all(|place| cleanup.is_clear(*place));
         if !self.is_open || !self.unknown.is_empty() || !is_clear || members.any(is_ahead) {
             return None;
         }

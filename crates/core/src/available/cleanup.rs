@@ -39,7 +39,7 @@ pub enum Extent {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Leftovers {
+pub struct Cleanup {
     left: BTreeMap<Place, Extent>,
     /// Where the first of them is to be read on; `None`: from its beginning.
     next: Option<Bytes>,
@@ -50,7 +50,7 @@ pub struct Leftovers {
     due: Time,
 }
 
-impl Leftovers {
+impl Cleanup {
     /// What is held of a place must go.
     pub fn add(&mut self, place: Place, extent: Extent) {
         let known = self.left.entry(place).or_insert(extent);
@@ -178,15 +178,15 @@ mod tests {
     #[test]
     fn a_page_that_can_not_be_read_is_asked_for_again_after_a_while() {
         let mut site = alone();
-        let mut leftovers = Leftovers::default();
-        leftovers.add((PartitionId(3), BucketId(1)), Extent::Records);
+        let mut cleanup = Cleanup::default();
+        cleanup.add((PartitionId(3), BucketId(1)), Extent::Records);
         let mut asked = 0;
         for _ in 0..100 {
-            leftovers.go_on(|_| false, &mut site);
-            if let Some((_, token)) = leftovers.reading {
+            cleanup.go_on(|_| false, &mut site);
+            if let Some((_, token)) = cleanup.reading {
                 asked += 1;
                 let failed = StoreReply::Failed(StoreError::Unreadable);
-                leftovers.on_stored(token, failed, &mut NoCopies, &mut site);
+                cleanup.on_stored(token, failed, &mut NoCopies, &mut site);
             }
             site.now.time = site.now.time.plus_ms(20);
         }
@@ -198,21 +198,21 @@ mod tests {
         let mut site = alone();
         let place = (PartitionId(3), BucketId(1));
         let key = site.routing.partitions().head(place).with_sort_key(b"s");
-        let mut leftovers = Leftovers::default();
-        leftovers.add(place, Extent::Records);
+        let mut cleanup = Cleanup::default();
+        cleanup.add(place, Extent::Records);
         for is_there in [true, false] {
-            assert!(!leftovers.is_clear(place));
-            leftovers.go_on(|_| false, &mut site);
-            let (_, token) = leftovers.reading.expect("a page is read");
+            assert!(!cleanup.is_clear(place));
+            cleanup.go_on(|_| false, &mut site);
+            let (_, token) = cleanup.reading.expect("a page is read");
             let record = (key.clone(), Arc::new(Record::Lww(LwwRecord::default())));
             let records = if is_there { vec![record] } else { Vec::new() };
             let page = StoreReply::Page(ScanPage {
                 records,
                 ..ScanPage::default()
             });
-            leftovers.on_stored(token, page, &mut NoCopies, &mut site);
+            cleanup.on_stored(token, page, &mut NoCopies, &mut site);
             site.now.time = site.now.time.plus_ms(AGAIN_MS);
         }
-        assert!(leftovers.is_clear(place));
+        assert!(cleanup.is_clear(place));
     }
 }
