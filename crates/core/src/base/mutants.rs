@@ -23,9 +23,9 @@ pub enum Mutant {
     /// A write is acknowledged before it is durable.
     AcknowledgeBeforeDurable,
     /// An update that goes along with another is answered before what carries it is durable.
-    RiderAnsweredEarly,
+    CoalescedAnsweredEarly,
     /// An update that goes along with another is applied to what was read, not to what the other makes of it.
-    RiderSeesOld,
+    CoalescedSeesOld,
     /// A read answers a state that is not durable.
     ReadUndurable,
     /// A put answers the record's context.
@@ -308,8 +308,8 @@ impl Mutant {
         Self::DuplicateAcksCount,
         Self::ActorReused,
         Self::AcknowledgeBeforeDurable,
-        Self::RiderAnsweredEarly,
-        Self::RiderSeesOld,
+        Self::CoalescedAnsweredEarly,
+        Self::CoalescedSeesOld,
         Self::ReadUndurable,
         Self::PutAnswersRecordContext,
         Self::ContextRoundedUp,

@@ -149,7 +149,7 @@ fn what_went_along_is_unknown_when_its_time_is_up_and_what_waits_was_not_applied
         ..Options::default()
     };
     let first = begin(&mut cluster, home, set("a"), options(200));
-    let [leads, rides] = ["b", "c"].map(|field| begin(&mut cluster, home, set(field), options(2_000)));
+    let [leads, coalesces] = ["b", "c"].map(|field| begin(&mut cluster, home, set(field), options(2_000)));
     cluster.run_for_ms(1_000);
     assert_eq!(failure(&mut cluster, first).certainty, Certainty::Unknown);
     let waits = begin(&mut cluster, home, set("d"), options(300));
@@ -157,7 +157,7 @@ fn what_went_along_is_unknown_when_its_time_is_up_and_what_waits_was_not_applied
     assert_eq!(failure(&mut cluster, waits).certainty, Certainty::NotApplied);
     assert_eq!(carried(&cluster, home), 1);
     cluster.run_for_ms(1_000);
-    for id in [leads, rides] {
+    for id in [leads, coalesces] {
         assert_eq!(failure(&mut cluster, id).certainty, Certainty::Unknown);
     }
     assert_eq!(cluster.nodes[&home].in_flight(), 0);

@@ -10,6 +10,7 @@ use crate::site::local::{Origin, RunsAt};
 
 pub mod batch;
 pub mod busy_homes;
+pub mod coalesced;
 pub mod earlier;
 pub mod forward;
 pub mod found;
@@ -27,7 +28,6 @@ pub mod put_alone;
 pub mod read_round;
 pub mod repair;
 pub mod repeat;
-pub mod riders;
 pub mod spread;
 pub mod update;
 pub mod validate;

@@ -1,6 +1,6 @@
 //! A Redis read-modify-write at the first healthy home of its key: take the key's lock, read at quorum, compute, commit
 //! head and fields in one batch here while the other homes get the same, answer when w hold it durably.
-//! Those that wait for the lock by then and are of the same kind go along (`riders.rs`).
+//! Those that wait for the lock by then and are of the same kind go along (`coalesced.rs`).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
 use crate::available::coordinator::earlier::Earlier;
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
-use crate::available::coordinator::riders::{RiderFate, Riders};
 use crate::available::coordinator::spread::{Spread, SpreadState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
@@ -44,8 +44,8 @@ pub struct Updating {
     write_need: Need,
     group: Bytes,
     want: Want,
-    share: RiderFate,
-    riders: Riders,
+    share: CoalescedFate,
+    coalesced: CoalescedUpdates,
     earlier: Earlier,
     /// The first and the last timestamp that the attempt at hand has stamped with.
     stamped: Option<(Timestamp, Timestamp)>,
@@ -160,8 +160,8 @@ impl Updating {
             write_need,
             group,
             want,
-            share: RiderFate::default(),
-            riders: Riders::default(),
+            share: CoalescedFate::default(),
+            coalesced: CoalescedUpdates::default(),
             earlier: Earlier::default(),
             stamped: None,
             floor: Hlc::ZERO,
@@ -194,11 +194,11 @@ impl Updating {
 
     /// The ring has changed, and another home may run the key's updates by now: nobody goes on with what it has read before.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
-        if self.share.is_tried || self.riders.are_tried() {
+        if self.share.is_tried || self.coalesced.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
         }
         // They may have been planned on the new ring already.
-        self.riders.put_back(&self.group, site);
+        self.coalesced.put_back(&self.group, site);
         site.unlock(&self.group, self.meta.id);
         let command = Command::Update(self.command.clone());
         site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
@@ -233,12 +233,13 @@ impl Updating {
             return Progress::Continue;
         }
         self.stage = Stage::Reading;
-        self.riders.choose(&self.command, self.meta.deadline, site, &self.group);
-        self.want = self.riders.want(keyspace::want_of(&self.command.update));
+        self.coalesced
+            .choose(&self.command, self.meta.deadline, site, &self.group);
+        self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             strict: self.command.options.strict,
             // A fallback that keeps what one of the updates asks for may lack what another one needs.
-            homes_alone: self.riders.is_company(),
+            homes_alone: self.coalesced.is_company(),
         };
 
         let mut gathering = Gathering::start(self.meta, self.plan.clone(), self.read_size, &self.want, sources, site);
@@ -251,7 +252,7 @@ impl Updating {
         match state {
             RoundState::Pending => Progress::Continue,
             RoundState::Failed(cause) => {
-                if self.riders.leave_behind() && site.now.time < self.meta.deadline {
+                if self.coalesced.leave_behind() && site.now.time < self.meta.deadline {
                     return self.read(site);
                 }
                 self.fail(cause, Certainty::NotApplied, site)
@@ -281,7 +282,7 @@ impl Updating {
             return Progress::Continue;
         };
         let string_bytes = gathering.gathered.string_bytes();
-        let riders = self.riders.board(&self.group, string_bytes, site);
+        let coalesced = self.coalesced.board(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
         // What an earlier attempt wrote and nobody has outbid stands at fewer than w homes: where it is not written again it goes
@@ -303,9 +304,9 @@ impl Updating {
             value_bytes_max: self.plan.bucket.value_bytes_max,
             writes: BTreeMap::new(),
         };
-        self.share.reply = chain.apply(&self.command.update, riders.is_empty(), &mut timestamps);
-        for rider in riders {
-            rider.share.reply = chain.apply(rider.update(), false, &mut timestamps);
+        self.share.reply = chain.apply(&self.command.update, coalesced.is_empty(), &mut timestamps);
+        for update in coalesced {
+            update.share.reply = chain.apply(update.update(), false, &mut timestamps);
         }
         let writes = chain.writes;
         self.stamped = timestamps.stamped;
@@ -314,7 +315,7 @@ impl Updating {
             gathering.repair(site);
             return self.answer(gathering.round.answered(), site);
         }
-        self.riders.tell_too_early(site);
+        self.coalesced.tell_too_early(site);
         // The first round that found a record found it as the update was computed.
         let found = gathering.records.iter().rev();
         let found: BTreeMap<_, _> = found.map(|(key, record)| (key, record)).collect();
@@ -380,14 +381,14 @@ impl Updating {
     /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
-        if !self.share.is_tried && !self.riders.are_tried() {
+        if !self.share.is_tried && !self.coalesced.are_tried() {
             if hand_over(self.meta.origin, command, self.meta.deadline, site) {
-                self.riders.set_down(site);
+                self.coalesced.set_down(site);
                 site.unlock(&self.group, self.meta.id);
                 return Progress::Done;
             }
             // It may be what another of them writes that can't be read.
-            if self.riders.put_back(&self.group, site) {
+            if self.coalesced.put_back(&self.group, site) {
                 return self.read(site);
             }
         }
@@ -409,7 +410,7 @@ impl Updating {
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
                 self.earlier.add(self.stamped, read, spread.records());
                 self.share.try_again();
-                self.riders.try_again();
+                self.coalesced.try_again();
                 self.read(site)
             }
             SpreadState::Outbid(_) => {
@@ -449,7 +450,7 @@ impl Updating {
     fn end(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) -> Progress {
         site.unlock(&self.group, self.meta.id);
         site.finish(self.meta.origin, self.share.outcome(fate));
-        self.riders.tell(fate, site);
+        self.coalesced.tell(fate, site);
         Progress::Done
     }
 

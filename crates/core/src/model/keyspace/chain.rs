@@ -56,7 +56,7 @@ impl Chain<'_> {
         let applied = apply(update, self.gathered, self.wall, self.value_bytes_max, timestamps)?;
         let Applied { writes, reply } = applied;
         for (sort, registers) in writes {
-            if !is_last && !active(Mutant::RiderSeesOld) {
+            if !is_last && !active(Mutant::CoalescedSeesOld) {
                 let key = self.head.with_sort_key(&sort);
                 self.gathered.absorb(&key, &Record::Lww(registers.clone()));
             }

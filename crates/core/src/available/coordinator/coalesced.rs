@@ -14,7 +14,7 @@ use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 
 /// Most updates that go along: the first is answered no sooner than the last.
-const RIDERS_MAX: usize = 256;
+const COALESCED_MAX: usize = 256;
 /// Most bytes that they write, with [`FIELD_BYTES`] for each field.
 const WEIGHT_MAX: usize = 64 << 10;
 /// Most bytes of a string that all of them together copy in one step.
@@ -25,14 +25,14 @@ const PATIENCE_MS: u64 = 1_000;
 
 /// What becomes of an update whose reply is known, when the commit that carries it ends.
 #[derive(Debug)]
-pub struct RiderFate {
+pub struct CoalescedFate {
     /// What to answer, or why it is refused.
     pub reply: Result<UpdateReply, Cause>,
     /// An earlier attempt may have reached some home.
     pub is_tried: bool,
 }
 
-impl Default for RiderFate {
+impl Default for CoalescedFate {
     fn default() -> Self {
         Self {
             reply: Ok(UpdateReply::Done),
@@ -41,7 +41,7 @@ impl Default for RiderFate {
     }
 }
 
-impl RiderFate {
+impl CoalescedFate {
     /// The outcome, given that of the commit.
     pub fn outcome(&mut self, fate: &Result<Answered, Failure>) -> Outcome {
         let unless_tried = |certainty| if self.is_tried { Certainty::Unknown } else { certainty };
@@ -67,13 +67,13 @@ impl RiderFate {
 
 /// One that goes along.
 #[derive(Debug)]
-pub struct Rider {
+pub struct CoalescedUpdate {
     waiting: WaitingUpdate,
     /// What is answered to it.
-    pub share: RiderFate,
+    pub share: CoalescedFate,
 }
 
-impl Rider {
+impl CoalescedUpdate {
     /// What it does.
     #[must_use]
     pub fn update(&self) -> &Update {
@@ -83,27 +83,27 @@ impl Rider {
 
 /// Those that go along with one update, in their order.
 #[derive(Debug, Default)]
-pub struct Riders {
+pub struct CoalescedUpdates {
     /// What they want to know is being read; they are still in the queue.
     chosen: Vec<WaitingUpdate>,
     /// Their answers come from here.
-    aboard: Vec<Rider>,
+    aboard: Vec<CoalescedUpdate>,
     /// In company it did not work.
     is_alone: bool,
 }
 
-impl Riders {
+impl CoalescedUpdates {
     /// Chooses those of the first that wait for `leader`'s key that may go along with it.
     pub fn choose(&mut self, leader: &UpdateKey, deadline: Time, site: &Site, group: &Bytes) {
         if self.is_alone || !self.aboard.is_empty() {
             return;
         }
         let mut weight = weight_of(&leader.update);
-        let may_ride = |waiting: &&WaitingUpdate| {
+        let may_coalesce = |waiting: &&WaitingUpdate| {
             weight += weight_of(&waiting.command.update);
             weight <= WEIGHT_MAX && suits(leader, deadline, waiting, site)
         };
-        let chosen = site.locks.waiting(group).take_while(may_ride).take(RIDERS_MAX);
+        let chosen = site.locks.waiting(group).take_while(may_coalesce).take(COALESCED_MAX);
         self.chosen = chosen.cloned().collect();
     }
 
@@ -116,7 +116,7 @@ impl Riders {
     /// What to read for all.
     #[must_use]
     pub fn want(&self, mut want: Want) -> Want {
-        let aboard = self.aboard.iter().map(Rider::update);
+        let aboard = self.aboard.iter().map(CoalescedUpdate::update);
         for update in self.chosen.iter().map(|waiting| &waiting.command.update).chain(aboard) {
             keyspace::add_want(&mut want, update);
         }
@@ -131,12 +131,12 @@ impl Riders {
 
     /// Takes along those that still wait. From now on they share what becomes of this commit. Each of them may copy the
     /// string, of so many bytes, once more: of a long one few go along.
-    pub fn board(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [Rider] {
-        let riders_max = COPIED_BYTES_MAX / string_bytes.max(1);
-        for waiting in std::mem::take(&mut self.chosen).into_iter().take(riders_max) {
+    pub fn board(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
+        let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
+        for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {
             if site.locks.board(group, waiting.op) {
-                let share = RiderFate::default();
-                self.aboard.push(Rider { waiting, share });
+                let share = CoalescedFate::default();
+                self.aboard.push(CoalescedUpdate { waiting, share });
                 site.stats.updates_carried += 1;
             }
         }
@@ -146,29 +146,29 @@ impl Riders {
     /// True if an earlier attempt of one of them may have reached some home.
     #[must_use]
     pub fn are_tried(&self) -> bool {
-        self.aboard.iter().any(|rider| rider.share.is_tried)
+        self.aboard.iter().any(|update| update.share.is_tried)
     }
 
     /// The attempt is made again.
     pub fn try_again(&mut self) {
-        self.aboard.iter_mut().for_each(|rider| rider.share.try_again());
+        self.aboard.iter_mut().for_each(|update| update.share.try_again());
     }
 
     /// Tells each what became of it. One that was refused because of an earlier one's write fails with it.
     pub fn tell(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) {
-        for mut rider in std::mem::take(&mut self.aboard) {
-            if let (Err(failure), Err(cause)) = (fate, &mut rider.share.reply) {
+        for mut update in std::mem::take(&mut self.aboard) {
+            if let (Err(failure), Err(cause)) = (fate, &mut update.share.reply) {
                 *cause = failure.cause.clone();
             }
-            let outcome = rider.share.outcome(fate);
-            site.notify(rider.waiting.op, Event::Carried(Some(outcome)));
+            let outcome = update.share.outcome(fate);
+            site.notify(update.waiting.op, Event::Carried(Some(outcome)));
         }
     }
 
     /// Nothing was done for any, for this node can't stamp: each looks for another home.
     pub fn set_down(&mut self, site: &mut Site) {
-        for rider in std::mem::take(&mut self.aboard) {
-            site.notify(rider.waiting.op, Event::Carried(None));
+        for update in std::mem::take(&mut self.aboard) {
+            site.notify(update.waiting.op, Event::Carried(None));
         }
     }
 
@@ -182,7 +182,7 @@ impl Riders {
 
     /// A planted bug: they are answered before what carries them is durable anywhere.
     pub fn tell_too_early(&mut self, site: &mut Site) {
-        if active(Mutant::RiderAnsweredEarly) {
+        if active(Mutant::CoalescedAnsweredEarly) {
             self.tell(&Ok(Answered::default()), site);
         }
     }
