@@ -12,7 +12,6 @@ use torc_core::node::Node;
 use torc_core::protocol::effect::Notice;
 use torc_core::protocol::work::Work;
 
-use crate::chance::Chance;
 use crate::checkers::dots::Dots;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::quorums::StrictRead;
@@ -23,6 +22,7 @@ use crate::checkers::{
 };
 use crate::history::shown::Shown;
 use crate::history::{Fate, History};
+use crate::rng::Rng;
 use crate::scenario::{GcPlan, Scenario};
 use crate::workloads::clients::Clients;
 use crate::workloads::crowd::Crowd;
@@ -116,7 +116,7 @@ pub(crate) struct Run {
     dots: Dots,
     stamps: Stamps,
     operator: Operator,
-    pub(crate) decisions_chance: Chance,
+    pub(crate) decisions_rng: Rng,
     /// The last entry of the cluster group that each host has shown to know.
     pub(crate) decisions_known: Vec<u64>,
     hostile_until_us: u64,
@@ -135,7 +135,7 @@ impl Run {
         }
         Self {
             operator: Operator::new(&mut world, hostile_until_us + faulty_us),
-            decisions_chance: Chance::new(world.scenario.seed, DECISIONS_STREAM),
+            decisions_rng: Rng::new(world.scenario.seed, DECISIONS_STREAM),
             decisions_known: vec![0; world.hosts.len()],
             clients: Clients::new(&mut world, &history, hostile_until_us),
             redis: RedisClients::new(&mut world, hostile_until_us),

@@ -7,12 +7,12 @@ use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::protocol::effect::Input;
 
-use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};
 use crate::consistent::BUCKET;
 use crate::consistent::call::{Call, Fate, Shape, Watch};
 use crate::consistent::model::{KINDS, LOCK, Order, RENEW, UNLOCK};
 use crate::consistent::plan::GroupPlan;
+use crate::rng::Rng;
 use crate::scenario::FaultKind;
 use crate::world::{Alarm, Event, World};
 
@@ -38,7 +38,7 @@ pub struct Clients {
     /// A leader that was struck. A write that it can't commit would keep it from answering stale reads.
     pub only_reads_at: Option<usize>,
     clients: Vec<Client>,
-    chance: Chance,
+    rng: Rng,
     reads: u64,
     last_value: i64,
 }
@@ -51,7 +51,7 @@ impl Clients {
             calls: Vec::new(),
             open: BTreeMap::new(),
             clients: vec![Client::default(); count],
-            chance: Chance::new(world.scenario.seed, STREAM),
+            rng: Rng::new(world.scenario.seed, STREAM),
             reads: plan.reads,
             last_value: 0,
             only_reads_at: None,
@@ -65,17 +65,17 @@ impl Clients {
         }
         if let Some(request) = self.clients[client]
             .request
-            .filter(|_| !world.scenario.is_calm() && self.chance.percent(50))
+            .filter(|_| !world.scenario.is_calm() && self.rng.percent(50))
             && let Some(number) = self.open.get(&request)
         {
             world.step(self.calls[*number].host, Input::Abandon(request));
         }
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         let (shape, orders) = self.draw(client, host, world);
         self.clients[client].request = self.send(host, shape, orders, world);
         let patience_us = self.clients[client]
             .request
-            .map_or(10_000, |_| self.chance.between(200_000, 2_000_000));
+            .map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
         self.wake(client, patience_us, world);
     }
 
@@ -126,7 +126,7 @@ impl Clients {
         )?;
         if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
             self.clients[client].learn(call);
-            let think_us = self.chance.log_between(10, world.scenario.load.think_us_max);
+            let think_us = self.rng.log_between(10, world.scenario.load.think_us_max);
             self.wake(client, think_us, world);
         }
         Ok(())
@@ -141,40 +141,40 @@ impl Clients {
     fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
         // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
         let may_be_full = world.scenario.faults.contains(&FaultKind::DiskFull);
-        let shape = match (self.clients[client].watch.take(), self.chance.below(100)) {
+        let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
             _ if self.only_reads_at == Some(host) => Shape::Read,
             (Some(watch), _) => Shape::Transaction(Some(watch)),
-            _ if self.chance.percent(self.reads) => Shape::Read,
+            _ if self.rng.percent(self.reads) => Shape::Read,
             (_, 0..10) => Shape::Watch,
             (_, 10) => return (Shape::Pop(12_000), Vec::new()),
-            (_, 10..25) => return (Shape::Pop(self.chance.pick(&[10, 250, 1_500])), Vec::new()),
+            (_, 10..25) => return (Shape::Pop(self.rng.pick(&[10, 250, 1_500])), Vec::new()),
             (_, 45..) if !may_be_full => Shape::Pipeline,
             _ => Shape::Transaction(None),
         };
         let is_read = matches!(shape, Shape::Read | Shape::Watch);
-        let orders = (0..self.chance.between(1, 4))
+        let orders = (0..self.rng.between(1, 4))
             .map(|_| self.draw_order(client, is_read, world))
             .collect();
         (shape, orders)
     }
 
     fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
-        let (kind, read, writes) = self.chance.pick(&KINDS);
-        let key = format!("{kind}{}", self.chance.index(world.scenario.load.keys));
-        let form = if is_read || self.chance.percent(10) {
+        let (kind, read, writes) = self.rng.pick(&KINDS);
+        let key = format!("{kind}{}", self.rng.index(world.scenario.load.keys));
+        let form = if is_read || self.rng.percent(10) {
             read
         } else {
-            self.chance.pick(writes)
+            self.rng.pick(writes)
         };
         self.last_value -= 1;
         let mut tokens = self.clients[client].tokens.iter().rev().filter(|held| held.0 == key);
         let number = match (kind, form) {
             (_, LOCK) => client as i64,
-            (_, RENEW | UNLOCK) => tokens.nth(self.chance.pick(&[0, 0, 0, 1])).map_or(0, |held| held.1),
-            ("set" | "sorted", _) => self.chance.below(8) as i64,
+            (_, RENEW | UNLOCK) => tokens.nth(self.rng.pick(&[0, 0, 0, 1])).map_or(0, |held| held.1),
+            ("set" | "sorted", _) => self.rng.below(8) as i64,
             _ => self.last_value,
         };
-        Order::new(form, &key, number, self.chance.log_between(5, 4_000) as i64)
+        Order::new(form, &key, number, self.rng.log_between(5, 4_000) as i64)
     }
 }
 

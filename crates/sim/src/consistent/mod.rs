@@ -16,13 +16,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster::group_view::GroupView;
 
-use crate::chance::Chance;
 use crate::checkers::{Violation, bounds, damage, moving};
 use crate::consistent::call::{Call, Fate, JOURNAL, Shape};
 use crate::consistent::clients::Clients;
 use crate::consistent::members::Members;
 use crate::consistent::model::{KINDS, Order};
 use crate::consistent::plan::GroupPlan;
+use crate::rng::Rng;
 use crate::run::Report;
 use crate::workloads::operator::Operator;
 use crate::world::faults::Faults;
@@ -47,7 +47,7 @@ struct Run {
     members: Members,
     faults: Faults,
     operator: Operator,
-    chance: Chance,
+    rng: Rng,
     ambushes: Vec<strikes::Moment>,
     /// The last committed entry when a disk was lost or damaged; `None` once the group has recovered.
     harmed_at: Option<u64>,
@@ -64,7 +64,7 @@ pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_story: bool) -> Repo
         members: Members::new(),
         faults: Faults::new(&mut world, until_us),
         operator: Operator::new(&mut world, until_us),
-        chance: Chance::new(world.scenario.seed, STREAM),
+        rng: Rng::new(world.scenario.seed, STREAM),
         ambushes: Vec::new(),
         harmed_at: Some(0),
         world,

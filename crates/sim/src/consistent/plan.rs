@@ -3,9 +3,9 @@
 use torc_core::consistent::Budget;
 use torc_core::model::bucket::Bucket;
 
-use crate::chance::Chance;
 use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
+use crate::rng::Rng;
 use crate::scenario::changes::{Deed, RingPlan};
 use crate::scenario::{FaultKind, Scenario, draw_network};
 
@@ -32,60 +32,60 @@ pub struct GroupPlan {
 impl Scenario {
     /// Makes it a run with one bucket, which is consistent.
     pub(crate) fn make_consistent(&mut self) {
-        let chance = &mut Chance::new(self.seed, STREAM);
-        let is_calm = chance.percent(5);
-        let has_losses = !is_calm && chance.percent(50);
+        let rng = &mut Rng::new(self.seed, STREAM);
+        let is_calm = rng.percent(5);
+        let has_losses = !is_calm && rng.percent(50);
         let least = if has_losses { 3 } else { 1 };
-        self.nodes = chance.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 4, 5]).max(least);
-        let n = chance.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]).max(least as u8);
+        self.nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 4, 5]).max(least);
+        let n = rng.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]).max(least as u8);
         self.buckets = vec![Bucket {
             n,
             ..Bucket::consistent(BUCKET, "strong")
         }];
-        (self.dcs, self.partitions, self.tombstone_gc, self.victim) = (1, chance.pick(&[1, 2]), None, None);
-        self.network = draw_network(chance, is_calm);
+        (self.dcs, self.partitions, self.tombstone_gc, self.victim) = (1, rng.pick(&[1, 2]), None, None);
+        self.network = draw_network(rng, is_calm);
         self.network.tail_us_max = self.network.tail_us_max.min(8_000_000);
-        self.drift_ppm_max = chance.pick(&[0, DRIFT_PPM_MAX]);
+        self.drift_ppm_max = rng.pick(&[0, DRIFT_PPM_MAX]);
         self.faults = if is_calm {
             Vec::new()
         } else {
-            draw_faults(has_losses, chance)
+            draw_faults(has_losses, rng)
         };
-        self.fault_gap_us = chance.pick(&[(20_000, 600_000), (200_000, 1_500_000), (500_000, 4_000_000)]);
-        self.hostile_us = chance.between(8, 24) * 1_000_000;
-        self.load.clients = chance.between(3, 8) as usize;
-        self.load.keys = chance.pick(&[1, 1, 2, 5]);
-        self.load.think_us_max = chance.pick(&[300_000, 1_000_000, 2_000_000]);
+        self.fault_gap_us = rng.pick(&[(20_000, 600_000), (200_000, 1_500_000), (500_000, 4_000_000)]);
+        self.hostile_us = rng.between(8, 24) * 1_000_000;
+        self.load.clients = rng.between(3, 8) as usize;
+        self.load.keys = rng.pick(&[1, 1, 2, 5]);
+        self.load.think_us_max = rng.pick(&[300_000, 1_000_000, 2_000_000]);
         self.load.reads_first = 0;
-        self.ring = Some(draw_ring(has_losses, chance));
-        self.restored = chance.index(self.nodes);
+        self.ring = Some(draw_ring(has_losses, rng));
+        self.restored = rng.index(self.nodes);
         let usual = Budget::default();
         self.group = Some(GroupPlan {
             budget: Budget {
-                log: chance.pick(&[0, 500, 4_000, usual.log]),
-                backlog: Chance::new(self.seed, BACKLOG_STREAM).pick(&[1_000, 8_000, usual.backlog, usual.backlog]),
+                log: rng.pick(&[0, 500, 4_000, usual.log]),
+                backlog: Rng::new(self.seed, BACKLOG_STREAM).pick(&[1_000, 8_000, usual.backlog, usual.backlog]),
                 ..usual
             },
-            page_records_max: chance.pick(&[2, 7, u32::MAX]),
-            turn_us_max: chance.pick(&[0, 200, 5_000]),
+            page_records_max: rng.pick(&[2, 7, u32::MAX]),
+            turn_us_max: rng.pick(&[0, 200, 5_000]),
             has_losses,
-            first_call_us: chance.pick(&[0, 0, 1_000_000, 3_000_000]),
-            reads: chance.pick(&[20, 40, 80]),
+            first_call_us: rng.pick(&[0, 0, 1_000_000, 3_000_000]),
+            reads: rng.pick(&[20, 40, 80]),
         });
-        if has_losses && chance.percent(10) {
-            self.lose_disk_after_disk(chance);
+        if has_losses && rng.percent(10) {
+            self.lose_disk_after_disk(rng);
         }
     }
 
     /// Little else goes wrong, so the group recovers soon and can bear the next loss. Restored disks remember wiped ones.
-    fn lose_disk_after_disk(&mut self, chance: &mut Chance) {
+    fn lose_disk_after_disk(&mut self, rng: &mut Rng) {
         self.faults = vec![
             FaultKind::Wipe,
             FaultKind::Restore,
             FaultKind::Restore,
             FaultKind::Crash,
         ];
-        self.network = draw_network(chance, true);
+        self.network = draw_network(rng, true);
         (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), 24_000_000);
     }
 
@@ -96,9 +96,9 @@ impl Scenario {
     }
 }
 
-fn draw_faults(has_losses: bool, chance: &mut Chance) -> Vec<FaultKind> {
+fn draw_faults(has_losses: bool, rng: &mut Rng) -> Vec<FaultKind> {
     use FaultKind as F;
-    let mut faults = vec![chance.pick(&[F::Crash, F::Cut, F::Disconnect])];
+    let mut faults = vec![rng.pick(&[F::Crash, F::Cut, F::Disconnect])];
     for (kinds, percent) in [
         (&[F::Crash, F::Crash, F::Cut, F::Disconnect, F::Pause][..], 50),
         (&[F::PowerLoss, F::CleanStop, F::ClockJump, F::SlowPeer], 30),
@@ -108,29 +108,29 @@ fn draw_faults(has_losses: bool, chance: &mut Chance) -> Vec<FaultKind> {
             if has_losses { 60 } else { 0 },
         ),
     ] {
-        faults.extend(kinds.iter().filter(|_| chance.percent(percent)));
+        faults.extend(kinds.iter().filter(|_| rng.percent(percent)));
     }
     faults
 }
 
-fn draw_ring(has_losses: bool, chance: &mut Chance) -> RingPlan {
+fn draw_ring(has_losses: bool, rng: &mut Rng) -> RingPlan {
     use Deed as D;
     let mut deeds = vec![D::Reorder];
-    let changes = chance.percent(60);
+    let changes = rng.percent(60);
     if changes {
         deeds = vec![D::Join];
         deeds.extend(
             [D::Move, D::Move, D::Leave, D::Leave, D::Abort, D::Resize]
                 .iter()
-                .filter(|_| chance.percent(60)),
+                .filter(|_| rng.percent(60)),
         );
-        deeds.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && chance.percent(60)));
+        deeds.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && rng.percent(60)));
     }
     RingPlan {
-        gap_us: chance.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),
-        late_us_max: chance.pick(&[5_000, 100_000, 1_000_000]),
+        gap_us: rng.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),
+        late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
         is_all: false,
         deeds,
-        spares: if changes { chance.pick(&[1, 1, 2]) } else { 0 },
+        spares: if changes { rng.pick(&[1, 1, 2]) } else { 0 },
     }
 }

@@ -32,12 +32,12 @@ impl Run {
         }
         let (low, high) = self.world.scenario.fault_gap_us;
         self.world.schedule(
-            self.world.now_us + self.chance.between(low, high),
+            self.world.now_us + self.rng.between(low, high),
             Event::Outside(Alarm::Fault),
         );
-        let anybody = self.chance.index(self.world.hosts.len());
-        match self.chance.below(5) {
-            0 | 1 => self.ambushes.push(self.chance.pick(&MOMENTS)),
+        let anybody = self.rng.index(self.world.hosts.len());
+        match self.rng.below(5) {
+            0 | 1 => self.ambushes.push(self.rng.pick(&MOMENTS)),
             2 => self.strike(self.leader().unwrap_or(anybody)),
             _ => self.strike(anybody),
         }
@@ -47,7 +47,7 @@ impl Run {
     pub(super) fn on_change(&mut self, host: usize, before: MemberView, after: MemberView) {
         if let Some(at) = self.ambushes.iter().position(|is_moment| is_moment(before, after)) {
             self.ambushes.swap_remove(at);
-            let victim = self.leader().filter(|_| self.chance.percent(30));
+            let victim = self.leader().filter(|_| self.rng.percent(30));
             self.strike(victim.unwrap_or(host));
         }
     }
@@ -69,7 +69,7 @@ impl Run {
     pub(super) fn interrupt_clearing(&mut self, host: usize) {
         let (scenario, disk) = (&self.world.scenario, &self.world.hosts[host].disk);
         let is_clearing = disk.durable().logs.get(&LOG).is_some_and(|log| log.head.len() == 1);
-        if is_clearing && self.world.now_us < scenario.hostile_us && !scenario.is_calm() && self.chance.percent(3) {
+        if is_clearing && self.world.now_us < scenario.hostile_us && !scenario.is_calm() && self.rng.percent(3) {
             self.world.kill(host, Death::Machine, 10_000);
         }
     }
@@ -84,8 +84,8 @@ impl Run {
 
     fn strike(&mut self, host: usize) {
         let (kind, down_us) = (
-            self.chance.pick(&self.world.scenario.faults),
-            self.chance.log_between(1_000, 6_000_000),
+            self.rng.pick(&self.world.scenario.faults),
+            self.rng.log_between(1_000, 6_000_000),
         );
         match kind {
             FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.harmed_at.is_some() => {}
@@ -97,11 +97,11 @@ impl Run {
             FaultKind::BitFlip => self.damage(host),
             // The group's time needs no clock to be right.
             FaultKind::ClockJump => {
-                self.world.hosts[host].clock.offset_ms = self.chance.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000])
+                self.world.hosts[host].clock.offset_ms = self.rng.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000])
             }
             _ => {
                 if self.leader() == Some(host) {
-                    self.clients.only_reads_at = self.chance.percent(60).then_some(host);
+                    self.clients.only_reads_at = self.rng.percent(60).then_some(host);
                 }
                 self.world
                     .trace
@@ -134,9 +134,9 @@ impl Run {
         let disk = &mut self.world.hosts[host].disk;
         disk.sync_in_background();
         let names = disk.all_names();
-        let from = &names[self.chance.index(names.len())..];
+        let from = &names[self.rng.index(names.len())..];
         let Some(first) = from.first() else { return };
-        let last = self.chance.percent(40).then(|| &from[self.chance.index(from.len())]);
+        let last = self.rng.percent(40).then(|| &from[self.rng.index(from.len())]);
         let is_done = match last {
             Some(last) => disk.corrupt(first, last),
             None => disk.flip_bit(first),
@@ -146,7 +146,7 @@ impl Run {
                 format!("has damage from {first:?} to {last:?}")
             });
             self.harmed_at = Some(self.members.log.len() as u64);
-            if self.chance.percent(60) {
+            if self.rng.percent(60) {
                 self.world.scrub(host);
             }
         }

@@ -19,7 +19,7 @@ use torc_core::gossip::{Gossip, Output};
 use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::wire::encode_frame;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 
 /// Of so many messages one is encoded, to know how long they are.
 const MEASURED_ONE_OF: u64 = 16;
@@ -122,7 +122,7 @@ pub struct Village {
     cuts: BTreeSet<(usize, usize)>,
     queue: BinaryHeap<Reverse<Queued>>,
     order: u64,
-    chance: Chance,
+    rng: Rng,
     seed: u64,
     measured: (u64, u64),
     index_of: BTreeMap<NodeId, usize>,
@@ -147,7 +147,7 @@ impl Village {
             cuts: BTreeSet::new(),
             queue: BinaryHeap::new(),
             order: 0,
-            chance: Chance::new(seed, 4),
+            rng: Rng::new(seed, 4),
             seed,
             measured: (0, 0),
             index_of: (0..nodes).map(|index| (node_of(index), index)).collect(),
@@ -203,7 +203,7 @@ impl Village {
         self.hosts[index].waiting.clear();
         self.after(index);
         // Not all at once.
-        let at_us = self.now_us + self.chance.below(1_000_000);
+        let at_us = self.now_us + self.rng.below(1_000_000);
         self.schedule(at_us, Event::Tick(index, boot));
     }
 
@@ -262,7 +262,7 @@ impl Village {
                 self.after(index);
                 let due = self.hosts[index].gossip.as_ref().map_or(Time(0), Gossip::next_deadline);
                 // A busy machine wakes a process a little late.
-                let at_us = due.0.max(self.now_us) + self.chance.below(5_000);
+                let at_us = due.0.max(self.now_us) + self.rng.below(5_000);
                 self.schedule(at_us, Event::Tick(index, boot));
             }
             Event::Deliver(from, to, message) => {
@@ -275,7 +275,7 @@ impl Village {
             Event::Resume(index) => {
                 // What piled up is read after the timers, as it may be on a real machine.
                 for (from, message) in std::mem::take(&mut self.hosts[index].waiting) {
-                    let at_us = self.now_us + 1_000 + self.chance.below(50_000);
+                    let at_us = self.now_us + 1_000 + self.rng.below(50_000);
                     self.schedule(at_us, Event::Deliver(self.index_of[&from], index, Box::new(message)));
                 }
             }
@@ -322,11 +322,11 @@ impl Village {
             self.measured.0 += 1;
             self.measured.1 += frame_bytes(message);
         }
-        if self.cuts.contains(&(from, to)) || self.chance.per_mille(self.weather.loss_per_mille) {
+        if self.cuts.contains(&(from, to)) || self.rng.per_mille(self.weather.loss_per_mille) {
             return;
         }
         let (least, most) = self.weather.delay_us;
-        let at_us = self.now_us + self.chance.between(least, most);
+        let at_us = self.now_us + self.rng.between(least, most);
         self.schedule(at_us, Event::Deliver(from, to, Box::new(message.clone())));
     }
 

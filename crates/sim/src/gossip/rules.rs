@@ -3,9 +3,9 @@
 
 use torc_core::gossip::liveness::Liveness;
 
-use crate::chance::Chance;
 use crate::checkers::Violation;
 use crate::gossip::{Village, Weather};
+use crate::rng::Rng;
 
 const SECOND_US: u64 = 1_000_000;
 const SETTLE_US: u64 = 60 * SECOND_US;
@@ -24,8 +24,8 @@ pub fn check(seed: u64) -> Result<(), Violation> {
 
 /// What is sent to one node is lost: it suspects all the others, has nobody to ask, and must wait.
 fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut chance) = settled(seed);
-    let deaf = chance.index(village.len());
+    let (mut village, mut rng) = settled(seed);
+    let deaf = rng.index(village.len());
     for other in (0..village.len()).filter(|&other| other != deaf) {
         village.cut(other, deaf);
     }
@@ -41,9 +41,9 @@ fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
 
 /// A node that stood still finds everybody silent, and must not hold it against them.
 fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut chance) = settled(seed);
-    let paused = chance.index(village.len());
-    let pause_us = chance.between(2, 60) * SECOND_US;
+    let (mut village, mut rng) = settled(seed);
+    let paused = rng.index(village.len());
+    let pause_us = rng.between(2, 60) * SECOND_US;
     village.pause(paused, pause_us);
     village.go_on_for(pause_us + HEALED_US);
     let blames = |turn: &&crate::gossip::Turn| turn.at == paused && turn.to != Liveness::Alive;
@@ -58,9 +58,9 @@ fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> 
 
 /// Two halves that could not hear one another call one another dead, and must not for longer than that.
 fn halves_grow_together(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut chance) = settled(seed);
+    let (mut village, mut rng) = settled(seed);
     let nodes = village.len();
-    let cut_at = chance.between(2, nodes as u64 - 2) as usize;
+    let cut_at = rng.between(2, nodes as u64 - 2) as usize;
     let ways = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
     let ways: Vec<(usize, usize)> = ways.filter(|&(a, b)| (a < cut_at) != (b < cut_at)).collect();
     ways.iter().for_each(|&(a, b)| village.cut(a, b));
@@ -70,17 +70,17 @@ fn halves_grow_together(seed: u64) -> Result<(), Violation> {
     all_alive(&village, "liveness heals", seed)
 }
 
-fn settled(seed: u64) -> (Village, Chance) {
-    let mut chance = Chance::new(seed, 9);
-    let nodes = chance.between(5, 12) as usize;
+fn settled(seed: u64) -> (Village, Rng) {
+    let mut rng = Rng::new(seed, 9);
+    let nodes = rng.between(5, 12) as usize;
     let weather = Weather {
-        loss_per_mille: chance.below(100),
+        loss_per_mille: rng.below(100),
         ..Weather::FAIR
     };
     let mut village = Village::new(nodes, weather, seed);
     village.go_on_for(SETTLE_US);
     village.turns.clear();
-    (village, chance)
+    (village, rng)
 }
 
 fn all_alive(village: &Village, property: &'static str, seed: u64) -> Result<(), Violation> {

@@ -7,8 +7,8 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::Outcome;
 
-use crate::chance::Chance;
 use crate::measure::calm::{Calm, NODES};
+use crate::rng::Rng;
 
 /// The bucket of Redis clients.
 const BUCKET: BucketId = BucketId(2);
@@ -33,11 +33,11 @@ pub struct Rate {
 #[must_use]
 pub fn measure(steps: u64, seed: u64) -> Rate {
     let mut calm = Calm::new(PARTITIONS, seed);
-    let mut chance = Chance::new(seed, 9);
+    let mut rng = Rng::new(seed, 9);
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in 0..NODES {
         for _ in 0..CLIENTS {
-            ask(&mut calm, node, KEYS, &value, &mut chance);
+            ask(&mut calm, node, KEYS, &value, &mut rng);
         }
     }
     let start = calm.steps;
@@ -49,7 +49,7 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
         calm.notices.clear();
         while let Some((node, ..)) = calm.replies.pop_front() {
             requests += 1;
-            ask(&mut calm, node, KEYS, &value, &mut chance);
+            ask(&mut calm, node, KEYS, &value, &mut rng);
         }
     }
     Rate {
@@ -63,11 +63,11 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
 /// # Panics
 /// If one fails.
 pub fn one_by_one(calm: &mut Calm, requests: u64, keys: u64) -> u64 {
-    let (start, mut chance) = (calm.steps, Chance::new(0, 9));
+    let (start, mut rng) = (calm.steps, Rng::new(0, 9));
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in (0..NODES).cycle().take(requests as usize) {
         calm.now.time.0 += 1;
-        ask(calm, node, keys, &value, &mut chance);
+        ask(calm, node, keys, &value, &mut rng);
         calm.drain();
         let outcome = calm.replies.pop_front().map(|reply| reply.2);
         assert!(
@@ -79,15 +79,15 @@ pub fn one_by_one(calm: &mut Calm, requests: u64, keys: u64) -> u64 {
 }
 
 /// The next request of a client: half reads, half writes, as plain Redis clients send them.
-fn ask(calm: &mut Calm, node: usize, keys: u64, value: &Bytes, chance: &mut Chance) {
-    let key = format!("key:{:0width$}", chance.below(keys), width = KEY_BYTES - 4);
+fn ask(calm: &mut Calm, node: usize, keys: u64, value: &Bytes, rng: &mut Rng) {
+    let key = format!("key:{:0width$}", rng.below(keys), width = KEY_BYTES - 4);
     let target = Target {
         bucket: BUCKET,
         key: Bytes::from(key.into_bytes()),
         sort: Bytes::new(),
     };
     let options = Options::default();
-    let command = if chance.percent(50) {
+    let command = if rng.percent(50) {
         Command::Get(Get { target, options })
     } else {
         Command::Put(Put {

@@ -8,7 +8,7 @@ use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenario::{FaultKind, Scenario, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
@@ -65,49 +65,46 @@ pub struct RingPlan {
 impl Scenario {
     /// In some runs the ring changes beside all else that happens, in some nothing else happens.
     pub(crate) fn change_ring(&mut self) {
-        let (mut chance, mut moving) = (
-            Chance::new(self.seed, RING_STREAM),
-            Chance::new(self.seed, MOVING_STREAM),
-        );
-        match chance.below(10) {
-            _ if self.seed >= CALM_SEEDS_FROM => self.calm_all_but_the_ring(&mut chance),
+        let (mut rng, mut moving) = (Rng::new(self.seed, RING_STREAM), Rng::new(self.seed, MOVING_STREAM));
+        match rng.below(10) {
+            _ if self.seed >= CALM_SEEDS_FROM => self.calm_all_but_the_ring(&mut rng),
             _ if self.seed >= MOVING_SEEDS_FROM => self.move_beside_faults(&mut moving),
-            0 if self.nodes > 1 => self.beside_faults(vec![Deed::Reorder], 0, &mut chance),
-            1 if self.nodes > 1 => self.calm_all_but_the_ring(&mut chance),
+            0 if self.nodes > 1 => self.beside_faults(vec![Deed::Reorder], 0, &mut rng),
+            1 if self.nodes > 1 => self.calm_all_but_the_ring(&mut rng),
             _ if moving.percent(15) => self.move_beside_faults(&mut moving),
             _ => {}
         }
     }
 
-    fn beside_faults(&mut self, deeds: Vec<Deed>, spares: usize, chance: &mut Chance) {
+    fn beside_faults(&mut self, deeds: Vec<Deed>, spares: usize, rng: &mut Rng) {
         // Voters whose disks lie may decide two things under one number.
         self.faults.retain(|fault| *fault != FaultKind::LyingSync);
         self.ring = Some(RingPlan {
-            gap_us: chance.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
-            late_us_max: chance.pick(&[5_000, 100_000, 1_000_000]),
+            gap_us: rng.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
+            late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
             is_all: false,
             deeds,
             spares,
         });
     }
 
-    fn move_beside_faults(&mut self, chance: &mut Chance) {
+    fn move_beside_faults(&mut self, rng: &mut Rng) {
         use Deed as D;
         let mut deeds = vec![D::Move, D::Move];
         deeds.extend(
             [D::Move, D::Reorder, D::Abort, D::Bucket]
                 .iter()
-                .filter(|_| chance.percent(50)),
+                .filter(|_| rng.percent(50)),
         );
-        if chance.percent(65) {
+        if rng.percent(65) {
             // A bucket gets another n only while nothing of it moves.
-            if chance.percent(40) {
+            if rng.percent(40) {
                 deeds = vec![D::Resize; 3];
             }
             deeds.extend(
                 [D::Resize, D::Leave, D::Lose, D::GiveUp]
                     .iter()
-                    .filter(|_| chance.percent(50)),
+                    .filter(|_| rng.percent(50)),
             );
             deeds.push(D::Join);
             self.nodes = self.nodes.min(5);
@@ -116,19 +113,19 @@ impl Scenario {
             self.nodes = self.nodes.max(4);
         }
         let spares = if deeds.contains(&D::Join) { 2 } else { 0 };
-        self.beside_faults(deeds, spares, chance);
-        if chance.percent(40) {
+        self.beside_faults(deeds, spares, rng);
+        if rng.percent(40) {
             self.let_copies_differ();
         }
         let hosts = self.hosts();
         self.dcs = 1;
-        self.restored = chance.index(hosts);
-        self.victim = self.victim.map(|_| chance.index(hosts));
+        self.restored = rng.index(hosts);
+        self.victim = self.victim.map(|_| rng.index(hosts));
         self.partitions = self.partitions.min(4);
         self.hostile_us = self.hostile_us.min(30_000_000);
         self.rest_us = 1_000_000;
         if let Some(plan) = &mut self.tombstone_gc {
-            plan.away = plan.away.filter(|_| chance.percent(50)).map(|_| chance.index(hosts));
+            plan.away = plan.away.filter(|_| rng.percent(50)).map(|_| rng.index(hosts));
             plan.faulty_us = plan.faulty_us.min(300_000_000);
         }
         // No other bucket in memory can be given another n.
@@ -149,10 +146,10 @@ impl Scenario {
         self.load.strict = 100;
     }
 
-    fn calm_all_but_the_ring(&mut self, chance: &mut Chance) {
-        let moves = chance.percent(60);
+    fn calm_all_but_the_ring(&mut self, rng: &mut Rng) {
+        let moves = rng.percent(60);
         // A step of a move takes half a second: some hosts are to miss several.
-        let late_us_max = chance.pick(&[20_000, 200_000, if moves { 2_000_000 } else { 400_000 }]);
+        let late_us_max = rng.pick(&[20_000, 200_000, if moves { 2_000_000 } else { 400_000 }]);
         self.ring = Some(RingPlan {
             gap_us: (500_000, 2_000_000),
             late_us_max,
@@ -164,7 +161,7 @@ impl Scenario {
             },
             spares: 0,
         });
-        self.nodes = chance.pick(&[3, 4, 4, 5, 5]);
+        self.nodes = rng.pick(&[3, 4, 4, 5, 5]);
         self.dcs = 1;
         self.restored = 0;
         self.faults.clear();
@@ -174,9 +171,9 @@ impl Scenario {
         self.contexts = ContextLimits::default();
         self.skew_ms_max = 0;
         self.drift_ppm_max = 0;
-        self.network = draw_network(chance, true);
+        self.network = draw_network(rng, true);
         // What is read from a disk may take longer than the others to hear of a change.
-        self.disk.read_us_max = chance.pick(&[1_000, 100_000, 100_000]);
+        self.disk.read_us_max = rng.pick(&[1_000, 100_000, 100_000]);
         self.load.clears = 0;
         self.running_max = RUNNING_MAX_DEFAULT;
         self.hostile_us = 20_000_000;
@@ -185,17 +182,17 @@ impl Scenario {
             n: 3,
             ..Bucket::available(BucketId(2), "redis", Conflict::Lww)
         };
-        if moves && chance.percent(60) {
-            self.rely_on_single_homes(chance);
+        if moves && rng.percent(60) {
+            self.rely_on_single_homes(rng);
         }
     }
 
     /// One home is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments open.
-    fn rely_on_single_homes(&mut self, chance: &mut Chance) {
+    fn rely_on_single_homes(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
-            (bucket.n, bucket.r, bucket.w) = (chance.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
+            (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
         }
-        self.disk.sync_us = chance.pick(&[(50, 300), (5_000, 50_000)]);
+        self.disk.sync_us = rng.pick(&[(50, 300), (5_000, 50_000)]);
         self.load.strict = 100;
         self.load.keys = 12;
         self.load.think_us_max = 20_000;

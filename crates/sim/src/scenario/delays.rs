@@ -7,7 +7,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenario::changes::{CALM_SEEDS_FROM, Deed, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
 use crate::scenario::{FaultKind, GcPlan, Scenario};
 
@@ -40,7 +40,7 @@ impl Scenario {
         if self.is_about_the_ring() {
             return;
         }
-        self.backlog_bytes_max = Chance::new(self.seed, BACKLOG_STREAM).pick(&[1, 2_000, 8_000]);
+        self.backlog_bytes_max = Rng::new(self.seed, BACKLOG_STREAM).pick(&[1, 2_000, 8_000]);
         self.faults.extend([FaultKind::SlowSync, FaultKind::SlowSync]);
     }
 

@@ -10,9 +10,9 @@ use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
-use crate::chance::Chance;
 use crate::consistent;
 use crate::consistent::plan::GroupPlan;
+use crate::rng::Rng;
 use crate::scenario::changes::{GC_SEEDS, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
@@ -203,24 +203,24 @@ impl Scenario {
     /// What this seed is about.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
-        let mut chance = Chance::new(seed, 1);
-        let nodes = chance.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
-        let mut faults = draw_faults(&mut chance);
+        let mut rng = Rng::new(seed, 1);
+        let nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
+        let mut faults = draw_faults(&mut rng);
         // Of its own, so that it moves nothing else.
-        let mut overload = Chance::new(seed, 6);
+        let mut overload = Rng::new(seed, 6);
         if !faults.is_empty() && overload.percent(25) {
             faults.push(FaultKind::SlowPeer);
         }
-        if !faults.is_empty() && Chance::new(seed, FAILING_READS_STREAM).percent(20) {
+        if !faults.is_empty() && Rng::new(seed, FAILING_READS_STREAM).percent(20) {
             faults.push(FaultKind::FailingReads);
         }
-        let has_leavers = nodes > 1 && !faults.is_empty() && Chance::new(seed, LEAVERS_STREAM).percent(30);
+        let has_leavers = nodes > 1 && !faults.is_empty() && Rng::new(seed, LEAVERS_STREAM).percent(30);
         if has_leavers {
             // What they are about: a home that stamps and that nobody hears.
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
-        let mut contexts = Chance::new(seed, 11);
-        let mut tombstone_gc = Chance::new(seed, 7);
+        let mut contexts = Rng::new(seed, 11);
+        let mut tombstone_gc = Rng::new(seed, 7);
         let tombstone_gc = (tombstone_gc.percent(15) || GC_SEEDS.contains(&seed)).then(|| GcPlan {
             every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
             faulty_us: tombstone_gc.between(200, 600) * 1_000_000,
@@ -229,65 +229,61 @@ impl Scenario {
             keys_live_on: contexts.percent(60),
         });
         let contexts = draw_contexts(&mut contexts, tombstone_gc.is_some());
-        let mut clears = Chance::new(seed, CLEARS_STREAM);
+        let mut clears = Rng::new(seed, CLEARS_STREAM);
         let is_calm = faults.is_empty();
-        let network = draw_network(&mut chance, is_calm);
-        let victim = chance.percent(35).then(|| chance.index(nodes));
-        let hostile_us = chance.between(10, 60) * 1_000_000;
+        let network = draw_network(&mut rng, is_calm);
+        let victim = rng.percent(35).then(|| rng.index(nodes));
+        let hostile_us = rng.between(10, 60) * 1_000_000;
         let mut scenario = Self {
             seed,
             nodes,
             dcs: draw_data_centres(seed, nodes),
-            partitions: chance.pick(&[1, 4, 16]),
+            partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
-                draw_bucket(1, "default", Conflict::Siblings, &mut chance),
-                draw_bucket(2, "redis", Conflict::Lww, &mut chance),
+                draw_bucket(1, "default", Conflict::Siblings, &mut rng),
+                draw_bucket(2, "redis", Conflict::Lww, &mut rng),
             ],
             network,
             disk: DiskPlan {
-                sync_us: chance.pick(&[(50, 300), (200, 2_000), (1_000, 20_000)]),
-                read_us_max: chance.pick(&[0, 100, 3_000]),
-                interval_us: chance.pick(&[20_000, 100_000, 2_000_000]),
+                sync_us: rng.pick(&[(50, 300), (200, 2_000), (1_000, 20_000)]),
+                read_us_max: rng.pick(&[0, 100, 3_000]),
+                interval_us: rng.pick(&[20_000, 100_000, 2_000_000]),
                 queue_us_max: 0,
             },
-            skew_ms_max: if is_calm {
-                0
-            } else {
-                chance.pick(&[0, 0, 5, 200, 4_000])
-            },
-            drift_ppm_max: chance.pick(&[0, 0, 50, 500]),
+            skew_ms_max: if is_calm { 0 } else { rng.pick(&[0, 0, 5, 200, 4_000]) },
+            drift_ppm_max: rng.pick(&[0, 0, 50, 500]),
             load: LoadPlan {
-                clients: chance.between(2, 6) as usize,
-                keys: chance.between(1, 5) as usize,
-                think_us_max: chance.pick(&[20_000, 200_000, 1_000_000]),
-                heartbeat_us: chance.pick(&[1, 1_000, 20_000, 50_000]),
+                clients: rng.between(2, 6) as usize,
+                keys: rng.between(1, 5) as usize,
+                think_us_max: rng.pick(&[20_000, 200_000, 1_000_000]),
+                heartbeat_us: rng.pick(&[1, 1_000, 20_000, 50_000]),
                 // What a request may be repeated for is kept for ten minutes.
-                request_ids: chance.pick(&[0, 20, 60]) * u64::from(tombstone_gc.is_none()),
-                strict: chance.pick(&[0, 40, 100]),
-                own_quorums: chance.pick(&[0, 0, 30]),
-                ttl: chance.pick(&[0, 0, 25]),
+                request_ids: rng.pick(&[0, 20, 60]) * u64::from(tombstone_gc.is_none()),
+                strict: rng.pick(&[0, 40, 100]),
+                own_quorums: rng.pick(&[0, 0, 30]),
+                ttl: rng.pick(&[0, 0, 25]),
                 clears: clears.pick(&[0, 0, 2, 8]),
-                reads_first: Chance::new(seed, READS_FIRST_STREAM).pick(&[0, 0, 0, 20, 60]),
+                reads_first: Rng::new(seed, READS_FIRST_STREAM).pick(&[0, 0, 0, 20, 60]),
             },
             has_leavers,
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             running_max: overload.pick(&[RUNNING_MAX_DEFAULT, RUNNING_MAX_DEFAULT, 4, 2, 1]),
-            short_answer_bytes: Chance::new(seed, ROOM_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
+            short_answer_bytes: Rng::new(seed, ROOM_STREAM).pick(&[SHORT_ANSWER_BYTES_MAX, 0]),
             fault_gap_us: if victim.is_some() {
-                chance.pick(&[
+                rng.pick(&[
                     (20_000, 200_000),
                     (50_000, 600_000),
                     (300_000, 1_200_000),
                     (200_000, 4_000_000),
                 ])
             } else {
-                chance.pick(&[(50_000, 1_000_000), (200_000, 4_000_000), (2_000_000, 10_000_000)])
+                rng.pick(&[(50_000, 1_000_000), (200_000, 4_000_000), (2_000_000, 10_000_000)])
             },
-            restored: chance.index(nodes),
+            restored: rng.index(nodes),
             victim,
             faults,
             hostile_us,
-            rest_us: Chance::new(seed, REST_STREAM).pick(&[60, 60, 300, 1_200]) * 1_000_000,
+            rest_us: Rng::new(seed, REST_STREAM).pick(&[60, 60, 300, 1_200]) * 1_000_000,
             tombstone_gc,
             ring: None,
             group: None,
@@ -298,7 +294,7 @@ impl Scenario {
             scenario.make_consistent();
             return scenario;
         }
-        if Chance::new(seed, 8).percent(RESTARTS_PERCENT) {
+        if Rng::new(seed, 8).percent(RESTARTS_PERCENT) {
             scenario.restart_quickly();
         }
         if scenario.load.clears > 0 && !is_calm && clears.percent(50) {
@@ -345,35 +341,31 @@ impl Scenario {
 }
 
 fn draw_data_centres(seed: u64, nodes: usize) -> usize {
-    let mut chance = Chance::new(seed, DATA_CENTRES_STREAM);
-    if chance.percent(15) {
-        chance.pick(&[2, 2, 3]).min(nodes)
+    let mut rng = Rng::new(seed, DATA_CENTRES_STREAM);
+    if rng.percent(15) {
+        rng.pick(&[2, 2, 3]).min(nodes)
     } else {
         1
     }
 }
 
 /// Nodes that crash leave an entry for each life; in these runs few of them are many.
-fn draw_contexts(chance: &mut Chance, folds: bool) -> ContextLimits {
+fn draw_contexts(rng: &mut Rng, folds: bool) -> ContextLimits {
     let usual = ContextLimits::default();
-    let is_pruned = chance.percent(30);
+    let is_pruned = rng.percent(30);
     ContextLimits {
         entries_max: if is_pruned {
-            chance.pick(&[2, 3, 5])
+            rng.pick(&[2, 3, 5])
         } else {
             usual.entries_max
         },
         spare: if is_pruned { 1 } else { usual.spare },
-        timed_from: chance.pick(&[0, 2, usual.timed_from]),
-        folded_from: if folds {
-            chance.pick(&[0, 1, 3])
-        } else {
-            usual.folded_from
-        },
+        timed_from: rng.pick(&[0, 2, usual.timed_from]),
+        folded_from: if folds { rng.pick(&[0, 1, 3]) } else { usual.folded_from },
     }
 }
 
-fn draw_faults(chance: &mut Chance) -> Vec<FaultKind> {
+fn draw_faults(rng: &mut Rng) -> Vec<FaultKind> {
     use FaultKind as F;
     let network = [F::Cut, F::Disconnect, F::Pause];
     let process = [F::Crash, F::CleanStop, F::PowerLoss];
@@ -381,7 +373,7 @@ fn draw_faults(chance: &mut Chance) -> Vec<FaultKind> {
     let disk = [F::LyingSync, F::FailingSync, F::SlowSync, F::DiskFull];
     let odd = [F::ClockJump, F::Stranger];
     let mut faults = Vec::new();
-    if chance.percent(12) {
+    if rng.percent(12) {
         return faults;
     }
     for (group, percent) in [
@@ -391,33 +383,33 @@ fn draw_faults(chance: &mut Chance) -> Vec<FaultKind> {
         (&disk[..], 30),
         (&odd[..], 20),
     ] {
-        if chance.percent(percent) {
-            faults.extend(group.iter().filter(|_| chance.percent(75)));
+        if rng.percent(percent) {
+            faults.extend(group.iter().filter(|_| rng.percent(75)));
         }
     }
     faults
 }
 
-pub(crate) fn draw_network(chance: &mut Chance, is_calm: bool) -> NetworkPlan {
-    let is_clean = is_calm || chance.percent(25);
+pub(crate) fn draw_network(rng: &mut Rng, is_calm: bool) -> NetworkPlan {
+    let is_clean = is_calm || rng.percent(25);
     NetworkPlan {
-        loss: if is_clean { 0 } else { chance.pick(&[0, 5, 30, 100]) },
-        duplicates: if is_calm { 0 } else { chance.pick(&[0, 20, 200]) },
-        delay_us: chance.pick(&[(10, 100), (50, 1_000), (200, 20_000), (5_000, 40_000)]),
-        tail: if is_clean { 0 } else { chance.pick(&[0, 10, 50, 150]) },
-        tail_us_max: chance.pick(&[200_000, 3_000_000, 15_000_000, 150_000_000]),
-        is_encoded: chance.percent(30),
+        loss: if is_clean { 0 } else { rng.pick(&[0, 5, 30, 100]) },
+        duplicates: if is_calm { 0 } else { rng.pick(&[0, 20, 200]) },
+        delay_us: rng.pick(&[(10, 100), (50, 1_000), (200, 20_000), (5_000, 40_000)]),
+        tail: if is_clean { 0 } else { rng.pick(&[0, 10, 50, 150]) },
+        tail_us_max: rng.pick(&[200_000, 3_000_000, 15_000_000, 150_000_000]),
+        is_encoded: rng.percent(30),
     }
 }
 
-fn draw_bucket(id: u32, name: &str, conflict: Conflict, chance: &mut Chance) -> Bucket {
-    let n = chance.pick(&[1_u8, 2, 3, 3, 3, 3, 5]);
-    let is_buffered = chance.percent(20);
-    let is_memory = chance.percent(8);
+fn draw_bucket(id: u32, name: &str, conflict: Conflict, rng: &mut Rng) -> Bucket {
+    let n = rng.pick(&[1_u8, 2, 3, 3, 3, 3, 5]);
+    let is_buffered = rng.percent(20);
+    let is_memory = rng.percent(8);
     Bucket {
         n,
-        r: draw_quorum(chance),
-        w: draw_quorum(chance),
+        r: draw_quorum(rng),
+        w: draw_quorum(rng),
         durability: if is_buffered {
             Durability::Buffered
         } else {
@@ -432,8 +424,8 @@ fn draw_bucket(id: u32, name: &str, conflict: Conflict, chance: &mut Chance) -> 
     }
 }
 
-fn draw_quorum(chance: &mut Chance) -> QuorumSize {
-    chance.pick(&[
+fn draw_quorum(rng: &mut Rng) -> QuorumSize {
+    rng.pick(&[
         QuorumSize::Quorum,
         QuorumSize::Quorum,
         QuorumSize::Quorum,

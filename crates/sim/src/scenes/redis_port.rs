@@ -10,7 +10,7 @@ use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenes::set::{Set, id};
 use crate::world::clients::Table;
 use crate::world::lifecycle::Death;
@@ -54,10 +54,10 @@ pub fn a_database_is_used_and_dropped(seed: u64) {
 /// Tables of several pages change while messages are lost, repeated and late, and while a host restarts.
 pub fn presence_changes_on_a_bad_network(seed: u64) {
     let mut set = serving(seed);
-    let (mut chance, mut tables) = (Chance::new(seed, 1), vec![Table::new(); NODES]);
+    let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
     (set.world.network.plan.loss, set.world.network.plan.duplicates) = (150, 100);
     for round in 0..300_u64 {
-        let host = chance.below(NODES as u64) as usize;
+        let host = rng.below(NODES as u64) as usize;
         if round == 200 {
             set.kill(host);
             set.start(host);
@@ -65,7 +65,7 @@ pub fn presence_changes_on_a_bad_network(seed: u64) {
             tables[host].clear();
         }
         let change = |_| {
-            let (key, is_there) = (chance.below(400).to_string(), chance.below(4) > 0);
+            let (key, is_there) = (rng.below(400).to_string(), rng.below(4) > 0);
             (
                 Bytes::from(key),
                 is_there.then(|| Bytes::from(round.to_string().repeat(150))),
@@ -79,7 +79,7 @@ pub fn presence_changes_on_a_bad_network(seed: u64) {
             };
         }
         set.world.step(host, Input::Presence(changes));
-        set.pass_ms(chance.below(20));
+        set.pass_ms(rng.below(20));
     }
     set.world.network.calm();
     set.pass_ms(20_000);

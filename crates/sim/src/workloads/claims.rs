@@ -21,9 +21,9 @@ use torc_core::protocol::effect::Notice;
 use torc_frontends::http::{HttpReply, NodeRequest, Route, inspect_context, parse_raw, percent_encode_into, route};
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
 
-use crate::chance::Chance;
 use crate::checkers::Violation;
 use crate::measure::calm::{Calm, NODES};
+use crate::rng::Rng;
 use crate::workloads::forgery::{Ending, Script};
 
 const PARTITIONS: u32 = 16;
@@ -61,14 +61,14 @@ struct Play<'a> {
 /// # Errors
 /// What a client or a peer could do that none may.
 pub fn check(seed: u64) -> Result<(), Violation> {
-    let mut chance = Chance::new(seed, 1);
+    let mut rng = Rng::new(seed, 1);
     // What a peer says uses up the script quickly.
     let (bytes_max, play_it): (_, fn(&[u8]) -> _) = if seed.is_multiple_of(4) {
         (3_000, play_beside_a_broken_peer)
     } else {
         (300, play)
     };
-    let script: Vec<u8> = (0..chance.between(1, bytes_max)).map(|_| chance.draw() as u8).collect();
+    let script: Vec<u8> = (0..rng.between(1, bytes_max)).map(|_| rng.draw() as u8).collect();
     match catch_unwind(|| play_it(&script)) {
         Ok(played) => played.or_else(|why| Violation::new("claims", why)),
         Err(panic) => Err(Violation::of_panic(&*panic)),

@@ -12,7 +12,6 @@ use torc_core::model::command::{
 use torc_core::model::outcome::{Certainty, Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
 
-use crate::chance::Chance;
 use crate::checkers::quorums::{self, StrictRead};
 use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, reading_first, request_ids,
@@ -20,6 +19,7 @@ use crate::checkers::{
 use crate::history::keys::Key;
 use crate::history::shown::{Shown, value_of};
 use crate::history::{Fate, History, KeyId, PutId, PutStory};
+use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
 /// How long a client waits beyond a request's timeout before it hangs up, in microseconds.
@@ -30,7 +30,7 @@ const REQUEST_IDS_MAX: usize = 5;
 const CLEANING_US: u64 = 6_000_000;
 /// A batch names no timeout: it has the default.
 const BATCH_TIMEOUT_MS: u64 = 5_000;
-/// Of [`Clients::reading_chance`].
+/// Of [`Clients::reading_rng`].
 const READING_STREAM: u64 = 14;
 /// Decides who counts by data centre.
 const PLACES_STREAM: u64 = 19;
@@ -80,11 +80,11 @@ pub struct Clients {
     /// The last token anybody had of each key.
     shared: BTreeMap<KeyId, Token>,
     reads: Vec<Vec<StrictRead>>,
-    chance: Chance,
+    rng: Rng,
     /// Decides who reads first: of its own, so that it moves nothing else.
-    reading_chance: Chance,
+    reading_rng: Rng,
     /// Decides which quorums count by data centre, where there are several.
-    places_chance: Chance,
+    places_rng: Rng,
     until_us: u64,
 }
 
@@ -92,10 +92,10 @@ impl Clients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
     pub fn new(world: &mut World, history: &History, until_us: u64) -> Self {
-        let mut chance = Chance::new(world.scenario.seed, 4);
+        let mut rng = Rng::new(world.scenario.seed, 4);
         let clients: Vec<Client> = (0..world.scenario.load.clients).map(|_| Client::default()).collect();
         for index in 0..clients.len() {
-            let at = 300_000 + chance.below(1_000_000);
+            let at = 300_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Client(index, 0)));
         }
         Self {
@@ -103,9 +103,9 @@ impl Clients {
             asked: BTreeMap::new(),
             shared: BTreeMap::new(),
             reads: history.keys.iter().map(|_| Vec::new()).collect(),
-            chance,
-            reading_chance: Chance::new(world.scenario.seed, READING_STREAM),
-            places_chance: Chance::new(world.scenario.seed, PLACES_STREAM),
+            rng,
+            reading_rng: Rng::new(world.scenario.seed, READING_STREAM),
+            places_rng: Rng::new(world.scenario.seed, PLACES_STREAM),
             until_us,
         }
     }
@@ -285,7 +285,7 @@ impl Clients {
 
     fn consider_retry(&mut self, client: usize, id: PutId, history: &History) {
         let put = &history.puts[id];
-        if put.request.is_some() && put.attempts < 3 && self.chance.percent(85) {
+        if put.request.is_some() && put.attempts < 3 && self.rng.percent(85) {
             self.clients[client].retry = Some(id);
         }
     }
@@ -298,7 +298,7 @@ impl Clients {
     /// Thinks before the next thing.
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us_max = world.scenario.load.think_us_max;
-        let think_us = self.chance.log_between(0, think_us_max);
+        let think_us = self.rng.log_between(0, think_us_max);
         let at = (world.now_us + think_us + 1).next_multiple_of(world.scenario.load.heartbeat_us);
         self.wait(client, at, world);
     }
@@ -310,19 +310,19 @@ impl Clients {
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         if world.hosts[host].node.is_none() || world.hosts[host].is_closed {
             self.rest(client, world);
             return;
         }
-        let timeout_ms = self.chance.pick(&[300_u64, 1_000, 3_000]);
+        let timeout_ms = self.rng.pick(&[300_u64, 1_000, 3_000]);
         let (command, parts) = if let Some(id) = self.clients[client].retry.take() {
             let options = self.put_options(id, timeout_ms, history);
             history.puts[id].attempts += 1;
             history.puts[id].fate = Fate::Pending;
             (put_command(id, options, history), vec![Part::Put(id)])
-        } else if self.chance.percent(6) {
-            let count = self.chance.between(2, 5);
+        } else if self.rng.percent(6) {
+            let count = self.rng.between(2, 5);
             let (commands, parts) = (0..count)
                 .map(|_| self.draw(client, host, timeout_ms, history, world))
                 .unzip();
@@ -358,18 +358,18 @@ impl Clients {
         history: &mut History,
         world: &World,
     ) -> (Command, Part) {
-        let key = self.chance.index(self.reads.len());
+        let key = self.rng.index(self.reads.len());
         let load = &world.scenario.load;
-        let strict = self.chance.percent(load.strict);
-        let own = self.chance.percent(load.own_quorums);
+        let strict = self.rng.percent(load.strict);
+        let own = self.rng.percent(load.own_quorums);
         let n = history.keys[key].n;
-        let own = own.then(|| QuorumSize::Count(self.chance.between(1, u64::from(n)) as u8));
+        let own = own.then(|| QuorumSize::Count(self.rng.between(1, u64::from(n)) as u8));
         let own = self.draw_place(world.scenario.dcs).or(own);
         let dcs = world.scenario.dcs;
-        if self.chance.percent(4) {
+        if self.rng.percent(4) {
             return self.draw_listing(key, timeout_ms, history);
         }
-        if self.chance.percent(40) {
+        if self.rng.percent(40) {
             let options = Options {
                 read: own,
                 write: None,
@@ -390,17 +390,17 @@ impl Clients {
             self.token(client, key)
         };
         let may_read_first = load.reads_first > 0 && history.keys[key].keeps_siblings();
-        let reads_first = may_read_first && self.reading_chance.percent(load.reads_first);
+        let reads_first = may_read_first && self.reading_rng.percent(load.reads_first);
         let token = token.filter(|_| !reads_first);
         let deletes = if is_cleaning { 100 } else { 15 };
         let may_delete = token.is_some() || reads_first || !history.keys[key].keeps_siblings();
-        let is_delete = self.chance.percent(deletes) && may_delete;
+        let is_delete = self.rng.percent(deletes) && may_delete;
         let may_have_id = history.keys[key].request_ids < REQUEST_IDS_MAX;
-        let has_id = may_have_id && self.chance.percent(load.request_ids);
-        let has_ttl = !is_delete && self.chance.percent(load.ttl);
+        let has_id = may_have_id && self.rng.percent(load.request_ids);
+        let has_ttl = !is_delete && self.rng.percent(load.ttl);
         let ttl_ms = has_ttl.then(|| {
-            if self.chance.percent(70) {
-                self.chance.between(200, 4_000)
+            if self.rng.percent(70) {
+                self.rng.between(200, 4_000)
             } else {
                 TTL_LONG_MS
             }
@@ -430,9 +430,9 @@ impl Clients {
 
     /// A quorum that counts by data centre, now and then where there are several.
     fn draw_place(&mut self, dcs: usize) -> Option<QuorumSize> {
-        let is_drawn = dcs > 1 && self.places_chance.percent(50);
+        let is_drawn = dcs > 1 && self.places_rng.percent(50);
         is_drawn.then(|| {
-            self.places_chance.pick(&[
+            self.places_rng.pick(&[
                 QuorumSize::LocalQuorum,
                 QuorumSize::LocalQuorum,
                 QuorumSize::LocalOne,
@@ -448,7 +448,7 @@ impl Clients {
             timeout_ms: Some(timeout_ms as u32),
             ..Options::default()
         };
-        if self.chance.percent(50) {
+        if self.rng.percent(50) {
             let (start, want) = (KeysStart::Beginning, KeysWant::Records(3));
             return (
                 Command::Keys(Keys {
@@ -465,7 +465,7 @@ impl Clients {
             key: history.keys[key].target.key.clone(),
             prefix: Bytes::new(),
             start: Bytes::new(),
-            limit: self.chance.between(1, 3) as u32,
+            limit: self.rng.between(1, 3) as u32,
             options,
         };
         (Command::List(list), Part::List)
@@ -473,7 +473,7 @@ impl Clients {
 
     /// The context that the next put carries: the client's own, another's, or none.
     fn token(&mut self, client: usize, key: KeyId) -> Option<Token> {
-        match self.chance.below(100) {
+        match self.rng.below(100) {
             0..60 => self.clients[client].tokens.get(&key).cloned(),
             60..78 => self.shared.get(&key).cloned(),
             _ => None,

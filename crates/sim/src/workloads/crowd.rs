@@ -11,9 +11,9 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};
 use crate::history::answers_of;
+use crate::rng::Rng;
 use crate::world::disk::Changed;
 use crate::world::{Alarm, Event, World};
 
@@ -63,7 +63,7 @@ struct Ask {
 pub struct Crowd {
     is_there: bool,
     bucket: BucketId,
-    chance: Chance,
+    rng: Rng,
     until_us: u64,
     turn: u64,
     key: u64,
@@ -102,7 +102,7 @@ impl Crowd {
         Self {
             is_there,
             bucket: bucket.id,
-            chance: Chance::new(world.scenario.seed, 17),
+            rng: Rng::new(world.scenario.seed, 17),
             until_us,
             turn: 0,
             key: 0,
@@ -227,15 +227,15 @@ impl Crowd {
     fn burst(&mut self, world: &mut World) {
         let is_hash = self.key % 2 == 1;
         self.doing = match is_hash {
-            true if self.fields.contains(HOT) && self.chance.percent(30) => Doing::Delete,
+            true if self.fields.contains(HOT) && self.rng.percent(30) => Doing::Delete,
             true => Doing::Set,
             false => Doing::Append,
         };
-        let mut host = self.chance.index(world.hosts.len());
+        let mut host = self.rng.index(world.hosts.len());
         self.stampers.clear();
-        for _ in 0..self.chance.between(2, 8) {
+        for _ in 0..self.rng.between(2, 8) {
             if world.scenario.is_about_the_ring() {
-                host = self.chance.index(world.hosts.len());
+                host = self.rng.index(world.hosts.len());
             }
             self.tokens += 1;
             let token = format!("<{:0width$}>", self.tokens, width = TOKEN_BYTES - 2);
@@ -246,7 +246,7 @@ impl Crowd {
                 Doing::Set => Update::HashSet(vec![(bytes.clone(), bytes.clone()), (hot, bytes)]),
                 Doing::Delete => Update::HashDel(vec![hot]),
             };
-            let timeout_ms = TIMEOUTS_MS[self.chance.index(TIMEOUTS_MS.len())];
+            let timeout_ms = TIMEOUTS_MS[self.rng.index(TIMEOUTS_MS.len())];
             let options = Options {
                 timeout_ms: Some(timeout_ms),
                 strict: true,
@@ -281,7 +281,7 @@ impl Crowd {
             self.start_over(world);
             return;
         }
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         let options = Options {
             timeout_ms: Some(TIMEOUTS_MS[1]),
             strict: true,
@@ -297,9 +297,7 @@ impl Crowd {
 
     fn look_later(&mut self, world: &mut World) {
         let is_short = world.scenario.is_about_the_ring();
-        let at = 1 + self
-            .chance
-            .below(if is_short { SHORT_REST_US_MAX } else { REST_US_MAX });
+        let at = 1 + self.rng.below(if is_short { SHORT_REST_US_MAX } else { REST_US_MAX });
         self.wait(at, world);
     }
 
@@ -351,7 +349,7 @@ impl Crowd {
             return Violation::new("crowd", words);
         }
         // What nobody could tell may still come.
-        if is_exact && !self.chance.percent(20) {
+        if is_exact && !self.rng.percent(20) {
             self.rest(world);
         } else {
             self.start_over(world);

@@ -16,9 +16,9 @@ const LAST: &str = "last";
 impl Run {
     /// Somebody wants a member to have another address.
     pub(crate) fn decide(&mut self) -> Result<(), Violation> {
-        let host = self.decisions_chance.index(self.world.hosts.len());
-        let address = self.decisions_chance.between(1, 9).to_string();
-        let member = self.decisions_chance.index(self.world.hosts.len());
+        let host = self.decisions_rng.index(self.world.hosts.len());
+        let address = self.decisions_rng.between(1, 9).to_string();
+        let member = self.decisions_rng.index(self.world.hosts.len());
         // Elsewhere the operator has change requests, and these would make most of them stale.
         if self.world.scenario.ring.is_none() {
             self.propose(host, member, &address);
@@ -68,7 +68,7 @@ impl Run {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();
         loop {
-            let drawn = self.decisions_chance.index(hosts);
+            let drawn = self.decisions_rng.index(hosts);
             let running = (drawn..hosts)
                 .chain(0..drawn)
                 .find(|host| self.world.cluster_at(*host).is_some());

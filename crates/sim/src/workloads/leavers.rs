@@ -9,10 +9,10 @@ use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{self, Command, Options, PutAction, PutContext, Ttl};
 use torc_core::model::outcome::{Certainty, Outcome};
 
-use crate::chance::Chance;
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
 use crate::history::shown::value_of;
 use crate::history::{Fate, History, PutId, PutStory};
+use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
 /// Of their own.
@@ -60,7 +60,7 @@ pub struct Leavers {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     keys: usize,
-    chance: Chance,
+    rng: Rng,
     until_us: u64,
 }
 
@@ -68,17 +68,17 @@ impl Leavers {
     /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let mut chance = Chance::new(world.scenario.seed, STREAM);
+        let mut rng = Rng::new(world.scenario.seed, STREAM);
         let count = if world.scenario.has_leavers { CLIENTS } else { 0 };
         for client in 0..count {
-            let at = 400_000 + chance.below(1_000_000);
+            let at = 400_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Leaver(client, 0)));
         }
         Self {
             clients: (0..count).map(|_| Client::default()).collect(),
             asked: BTreeMap::new(),
             keys: 0,
-            chance,
+            rng,
             until_us,
         }
     }
@@ -166,7 +166,7 @@ impl Leavers {
                 });
                 Doing::Delete(delete, id)
             }
-            Doing::Delete(_, id) if self.chance.percent(30) => Doing::Repeat(id),
+            Doing::Delete(_, id) if self.rng.percent(30) => Doing::Repeat(id),
             Doing::Left | Doing::Delete(..) | Doing::Repeat(_) => Doing::Left,
         };
         self.rest(client, world);
@@ -185,7 +185,7 @@ impl Leavers {
 
     /// Mostly at once: what made the first attempt fail has not ended yet.
     fn rest(&mut self, client: usize, world: &mut World) {
-        let think_us = self.chance.log_between(0, 1_000_000);
+        let think_us = self.rng.log_between(0, 1_000_000);
         self.wait(client, world.now_us + 1 + think_us, world);
     }
 
@@ -199,7 +199,7 @@ impl Leavers {
         let Some(id) = put_of(self.clients[client].doing).or_else(|| self.begin(client, history, world)) else {
             return;
         };
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         let sent_us = world.now_us;
         let Some(request) = world.request(host, command_of(id, history)) else {
             self.rest(client, world);
@@ -238,7 +238,7 @@ impl Leavers {
             request: Some(format!("left-{}", history.puts.len())),
             w: history.keys[key].answers(size, None, world.scenario.dcs),
             size,
-            strict: self.chance.percent(world.scenario.load.strict),
+            strict: self.rng.percent(world.scenario.load.strict),
             ..PutStory::new(key, world.now_us)
         }
     }

@@ -8,7 +8,7 @@ use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, 
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenario::FaultKind;
 use crate::scenario::changes::{Deed, RingPlan};
 use crate::workloads::scratch;
@@ -34,7 +34,7 @@ const RETURN_US: u64 = 10_000_000;
 pub struct Operator {
     /// The cluster can bear the loss of a node now.
     pub may_lose: bool,
-    chance: Chance,
+    rng: Rng,
     /// By host.
     planners: Vec<Planner>,
     /// A host was caught in the middle of a move.
@@ -52,7 +52,7 @@ impl Operator {
         world.schedule(begins_us, Event::Outside(Alarm::Ring));
         world.schedule(begins_us, Event::Outside(Alarm::Tend));
         Self {
-            chance: Chance::new(world.scenario.seed, STREAM),
+            rng: Rng::new(world.scenario.seed, STREAM),
             planners: world.hosts.iter().map(|_| Planner::default()).collect(),
             has_caught: false,
             may_lose: true,
@@ -67,8 +67,8 @@ impl Operator {
             return;
         };
         for host in 0..world.hosts.len() {
-            let is_late = self.chance.percent(35) && !leads(host, world);
-            world.hosts[host].hears_late_us = u64::from(is_late) * self.chance.below(plan.late_us_max);
+            let is_late = self.rng.percent(35) && !leads(host, world);
+            world.hosts[host].hears_late_us = u64::from(is_late) * self.rng.below(plan.late_us_max);
         }
         if world.now_us >= self.idle_until_us
             && let Some(command) = self.draw(&plan, world)
@@ -80,10 +80,7 @@ impl Operator {
         } else {
             REST_GAP_US
         };
-        world.schedule(
-            world.now_us + self.chance.between(low, high),
-            Event::Outside(Alarm::Ring),
-        );
+        world.schedule(world.now_us + self.rng.between(low, high), Event::Outside(Alarm::Ring));
     }
 
     /// Partitions move once more, in the calm.
@@ -93,19 +90,19 @@ impl Operator {
     }
 
     fn draw(&mut self, plan: &RingPlan, world: &mut World) -> Option<Command> {
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         let expected = world.ring.epoch().number;
-        match self.chance.pick(&plan.deeds) {
+        match self.rng.pick(&plan.deeds) {
             Deed::Reorder => return Some(self.plan(Self::reordered, world)),
             Deed::Move => return Some(self.plan(Self::moved, world)),
             Deed::Abort => return Some(Command::CallOff { expected }),
-            Deed::Bucket => return Some(scratch::make_or_drop(&mut self.chance, world)),
+            Deed::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
             Deed::Resize => {
-                let bucket = world.scenario.buckets[self.chance.index(world.scenario.buckets.len())].id;
+                let bucket = world.scenario.buckets[self.rng.index(world.scenario.buckets.len())].id;
                 return world
                     .ring
                     .cluster()
-                    .to_resize(bucket, Wanted::Copies(self.chance.between(copies_min(world), 5) as u8));
+                    .to_resize(bucket, Wanted::Copies(self.rng.between(copies_min(world), 5) as u8));
             }
             Deed::Join => {
                 let spare = world.standing(Standing::Spare).next()?;
@@ -133,7 +130,7 @@ impl Operator {
                 .is_some_and(|member| member.capacity > 0)
         };
         let holders: Vec<usize> = world.standing(Standing::Wanted).filter(holds).collect();
-        let is_spared = holders.len() <= 3 && (self.chance.percent(85) || copies_min(world) > 1);
+        let is_spared = holders.len() <= 3 && (self.rng.percent(85) || copies_min(world) > 1);
         let others = holders
             .iter()
             .filter(|other| **other != host && world.hosts[**other].node.is_some());
@@ -146,8 +143,8 @@ impl Operator {
             .trace
             .event(world.now_us, host, || "is cut off and given up".into());
         world.hosts[host].standing = Standing::GivenUp;
-        let friend = self.chance.index(world.hosts.len());
-        world.hosts[friend].hears_late_us = self.chance.below(5_000_000);
+        let friend = self.rng.index(world.hosts.len());
+        world.hosts[friend].hears_late_us = self.rng.below(5_000_000);
         for peer in (0..world.hosts.len()).filter(|peer| ![host, friend].contains(peer)) {
             world.network.sever(host, peer);
             world.disconnect(host, peer);
@@ -159,7 +156,7 @@ impl Operator {
         let mut goals = Vec::new();
         for (placement, placed) in world.ring.cluster().placements() {
             for (partition, part) in world.ring.partitions().all().zip(&placed.parts) {
-                if part.change.is_none() && self.chance.percent(50) {
+                if part.change.is_none() && self.rng.percent(50) {
                     goals.extend(goal_of(self, part, world).map(|goal| (PartId { placement, partition }, goal)));
                 }
             }
@@ -170,7 +167,7 @@ impl Operator {
 
     fn reordered(&mut self, part: &Part, _: &World) -> Option<Copies> {
         let (mut homes, fallbacks) = (part.homes.clone(), part.fallbacks.clone());
-        let first = self.chance.index(homes.len());
+        let first = self.rng.index(homes.len());
         homes[..=first].rotate_right(1);
         part.goal.is_none().then_some(Copies { homes, fallbacks })
     }
@@ -184,11 +181,11 @@ impl Operator {
             .map(|member| member.id)
             .filter(is_free)
             .collect();
-        let first = self.chance.index(free.len().max(1));
+        let first = self.rng.index(free.len().max(1));
         free.rotate_left(first);
         let mut homes = part.homes.clone();
-        homes[self.chance.index(part.homes.len())] = free.pop()?;
-        if !free.is_empty() && self.chance.percent(20) {
+        homes[self.rng.index(part.homes.len())] = free.pop()?;
+        if !free.is_empty() && self.rng.percent(20) {
             homes[0] = free.remove(0);
         }
         free.truncate(homes.len());
@@ -200,7 +197,7 @@ impl Operator {
             .filter(|host| world.hosts[*host].node.is_some())
             .collect();
         if !running.is_empty() {
-            world.step(self.chance.pick(&running), Input::Propose(Box::new(command)));
+            world.step(self.rng.pick(&running), Input::Propose(Box::new(command)));
         }
     }
 
@@ -208,18 +205,18 @@ impl Operator {
     pub fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
         if world.now_us < world.scenario.hostile_us {
-            scratch::ask(&mut self.chance, world);
+            scratch::ask(&mut self.rng, world);
             self.catch(world);
         }
-        if self.chance.percent(25) {
-            rescue(self.chance.index(world.hosts.len()), world);
+        if self.rng.percent(25) {
+            rescue(self.rng.index(world.hosts.len()), world);
         }
         if !world.scenario.has_planner() {
             return;
         }
         world.dial();
         (0..world.hosts.len()).for_each(|host| self.run_planner(host, world));
-        if let Some(command) = self.repair(world).filter(|_| self.chance.percent(25)) {
+        if let Some(command) = self.repair(world).filter(|_| self.rng.percent(25)) {
             self.propose(command, world);
         }
     }
@@ -238,7 +235,7 @@ impl Operator {
             return;
         };
         self.has_caught = true;
-        if self.chance.percent(60) || world.hosts.iter().any(|host| host.has_old_disk) {
+        if self.rng.percent(60) || world.hosts.iter().any(|host| host.has_old_disk) {
             self.idle_until_us = world.now_us + CAUGHT_US;
             world.kill(host, Death::Process, CAUGHT_US);
         } else {

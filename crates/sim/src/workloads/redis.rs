@@ -14,9 +14,9 @@ use torc_core::model::keyspace::redis_key::RedisKey;
 use torc_core::model::keyspace::{ExpireIf, ExpiryChange, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 
-use crate::chance::Chance;
 use crate::checkers::{Violation, bounds};
 use crate::history::{Fate, Flush, History, answers_of};
+use crate::rng::Rng;
 use crate::world::clock::EPOCH_MS;
 use crate::world::{Alarm, Event, World};
 
@@ -82,8 +82,8 @@ pub struct RedisClients {
     /// Of each of those quorums.
     r: u8,
     w: u8,
-    chance: Chance,
-    flush_chance: Chance,
+    rng: Rng,
+    flush_rng: Rng,
     until_us: u64,
 }
 
@@ -93,9 +93,9 @@ impl RedisClients {
     pub fn new(world: &mut World, until_us: u64) -> Self {
         let bucket = world.scenario.buckets[1].clone();
         let n = world.scenario.copies(&bucket);
-        let mut chance = Chance::new(world.scenario.seed, 6);
+        let mut rng = Rng::new(world.scenario.seed, 6);
         for client in 0..CLIENTS {
-            let at = 400_000 + chance.below(1_000_000);
+            let at = 400_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Redis(client, 0)));
         }
         let is_strict = !world.scenario.seed.is_multiple_of(4);
@@ -109,8 +109,8 @@ impl RedisClients {
             is_exact: is_quorate,
             r: answers_of(bucket.r, n),
             w: answers_of(bucket.w, n),
-            chance,
-            flush_chance: Chance::new(world.scenario.seed, 12),
+            rng,
+            flush_rng: Rng::new(world.scenario.seed, 12),
             until_us,
         }
     }
@@ -290,7 +290,7 @@ impl RedisClients {
     }
 
     fn rest(&mut self, client: usize, world: &mut World) {
-        let at = world.now_us + 1 + self.chance.log_between(0, world.scenario.load.think_us_max);
+        let at = world.now_us + 1 + self.rng.log_between(0, world.scenario.load.think_us_max);
         self.wait(client, at, world);
     }
 
@@ -302,11 +302,11 @@ impl RedisClients {
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
         let clears = world.scenario.load.clears;
-        if clears > 0 && self.flush_chance.percent(clears) {
+        if clears > 0 && self.flush_rng.percent(clears) {
             self.flush(client, history, world);
             return;
         }
-        let host = self.chance.index(world.hosts.len());
+        let host = self.rng.index(world.hosts.len());
         let has_jumps = world.scenario.faults.contains(&crate::scenario::FaultKind::ClockJump);
         let key = self.key(client);
         let target = Target {
@@ -320,7 +320,7 @@ impl RedisClients {
             ..Options::default()
         };
         let mut after = self.clients[client].model.clone();
-        let (command, expected) = if self.chance.percent(30) {
+        let (command, expected) = if self.rng.percent(30) {
             let want = Want::AllFields(Position::with_room());
             let view = Expected::View(after.view(&want));
             (Command::View(ViewKey { target, want, options }), view)
@@ -365,7 +365,7 @@ impl RedisClients {
 
     /// Clears the bucket.
     fn flush(&mut self, client: usize, history: &mut History, world: &mut World) {
-        let host = self.flush_chance.index(world.hosts.len());
+        let host = self.flush_rng.index(world.hosts.len());
         let options = Options {
             timeout_ms: Some(TIMEOUT_MS),
             strict: self.is_strict,
@@ -419,24 +419,24 @@ impl RedisClients {
     }
 
     fn draw(&mut self, has_jumps: bool) -> Update {
-        let bytes = |chance: &mut Chance| Bytes::from(format!("v{}", chance.below(1_000)));
-        let field = |chance: &mut Chance| Bytes::from_static(FIELDS[chance.index(FIELDS.len())].as_bytes());
-        match self.chance.below(100) {
+        let bytes = |rng: &mut Rng| Bytes::from(format!("v{}", rng.below(1_000)));
+        let field = |rng: &mut Rng| Bytes::from_static(FIELDS[rng.index(FIELDS.len())].as_bytes());
+        match self.rng.below(100) {
             0..12 => Update::Set {
-                value: bytes(&mut self.chance),
+                value: bytes(&mut self.rng),
                 expiry: ExpiryChange::Clear,
-                return_old: self.chance.percent(40),
+                return_old: self.rng.percent(40),
             },
             12..18 => Update::Set {
-                value: bytes(&mut self.chance),
+                value: bytes(&mut self.rng),
                 expiry: ExpiryChange::At(FAR),
                 return_old: false,
             },
-            18..30 => Update::Append(bytes(&mut self.chance)),
+            18..30 => Update::Append(bytes(&mut self.rng)),
             30..34 => Update::GetDel,
             34..40 => Update::Del,
             40..48 => {
-                let is_past = !has_jumps && self.chance.percent(30);
+                let is_past = !has_jumps && self.rng.percent(30);
                 Update::Expire {
                     at: if is_past { Wall(1_000) } else { FAR },
                     condition: ExpireIf::Always,
@@ -444,17 +444,17 @@ impl RedisClients {
             }
             48..54 => Update::Persist,
             54..86 => {
-                let count = self.chance.between(1, 2);
+                let count = self.rng.between(1, 2);
                 let mut fields: Vec<(Bytes, Bytes)> = Vec::new();
                 for _ in 0..count {
-                    let name = field(&mut self.chance);
+                    let name = field(&mut self.rng);
                     if fields.iter().all(|known| known.0 != name) {
-                        fields.push((name, bytes(&mut self.chance)));
+                        fields.push((name, bytes(&mut self.rng)));
                     }
                 }
                 Update::HashSet(fields)
             }
-            _ => Update::HashDel(vec![field(&mut self.chance)]),
+            _ => Update::HashDel(vec![field(&mut self.rng)]),
         }
     }
 }

@@ -11,7 +11,7 @@ use torc_core::model::command::{
     Clear, Command, Get, Keys, KeysStart, KeysWant, Options, Put, PutAction, PutContext, Target, Ttl,
 };
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::world::World;
 
 const NAME: &str = "scratch";
@@ -24,26 +24,26 @@ fn id_in(cluster: &cluster::Cluster) -> Option<BucketId> {
 }
 
 /// The command that drops the bucket if it is there, and else makes it.
-pub(crate) fn make_or_drop(chance: &mut Chance, world: &World) -> cluster::Command {
+pub(crate) fn make_or_drop(rng: &mut Rng, world: &World) -> cluster::Command {
     let cluster = world.ring.cluster();
-    let bucket = Bucket::available(BucketId(0), NAME, chance.pick(&[Conflict::Lww, Conflict::Siblings]));
-    let wanted = Wanted::Copies(chance.between(2, 3) as u8);
+    let bucket = Bucket::available(BucketId(0), NAME, rng.pick(&[Conflict::Lww, Conflict::Siblings]));
+    let wanted = Wanted::Copies(rng.between(2, 3) as u8);
     id_in(cluster).map_or_else(|| cluster.to_create(bucket, wanted), cluster::Command::Drop)
 }
 
 /// Every host that knows the bucket is asked something.
-pub(crate) fn ask(chance: &mut Chance, world: &mut World) {
+pub(crate) fn ask(rng: &mut Rng, world: &mut World) {
     for host in 0..world.hosts.len() {
         let Some(bucket) = world.cluster_at(host).and_then(id_in) else {
             continue;
         };
-        let (key, sort) = (Bytes::from(vec![b'a' + chance.below(4) as u8]), Bytes::new());
+        let (key, sort) = (Bytes::from(vec![b'a' + rng.below(4) as u8]), Bytes::new());
         let target = Target { bucket, key, sort };
         let options = Options {
-            strict: chance.percent(50),
+            strict: rng.percent(50),
             ..Options::default()
         };
-        let command = match chance.below(10) {
+        let command = match rng.below(10) {
             0 => Command::Keys(Keys {
                 bucket,
                 start: KeysStart::Beginning,

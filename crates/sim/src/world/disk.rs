@@ -21,7 +21,7 @@ use torc_core::model::storage::{
     StoreReply, Write,
 };
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::world::image::{Entry, Hints, Image, Records, put};
 
 /// How syncs go.
@@ -256,9 +256,9 @@ impl Disk {
     }
 
     /// The process died. A beginning of the log survives: all of it, if only the process died.
-    pub fn crash(&mut self, loses_power: bool, chance: &mut Chance) {
+    pub fn crash(&mut self, loses_power: bool, rng: &mut Rng) {
         let kept = if loses_power {
-            chance.index(self.log.len() + 1)
+            rng.index(self.log.len() + 1)
         } else {
             self.log.len()
         };

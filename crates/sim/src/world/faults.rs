@@ -7,8 +7,8 @@
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
-use crate::chance::Chance;
 use crate::history::History;
+use crate::rng::Rng;
 use crate::scenario::FaultKind;
 use crate::world::data_centres::dc_of;
 use crate::world::disk::SyncMode;
@@ -43,11 +43,11 @@ enum Ongoing {
 /// See the module.
 #[derive(Debug)]
 pub struct Faults {
-    chance: Chance,
+    rng: Rng,
     /// Decides when a whole data centre is cut off.
-    places_chance: Chance,
+    places_rng: Rng,
     /// Decides how full a full disk is.
-    spaces_chance: Chance,
+    spaces_rng: Rng,
     ongoing: Vec<Option<Ongoing>>,
     until_us: u64,
 }
@@ -56,15 +56,15 @@ impl Faults {
     /// Faults that begin soon and end at `until_us`.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let mut chance = Chance::new(world.scenario.seed, 5);
+        let mut rng = Rng::new(world.scenario.seed, 5);
         if !world.scenario.faults.is_empty() {
-            let at = 500_000 + chance.below(2_000_000);
+            let at = 500_000 + rng.below(2_000_000);
             world.schedule(at, Event::Outside(Alarm::Fault));
         }
         Self {
-            places_chance: Chance::new(world.scenario.seed, PLACES_STREAM),
-            spaces_chance: Chance::new(world.scenario.seed, SPACES_STREAM),
-            chance,
+            places_rng: Rng::new(world.scenario.seed, PLACES_STREAM),
+            spaces_rng: Rng::new(world.scenario.seed, SPACES_STREAM),
+            rng,
             ongoing: Vec::new(),
             until_us,
         }
@@ -75,7 +75,7 @@ impl Faults {
         if world.now_us >= self.until_us {
             return;
         }
-        let kind = self.chance.pick(&world.scenario.faults);
+        let kind = self.rng.pick(&world.scenario.faults);
         self.begin(kind, history, world);
         let (low, high) = world.scenario.fault_gap_us;
         // While clients rest it is seldom.
@@ -84,7 +84,7 @@ impl Faults {
         } else {
             REST_FACTOR
         };
-        let at = world.now_us + self.chance.between(low, high) * factor;
+        let at = world.now_us + self.rng.between(low, high) * factor;
         world.schedule(at, Event::Outside(Alarm::Fault));
     }
 
@@ -131,14 +131,14 @@ impl Faults {
         let host = world
             .scenario
             .victim
-            .unwrap_or_else(|| self.chance.index(world.hosts.len()));
+            .unwrap_or_else(|| self.rng.index(world.hosts.len()));
         let down_us_max = if world.scenario.victim.is_some() {
             60_000
         } else {
             10_000_000
         };
-        let down_us = self.chance.log_between(5_000, down_us_max);
-        if kind == FaultKind::BitFlip && !self.chance.percent(30) {
+        let down_us = self.rng.log_between(5_000, down_us_max);
+        if kind == FaultKind::BitFlip && !self.rng.percent(30) {
             return self.flip(history, world);
         }
         self.inflict(kind, host, down_us, world);
@@ -148,23 +148,19 @@ impl Faults {
     pub fn inflict(&mut self, kind: FaultKind, host: usize, down_us: u64, world: &mut World) {
         match kind {
             FaultKind::Crash => {
-                let death = self.chance.pick(&[Death::Process, Death::Machine, Death::Machine]);
+                let death = self.rng.pick(&[Death::Process, Death::Machine, Death::Machine]);
                 world.kill(host, death, down_us);
             }
             FaultKind::PowerLoss => {
                 for host in 0..world.hosts.len() {
-                    let down_us = self.chance.log_between(5_000, 5_000_000);
+                    let down_us = self.rng.log_between(5_000, 5_000_000);
                     world.kill(host, Death::Machine, down_us);
                 }
             }
             FaultKind::CleanStop => world.stop(host),
             FaultKind::Pause => {
-                let high = if self.chance.percent(5) {
-                    150_000_000
-                } else {
-                    10_000_000
-                };
-                let for_us = self.chance.log_between(10_000, high);
+                let high = if self.rng.percent(5) { 150_000_000 } else { 10_000_000 };
+                let for_us = self.rng.log_between(10_000, high);
                 world.pause(host, for_us);
             }
             FaultKind::Cut => self.cut(host, world),
@@ -177,12 +173,12 @@ impl Faults {
             FaultKind::LyingSync => self.sync(host, SyncMode::Lying, world),
             FaultKind::FailingSync => self.sync(host, SyncMode::Failing, world),
             FaultKind::SlowSync => {
-                let more_us = self.chance.log_between(20_000, 2_000_000);
+                let more_us = self.rng.log_between(20_000, 2_000_000);
                 self.sync(host, SyncMode::Slow(more_us), world);
                 world.tell_health(host);
             }
             FaultKind::SlowPeer => {
-                let more_us = self.chance.log_between(20_000, 2_000_000);
+                let more_us = self.rng.log_between(20_000, 2_000_000);
                 world
                     .trace
                     .event(world.now_us, host, || format!("its messages take {more_us} us more"));
@@ -191,13 +187,13 @@ impl Faults {
             }
             FaultKind::FailingReads => self.fail_reads(host, world),
             FaultKind::DiskFull => {
-                world.hosts[host].disk.space = if self.spaces_chance.percent(GONE_PERCENT) {
+                world.hosts[host].disk.space = if self.spaces_rng.percent(GONE_PERCENT) {
                     DiskSpace::Gone
                 } else {
                     DiskSpace::Scarce
                 };
                 let disk = &mut world.hosts[host].disk;
-                disk.is_full = disk.space == DiskSpace::Gone && self.spaces_chance.percent(50);
+                disk.is_full = disk.space == DiskSpace::Gone && self.spaces_rng.percent(50);
                 world.tell_health(host);
                 self.last(Ongoing::Full(host), 8_000_000, world);
             }
@@ -213,7 +209,7 @@ impl Faults {
         let host = world.scenario.restored;
         match world.hosts[host].copy {
             // A copy that was made after a clean stop has the marker in it.
-            None if self.chance.percent(70) => world.stop(host),
+            None if self.rng.percent(70) => world.stop(host),
             None => world.hosts[host].copy = Some(world.hosts[host].disk.copy()),
             Some(_) => world.restore(host, down_us),
         }
@@ -222,26 +218,26 @@ impl Faults {
     fn last(&mut self, ongoing: Ongoing, us_max: u64, world: &mut World) {
         let index = self.ongoing.len();
         self.ongoing.push(Some(ongoing));
-        let at = world.now_us + self.chance.log_between(50_000, us_max);
+        let at = world.now_us + self.rng.log_between(50_000, us_max);
         world.schedule(at, Event::Outside(Alarm::Repair(index)));
     }
 
     /// Some or all of a host's peers.
     fn peers(&mut self, host: usize, world: &World) -> Vec<usize> {
         let others = (0..world.hosts.len()).filter(|&other| other != host);
-        if self.chance.percent(40) {
+        if self.rng.percent(40) {
             others.collect()
         } else {
-            others.filter(|_| self.chance.percent(50)).collect()
+            others.filter(|_| self.rng.percent(50)).collect()
         }
     }
 
     fn cut(&mut self, host: usize, world: &mut World) {
-        let way = self.chance.below(3);
+        let way = self.rng.below(3);
         let mut ways = Vec::new();
         let mut pairs: Vec<(usize, usize)> = self.peers(host, world).into_iter().map(|peer| (host, peer)).collect();
         let dcs = world.scenario.dcs;
-        if dcs > 1 && self.places_chance.percent(50) {
+        if dcs > 1 && self.places_rng.percent(50) {
             // All of its data centre from all others.
             let is_near = |other: &usize| dc_of(*other, dcs) == dc_of(host, dcs);
             let (near, far): (Vec<usize>, Vec<usize>) = (0..world.hosts.len()).partition(is_near);
@@ -279,8 +275,8 @@ impl Faults {
         if 2 * (off + 1) >= world.standing(Standing::Wanted).filter(counts).count() {
             return;
         }
-        let far_ms = self.chance.log_between(500, 3_600_000) as i64;
-        let by_ms = if self.chance.percent(50) { far_ms } else { -far_ms };
+        let far_ms = self.rng.log_between(500, 3_600_000) as i64;
+        let by_ms = if self.rng.percent(50) { far_ms } else { -far_ms };
         world
             .trace
             .event(world.now_us, host, || format!("its clock jumps by {by_ms} ms"));
@@ -303,7 +299,7 @@ impl Faults {
         if world.hosts[host].disk.failing_reads > 0 {
             return;
         }
-        let percent = self.chance.pick(&[20, 60, 100]);
+        let percent = self.rng.pick(&[20, 60, 100]);
         world
             .trace
             .event(world.now_us, host, || format!("{percent} of 100 reads fail"));
@@ -319,7 +315,7 @@ impl Faults {
         if !has_copies || is_damaged || names.is_empty() {
             return;
         }
-        let (one, other) = (self.chance.index(names.len()), self.chance.index(names.len()));
+        let (one, other) = (self.rng.index(names.len()), self.rng.index(names.len()));
         let (first, last) = (
             names[one].clone().min(names[other].clone()),
             names[one].clone().max(names[other].clone()),
@@ -340,15 +336,15 @@ impl Faults {
                 hints: Vec::new(),
                 loss,
             });
-            if self.chance.percent(40) {
+            if self.rng.percent(40) {
                 world.scrub(host);
             }
         }
     }
 
     fn flip(&mut self, history: &History, world: &mut World) {
-        let key = &history.keys[self.chance.index(history.keys.len())];
-        let host = key.homes[self.chance.index(key.homes.len())];
+        let key = &history.keys[self.rng.index(history.keys.len())];
+        let host = key.homes[self.rng.index(key.homes.len())];
         let is_damaged = key
             .homes
             .iter()
@@ -370,7 +366,7 @@ impl Faults {
                 hints: Vec::new(),
                 loss: Loss::Known,
             });
-            if self.chance.percent(40) {
+            if self.rng.percent(40) {
                 world.scrub(host);
             }
         }

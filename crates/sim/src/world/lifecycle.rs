@@ -42,8 +42,8 @@ impl World {
         if !self.hosts[host].disk.has_log() && !self.join(host) {
             return self.schedule_boot(host, JOIN_AGAIN_US);
         }
-        let origin_us = self.chance.between(1_000_000, 1_000_000_000_000);
-        let seed = self.chance.draw();
+        let origin_us = self.rng.between(1_000_000, 1_000_000_000_000);
+        let seed = self.rng.draw();
         let now_us = self.now_us;
         let this = &mut self.hosts[host];
         this.boot += 1;
@@ -130,12 +130,12 @@ impl World {
         let had_lied = self.hosts[host].disk.mode == SyncMode::Lying || self.hosts[host].disk.has_lied;
         let this = &mut self.hosts[host];
         match death {
-            Death::Process => this.disk.crash(false, &mut self.chance),
-            Death::Machine => this.disk.crash(true, &mut self.chance),
+            Death::Process => this.disk.crash(false, &mut self.rng),
+            Death::Machine => this.disk.crash(true, &mut self.rng),
             Death::Wipe => this.disk.wipe(),
             Death::Restore => match this.copy.clone() {
                 Some(copy) => this.disk.restore(copy),
-                None => this.disk.crash(true, &mut self.chance),
+                None => this.disk.crash(true, &mut self.rng),
             },
         }
         let loss = match death {
@@ -186,11 +186,11 @@ impl World {
         let is_clean = marker.is_some();
         if is_drained {
             this.disk.stop_cleanly(marker, trees);
-            if this.copy.is_none() || self.chance.percent(30) {
+            if this.copy.is_none() || self.rng.percent(30) {
                 this.copy = Some(this.disk.copy());
             }
         } else {
-            this.disk.crash(false, &mut self.chance);
+            this.disk.crash(false, &mut self.rng);
         }
         self.trace
             .event(self.now_us, host, || format!("has stopped (clean: {is_clean})"));
@@ -202,7 +202,7 @@ impl World {
             loss: Loss::Known,
         });
         self.leave(host);
-        let down_us = self.chance.log_between(10_000, 4_000_000);
+        let down_us = self.rng.log_between(10_000, 4_000_000);
         self.schedule_boot(host, down_us);
     }
 
@@ -324,7 +324,7 @@ impl World {
         self.generation += 1;
         let generation = self.generation;
         for (host, peer) in [(a, b), (b, a)] {
-            let at = self.now_us + self.chance.between(100, 30_000);
+            let at = self.now_us + self.rng.between(100, 30_000);
             let boots = (self.hosts[host].boot, self.hosts[peer].boot);
             self.schedule(at, Event::Link(host, boots.0, peer, boots.1, generation, true));
         }
@@ -383,7 +383,7 @@ impl World {
     fn break_end(&mut self, host: usize, peer: usize) {
         let end = self.network.end(host, peer);
         if end.is_up {
-            let at = self.now_us + self.chance.log_between(500, 2_000_000);
+            let at = self.now_us + self.rng.log_between(500, 2_000_000);
             let boots = (self.hosts[host].boot, self.hosts[peer].boot);
             self.schedule(at, Event::Link(host, boots.0, peer, boots.1, end.generation, false));
         }

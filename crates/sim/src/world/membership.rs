@@ -87,7 +87,7 @@ impl World {
 
     /// A host with an empty disk asks some member. True if its disk knows the cluster now.
     pub(super) fn join(&mut self, host: usize) -> bool {
-        let asked = self.chance.index(self.hosts.len());
+        let asked = self.rng.index(self.hosts.len());
         let can_ask = !self.hosts[asked].is_paused && !self.network.is_severed(host, asked) && !self.is_removed(host);
         let Some(node) = self.hosts[asked].node.as_ref().filter(|_| can_ask) else {
             return false;
@@ -105,7 +105,7 @@ impl World {
             .unwrap_or_else(|| member(host, self.scenario.dcs));
         match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
-                let log = snapshot.log_of(id, self.chance.draw());
+                let log = snapshot.log_of(id, self.rng.draw());
                 self.hosts[host].disk.begin_log(log);
                 return true;
             }

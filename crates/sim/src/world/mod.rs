@@ -30,7 +30,7 @@ use torc_core::model::storage::{HintMemory, StoreError, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenario::Scenario;
 use crate::world::clients::Told;
 use crate::world::clock::Clock;
@@ -199,9 +199,9 @@ pub struct World {
     queue: Queue,
     /// Empty between steps, and kept for its room.
     outbox: Outbox,
-    chance: Chance,
+    rng: Rng,
     /// Decides which reads fail: of its own, so that it moves nothing else.
-    read_chance: Chance,
+    read_rng: Rng,
     next_request: u64,
     generation: u32,
     last_boot_us: Vec<u64>,
@@ -217,12 +217,12 @@ impl World {
     /// Hosts that are all about to start.
     #[must_use]
     pub fn new(scenario: Scenario, steps_kept: usize) -> Self {
-        let mut chance = Chance::new(scenario.seed, 3);
-        let read_chance = Chance::new(scenario.seed, 16);
+        let mut rng = Rng::new(scenario.seed, 3);
+        let read_rng = Rng::new(scenario.seed, 16);
         let catalog = Arc::new(Catalog::new(scenario.buckets.iter().cloned()));
         let snapshot = founding(&scenario);
         let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
-        let mut hosts: Vec<Host> = (0..scenario.hosts()).map(|_| host(&scenario, &mut chance)).collect();
+        let mut hosts: Vec<Host> = (0..scenario.hosts()).map(|_| host(&scenario, &mut rng)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
             (host.id, host.standing) = (member.id, Standing::Wanted);
             let is_founder = member.id == NodeId(1);
@@ -246,8 +246,8 @@ impl World {
             index_of,
             queue: Queue::default(),
             outbox: Outbox::new(),
-            chance,
-            read_chance,
+            rng,
+            read_rng,
             next_request: 0,
             generation: 0,
             stepped: 0,
@@ -256,7 +256,7 @@ impl World {
             is_rescued: false,
         };
         for index in 0..world.scenario.nodes {
-            let at = world.chance.between(0, 200_000);
+            let at = world.rng.between(0, 200_000);
             world.schedule(at, Event::Boot(index, 0));
         }
         world
@@ -503,7 +503,7 @@ impl World {
                 .scenario
                 .group
                 .as_ref()
-                .map_or(0, |plan| self.chance.below(plan.turn_us_max));
+                .map_or(0, |plan| self.rng.below(plan.turn_us_max));
             self.schedule(at + late_us, Event::Tick(host, boot));
         }
     }
@@ -537,9 +537,9 @@ impl World {
     }
 }
 
-fn host(scenario: &Scenario, chance: &mut Chance) -> Host {
-    let skew = chance.below(scenario.skew_ms_max + 1) as i64;
-    let drift = chance.below(2 * scenario.drift_ppm_max + 1) as i64 - scenario.drift_ppm_max as i64;
+fn host(scenario: &Scenario, rng: &mut Rng) -> Host {
+    let skew = rng.below(scenario.skew_ms_max + 1) as i64;
+    let drift = rng.below(2 * scenario.drift_ppm_max + 1) as i64 - scenario.drift_ppm_max as i64;
     Host {
         id: NodeId(0),
         standing: Standing::Spare,

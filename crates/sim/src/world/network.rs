@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::chance::Chance;
+use crate::rng::Rng;
 use crate::scenario::NetworkPlan;
 
 /// One end of a connection.
@@ -27,7 +27,7 @@ pub struct Network {
     severed: BTreeSet<(usize, usize)>,
     /// How much longer each host's messages take, in microseconds.
     slow_us: Vec<u64>,
-    chance: Chance,
+    rng: Rng,
 }
 
 impl Network {
@@ -40,7 +40,7 @@ impl Network {
             cuts: BTreeSet::new(),
             severed: BTreeSet::new(),
             slow_us: vec![0; hosts],
-            chance: Chance::new(seed, 2),
+            rng: Rng::new(seed, 2),
         }
     }
 
@@ -48,11 +48,11 @@ impl Network {
     pub fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
         let lost = self.cuts.contains(&(from, to)) || self.is_severed(from, to) || !self.ends[from][to].is_up;
         let (mut arrivals, mut count) = ([0; 4], 0);
-        let mut arrives = !lost && !self.chance.per_mille(self.plan.loss);
+        let mut arrives = !lost && !self.rng.per_mille(self.plan.loss);
         while arrives && count < arrivals.len() {
             arrivals[count] = self.delay_us() + self.slow_us[from] + self.slow_us[to];
             count += 1;
-            arrives = self.chance.per_mille(self.plan.duplicates);
+            arrives = self.rng.per_mille(self.plan.duplicates);
         }
         arrivals.into_iter().take(count)
     }
@@ -111,10 +111,10 @@ impl Network {
 
     fn delay_us(&mut self) -> u64 {
         let (low, high) = self.plan.delay_us;
-        if self.chance.per_mille(self.plan.tail) {
-            self.chance.log_between(high, self.plan.tail_us_max.max(high))
+        if self.rng.per_mille(self.plan.tail) {
+            self.rng.log_between(high, self.plan.tail_us_max.max(high))
         } else {
-            self.chance.between(low, high)
+            self.rng.between(low, high)
         }
     }
 }

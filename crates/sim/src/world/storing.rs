@@ -24,7 +24,7 @@ impl World {
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
-                let at = self.now_us + self.chance.below(self.scenario.disk.read_us_max + 1);
+                let at = self.now_us + self.rng.below(self.scenario.disk.read_us_max + 1);
                 self.schedule(at, Event::Read(host, boot, token, op));
             }
             StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
@@ -32,7 +32,7 @@ impl World {
                     self.note_asked(&op);
                 }
                 if self.hosts[host].disk.ask(token, op) {
-                    let at = self.now_us + self.chance.below(50);
+                    let at = self.now_us + self.rng.below(50);
                     self.schedule(at, Event::Commit(host, boot));
                 }
             }
@@ -42,7 +42,7 @@ impl World {
     pub(super) fn schedule_next_batch(&mut self, host: usize, boot: u32) {
         let pause_us = match self.scenario.disk.queue_us_max {
             0 => 0,
-            most => self.chance.log_between(100, most),
+            most => self.rng.log_between(100, most),
         };
         self.schedule(self.now_us + pause_us, Event::Commit(host, boot));
     }
@@ -63,7 +63,7 @@ impl World {
             StoreOp::Discard(_) | StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => false,
         };
         let percent = self.hosts[host].disk.failing_reads;
-        is_of_disk && percent > 0 && self.read_chance.percent(percent)
+        is_of_disk && percent > 0 && self.read_rng.percent(percent)
     }
 
     pub(super) fn commit(&mut self, host: usize, boot: u32) {
@@ -81,7 +81,7 @@ impl World {
                 SyncMode::Slow(us) => us,
                 SyncMode::Honest | SyncMode::Lying | SyncMode::Failing => 0,
             };
-            let at = self.now_us + self.chance.between(low, high) + more;
+            let at = self.now_us + self.rng.between(low, high) + more;
             self.schedule(at, Event::Synced(host, boot));
         }
         for (key, record) in batch.removed {

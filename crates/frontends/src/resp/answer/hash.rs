@@ -6,9 +6,9 @@ use bytes::Bytes;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{KeyView, Position, Want};
 
-use crate::resp::answer::chance::FieldsByChance;
 use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
+use crate::resp::answer::random::RandomFields;
 use crate::resp::answer::{Answer, Next, Turn};
 use crate::resp::refused::Refused;
 use crate::resp::scope::Scope;
@@ -53,7 +53,7 @@ pub enum Fields {
     /// HLEN.
     Counted(i64),
     /// HRANDFIELD.
-    ByChance(FieldsByChance),
+    AtRandom(RandomFields),
     /// HSCAN.
     Scanned(HashScan),
 }
@@ -77,7 +77,7 @@ impl AllFields {
     pub fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::ByChance(_) => Position::default(),
+            Fields::Shown(..) | Fields::Counted(_) | Fields::AtRandom(_) => Position::default(),
         };
         let first = scope.view(key.clone(), Want::AllFields(position));
         let part_bytes = 0;
@@ -100,7 +100,7 @@ impl AllFields {
         match &self.fields {
             Fields::Shown(_, items) => items.held_bytes() + self.part_bytes,
             Fields::Counted(_) => 0,
-            Fields::ByChance(chance) => chance.held_bytes(),
+            Fields::AtRandom(random) => random.held_bytes(),
             Fields::Scanned(scan) => scan.held_bytes(),
         }
     }
@@ -114,7 +114,7 @@ impl AllFields {
                 match &mut self.fields {
                     Fields::Shown(_, items) => *items = Items::default(),
                     Fields::Counted(count) => *count = 0,
-                    Fields::ByChance(_) | Fields::Scanned(_) => {}
+                    Fields::AtRandom(_) | Fields::Scanned(_) => {}
                 }
                 (Vec::new(), None)
             }
@@ -123,7 +123,7 @@ impl AllFields {
         self.take(part, turn)?;
         let next = match &mut self.fields {
             Fields::Scanned(scan) => scan.next_part(next),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::ByChance(_) => next,
+            Fields::Shown(..) | Fields::Counted(_) | Fields::AtRandom(_) => next,
         };
         if let Some(next) = next {
             self.part_bytes = PARTS_AHEAD * next.part_bytes_max();
@@ -133,7 +133,7 @@ impl AllFields {
         match self.fields {
             Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut turn.reply),
             Fields::Counted(count) => turn.reply.integer(count),
-            Fields::ByChance(chance) => chance.write(turn)?,
+            Fields::AtRandom(random) => random.write(turn)?,
             Fields::Scanned(scan) => scan.write(turn)?,
         }
         Ok(Next::Done)
@@ -154,7 +154,7 @@ impl AllFields {
                 }
             }
             Fields::Counted(count) => *count += part.len() as i64,
-            Fields::ByChance(chance) => chance.take(part)?,
+            Fields::AtRandom(random) => random.take(part)?,
             Fields::Scanned(scan) => scan.take(part),
         }
         Ok(())

@@ -1,13 +1,13 @@
 //! What makes a reply of an outcome. Most answers take one outcome; some ask the core once more.
 //! An answer writes only when it is complete: until then nothing of it may be in the output.
 
-mod chance;
 mod gather;
 mod hash;
 mod hash_scan;
 mod items;
 mod job;
 mod keyspace;
+mod random;
 mod string;
 mod walk;
 
@@ -25,13 +25,13 @@ use crate::resp::scope::Scope;
 use crate::resp::session::Session;
 use crate::resp::writer::Writer;
 
-pub use chance::{FIELDS_BY_CHANCE_MAX, FieldsByChance};
 pub use gather::{Gather, Gathering};
 pub use hash::{AllFields, Fields, HashPart};
 pub use hash_scan::HashScan;
 pub use items::Items;
 pub use job::{Purpose, Run};
 pub use keyspace::{KeyCounts, Keyspace};
+pub use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub use string::StringPart;
 pub use walk::{Keys, Scan, Walk};
 

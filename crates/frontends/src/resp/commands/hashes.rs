@@ -5,7 +5,7 @@ use torc_core::model::keyspace::{Update, Want};
 use torc_core::model::outcome::{Cause, Failure};
 
 use crate::resp::answer::{
-    AllFields, Answer, FIELDS_BY_CHANCE_MAX, Fields, FieldsByChance, Gathering, HashPart, HashScan, Items,
+    AllFields, Answer, Fields, Gathering, HashPart, HashScan, Items, RANDOM_FIELDS_MAX, RandomFields,
 };
 use crate::resp::call::{Call, Plan};
 use crate::resp::commands::scans::Page;
@@ -119,10 +119,10 @@ pub fn hrandfield(call: &mut Call<'_>) -> Result<Plan, Refused> {
     if call.args.len() > 4 || (call.args.len() == 4 && !with_values) {
         return Err(Refused::SYNTAX);
     }
-    if count.is_some_and(|count| count < -(FIELDS_BY_CHANCE_MAX as i64)) {
+    if count.is_some_and(|count| count < -(RANDOM_FIELDS_MAX as i64)) {
         return Err(Refused::of("ERR value is out of range"));
     }
-    all_fields(call, Fields::ByChance(FieldsByChance::new(count, with_values)))
+    all_fields(call, Fields::AtRandom(RandomFields::new(count, with_values)))
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`

@@ -5,15 +5,15 @@ use torc_core::base::random::Random;
 
 /// A stream of choices.
 #[derive(Clone, Debug)]
-pub struct Chance(Random);
+pub struct Rng(Random);
 
-impl Chance {
+impl Rng {
     /// Stream number `stream` of a seed.
     #[must_use]
     pub fn new(seed: u64, stream: u64) -> Self {
-        let mut chance = Self(Random::new(seed ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03)));
-        chance.draw();
-        chance
+        let mut rng = Self(Random::new(seed ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03)));
+        rng.draw();
+        rng
     }
 
     /// 64 random bits.

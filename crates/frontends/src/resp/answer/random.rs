@@ -8,11 +8,11 @@ use crate::resp::answer::items::fits;
 use crate::resp::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.
-pub const FIELDS_BY_CHANCE_MAX: usize = 1 << 16;
+pub const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
 /// See the module.
 #[derive(Debug)]
-pub struct FieldsByChance {
+pub struct RandomFields {
     /// Not given: one field, as a string. Negative: so many, and one may come twice.
     count: Option<i64>,
     /// WITHVALUES.
@@ -21,7 +21,7 @@ pub struct FieldsByChance {
     bytes: usize,
 }
 
-impl FieldsByChance {
+impl RandomFields {
     /// Of which no field is known yet.
     pub fn new(count: Option<i64>, with_values: bool) -> Self {
         Self {
@@ -63,8 +63,8 @@ impl FieldsByChance {
             turn.reply.array(0);
             return Ok(());
         }
-        if count.min(fields.len() as i64) > FIELDS_BY_CHANCE_MAX as i64 {
-            let text = format!("TOOLARGE HRANDFIELD gives {FIELDS_BY_CHANCE_MAX} fields at most; use HSCAN or HGETALL");
+        if count.min(fields.len() as i64) > RANDOM_FIELDS_MAX as i64 {
+            let text = format!("TOOLARGE HRANDFIELD gives {RANDOM_FIELDS_MAX} fields at most; use HSCAN or HGETALL");
             return Err(text.into());
         }
         let chosen: Vec<usize> = if count < 0 {
