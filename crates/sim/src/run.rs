@@ -25,7 +25,7 @@ use crate::history::{Fate, History};
 use crate::rng::Rng;
 use crate::scenario::{GcPlan, Scenario};
 use crate::workloads::clients::Clients;
-use crate::workloads::crowd::Crowd;
+use crate::workloads::hot_key::HotKeyWorkload;
 use crate::workloads::leavers::Leavers;
 use crate::workloads::operator::Operator;
 use crate::workloads::redis::RedisClients;
@@ -110,7 +110,7 @@ pub(crate) struct Run {
     pub(crate) history: History,
     clients: Clients,
     redis: RedisClients,
-    crowd: Crowd,
+    hot_key: HotKeyWorkload,
     leavers: Leavers,
     faults: Faults,
     dots: Dots,
@@ -139,7 +139,7 @@ impl Run {
             decisions_known: vec![0; world.hosts.len()],
             clients: Clients::new(&mut world, &history, hostile_until_us),
             redis: RedisClients::new(&mut world, hostile_until_us),
-            crowd: Crowd::new(&mut world, hostile_until_us),
+            hot_key: HotKeyWorkload::new(&mut world, hostile_until_us),
             leavers: Leavers::new(&mut world, hostile_until_us),
             faults: Faults::new(&mut world, hostile_until_us + faulty_us),
             world,
@@ -259,7 +259,7 @@ impl Run {
                 Some(Alarm::Redis(client, wait)) => {
                     self.redis.on_alarm(client, wait, &mut self.history, &mut self.world)?
                 }
-                Some(Alarm::Crowd(turn)) => self.crowd.on_alarm(turn, &mut self.world)?,
+                Some(Alarm::HotKeyWorkload(turn)) => self.hot_key.on_alarm(turn, &mut self.world)?,
                 Some(Alarm::Leaver(client, wait)) => {
                     self.leavers
                         .on_alarm(client, wait, &mut self.history, &mut self.world)?
@@ -300,7 +300,7 @@ impl Run {
                 {
                     return judged;
                 }
-                if let Some(judged) = self.crowd.on_reply(request, &outcome, &mut self.world) {
+                if let Some(judged) = self.hot_key.on_reply(request, &outcome, &mut self.world) {
                     return judged;
                 }
                 if let Some(judged) = self
@@ -315,7 +315,7 @@ impl Run {
             }
             Happening::HungUp(request) => {
                 self.redis.on_hung_up(request, &mut self.history, &mut self.world);
-                self.crowd.on_hung_up(request, &mut self.world);
+                self.hot_key.on_hung_up(request, &mut self.world);
                 self.leavers.on_hung_up(request, &mut self.history, &mut self.world);
                 self.clients.on_hung_up(request, &mut self.history, &mut self.world);
                 Ok(())
@@ -324,7 +324,7 @@ impl Run {
             Happening::Applied(host, changed) | Happening::Kept(host, changed) => {
                 self.history.learn(&changed);
                 self.dots.check(&changed)?;
-                self.crowd.on_applied(&changed);
+                self.hot_key.on_applied(&changed);
                 causality::check(&self.history, host, &changed, &self.world)?;
                 let forgot = forgetting::check(&self.history, host, &changed, &self.world)?;
                 self.on_forgotten(forgot, host, &changed);
@@ -350,7 +350,7 @@ impl Run {
                 for (name, record) in &before {
                     if self.world.believed(host, name) != Some(record) {
                         self.redis.on_lost(name);
-                        self.crowd.on_lost(name, &mut self.world);
+                        self.hot_key.on_lost(name, &mut self.world);
                     }
                 }
                 self.history.on_lost(host, &before, loss, &self.world);
@@ -381,7 +381,7 @@ impl Run {
         if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
             // Put aside by a host on an older disk: to it, and so to the cluster, this is lost.
             self.redis.on_lost(&name);
-            self.crowd.on_lost(&name, &mut self.world);
+            self.hot_key.on_lost(&name, &mut self.world);
             let before = Records::from([(name, record)]);
             self.history.on_lost(host, &before, Loss::Known, &self.world);
             return Ok(());
@@ -486,7 +486,7 @@ impl Run {
     fn is_whole(&self) -> bool {
         self.clients.are_done()
             && self.redis.are_done()
-            && self.crowd.is_done()
+            && self.hot_key.is_done()
             && self.leavers.are_done()
             && moving::unrest(&self.world).is_none()
             && self.world.standing(Standing::Wanted).all(|host| {

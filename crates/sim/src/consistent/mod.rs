@@ -107,7 +107,7 @@ impl Run {
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
                 Some(Alarm::Ring) => self.change_ring(),
                 Some(Alarm::Tend) => self.tend(),
-                Some(Alarm::Redis(..) | Alarm::Crowd(_) | Alarm::Leaver(..) | Alarm::Gc) | None => {}
+                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::Leaver(..) | Alarm::Gc) | None => {}
             }
             self.look()?;
             if self.world.trace.steps() > STEPS_MAX {

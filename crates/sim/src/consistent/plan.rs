@@ -6,7 +6,7 @@ use torc_core::model::bucket::Bucket;
 use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
 use crate::rng::Rng;
-use crate::scenario::changes::{Deed, RingPlan};
+use crate::scenario::changes::{Action, RingPlan};
 use crate::scenario::{FaultKind, Scenario, draw_network};
 
 const STREAM: u64 = 40;
@@ -114,23 +114,23 @@ fn draw_faults(has_losses: bool, rng: &mut Rng) -> Vec<FaultKind> {
 }
 
 fn draw_ring(has_losses: bool, rng: &mut Rng) -> RingPlan {
-    use Deed as D;
-    let mut deeds = vec![D::Reorder];
+    use Action as D;
+    let mut actions = vec![D::Reorder];
     let changes = rng.percent(60);
     if changes {
-        deeds = vec![D::Join];
-        deeds.extend(
+        actions = vec![D::Join];
+        actions.extend(
             [D::Move, D::Move, D::Leave, D::Leave, D::Abort, D::Resize]
                 .iter()
                 .filter(|_| rng.percent(60)),
         );
-        deeds.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && rng.percent(60)));
+        actions.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && rng.percent(60)));
     }
     RingPlan {
         gap_us: rng.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),
         late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
         is_all: false,
-        deeds,
+        actions,
         spares: if changes { rng.pick(&[1, 1, 2]) } else { 0 },
     }
 }

@@ -52,7 +52,7 @@ impl Run {
         }
     }
 
-    /// The operator does its next deed, which may be to lose a node.
+    /// The operator does its next action, which may be to lose a node.
     pub(super) fn change_ring(&mut self) {
         let wanted: Vec<usize> = self.world.standing(Standing::Wanted).collect();
         self.operator.may_lose = self.harmed_at.is_none();

@@ -108,7 +108,7 @@ impl Ord for Queued {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Village {
+pub struct GossipSim {
     /// What the network does.
     pub weather: Weather,
     /// The true time, in microseconds.
@@ -128,7 +128,7 @@ pub struct Village {
     index_of: BTreeMap<NodeId, usize>,
 }
 
-impl Village {
+impl GossipSim {
     /// So many nodes, all connected, that have just started.
     #[must_use]
     pub fn new(nodes: usize, weather: Weather, seed: u64) -> Self {
@@ -138,7 +138,7 @@ impl Village {
             paused_until_us: 0,
             waiting: Vec::new(),
         };
-        let mut village = Self {
+        let mut sim = Self {
             weather,
             now_us: 0,
             turns: Vec::new(),
@@ -153,9 +153,9 @@ impl Village {
             index_of: (0..nodes).map(|index| (node_of(index), index)).collect(),
         };
         for index in 0..nodes {
-            village.start(index);
+            sim.start(index);
         }
-        village
+        sim
     }
 
     /// Nodes.

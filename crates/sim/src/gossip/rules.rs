@@ -4,7 +4,7 @@
 use torc_core::gossip::liveness::Liveness;
 
 use crate::checkers::Violation;
-use crate::gossip::{Village, Weather};
+use crate::gossip::{GossipSim, Weather};
 use crate::rng::Rng;
 
 const SECOND_US: u64 = 1_000_000;
@@ -24,13 +24,13 @@ pub fn check(seed: u64) -> Result<(), Violation> {
 
 /// What is sent to one node is lost: it suspects all the others, has nobody to ask, and must wait.
 fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut rng) = settled(seed);
-    let deaf = rng.index(village.len());
-    for other in (0..village.len()).filter(|&other| other != deaf) {
-        village.cut(other, deaf);
+    let (mut sim, mut rng) = settled(seed);
+    let deaf = rng.index(sim.len());
+    for other in (0..sim.len()).filter(|&other| other != deaf) {
+        sim.cut(other, deaf);
     }
-    village.go_on_for(10 * SECOND_US);
-    if let Some(turn) = village.turns.iter().find(|turn| turn.to == Liveness::Dead) {
+    sim.go_on_for(10 * SECOND_US);
+    if let Some(turn) = sim.turns.iter().find(|turn| turn.to == Liveness::Dead) {
         return Violation::new(
             "liveness sources",
             format!("seed {seed}: node {deaf} is deaf, and {turn:?}"),
@@ -41,53 +41,53 @@ fn a_deaf_node_calls_nobody_dead_by_itself(seed: u64) -> Result<(), Violation> {
 
 /// A node that stood still finds everybody silent, and must not hold it against them.
 fn a_pause_is_not_the_silence_of_the_others(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut rng) = settled(seed);
-    let paused = rng.index(village.len());
+    let (mut sim, mut rng) = settled(seed);
+    let paused = rng.index(sim.len());
     let pause_us = rng.between(2, 60) * SECOND_US;
-    village.pause(paused, pause_us);
-    village.go_on_for(pause_us + HEALED_US);
+    sim.pause(paused, pause_us);
+    sim.go_on_for(pause_us + HEALED_US);
     let blames = |turn: &&crate::gossip::Turn| turn.at == paused && turn.to != Liveness::Alive;
-    if let Some(turn) = village.turns.iter().find(blames) {
+    if let Some(turn) = sim.turns.iter().find(blames) {
         return Violation::new(
             "liveness pause",
             format!("seed {seed}: node {paused} stood still, and {turn:?}"),
         );
     }
-    all_alive(&village, "liveness pause", seed)
+    all_alive(&sim, "liveness pause", seed)
 }
 
 /// Two halves that could not hear one another call one another dead, and must not for longer than that.
 fn halves_grow_together(seed: u64) -> Result<(), Violation> {
-    let (mut village, mut rng) = settled(seed);
-    let nodes = village.len();
+    let (mut sim, mut rng) = settled(seed);
+    let nodes = sim.len();
     let cut_at = rng.between(2, nodes as u64 - 2) as usize;
     let ways = (0..nodes).flat_map(|a| (0..nodes).map(move |b| (a, b)));
     let ways: Vec<(usize, usize)> = ways.filter(|&(a, b)| (a < cut_at) != (b < cut_at)).collect();
-    ways.iter().for_each(|&(a, b)| village.cut(a, b));
-    village.go_on_for(40 * SECOND_US);
-    ways.iter().for_each(|&(a, b)| village.repair(a, b));
-    village.go_on_for(HEALED_US);
-    all_alive(&village, "liveness heals", seed)
+    ways.iter().for_each(|&(a, b)| sim.cut(a, b));
+    sim.go_on_for(40 * SECOND_US);
+    ways.iter().for_each(|&(a, b)| sim.repair(a, b));
+    sim.go_on_for(HEALED_US);
+    all_alive(&sim, "liveness heals", seed)
 }
 
-fn settled(seed: u64) -> (Village, Rng) {
+fn settled(seed: u64) -> (GossipSim, Rng) {
     let mut rng = Rng::new(seed, 9);
     let nodes = rng.between(5, 12) as usize;
     let weather = Weather {
         loss_per_mille: rng.below(100),
         ..Weather::FAIR
     };
-    let mut village = Village::new(nodes, weather, seed);
-    village.go_on_for(SETTLE_US);
-    village.turns.clear();
-    (village, rng)
+    let mut sim = GossipSim::new(nodes, weather, seed);
+    sim.go_on_for(SETTLE_US);
+    sim.turns.clear();
+    (sim, rng)
 }
 
-fn all_alive(village: &Village, property: &'static str, seed: u64) -> Result<(), Violation> {
-    for at in 0..village.len() {
-        for of in 0..village.len() {
-            if village.belief(at, of) != Liveness::Alive {
-                let belief = village.belief(at, of);
+fn all_alive(sim: &GossipSim, property: &'static str, seed: u64) -> Result<(), Violation> {
+    for at in 0..sim.len() {
+        for of in 0..sim.len() {
+            if sim.belief(at, of) != Liveness::Alive {
+                let belief = sim.belief(at, of);
                 return Violation::new(
                     property,
                     format!("seed {seed}: at the end node {at} believes that {of} is {belief:?}"),

@@ -3,7 +3,7 @@
 
 use torc_core::gossip::liveness::Liveness;
 
-use crate::gossip::{Village, Weather};
+use crate::gossip::{GossipSim, Weather};
 
 const SECOND_US: u64 = 1_000_000;
 /// How long a village lives before it is looked at: the detector knows the intervals by then.
@@ -28,19 +28,18 @@ pub struct DeathNews {
 /// If they do not within ten minutes.
 #[must_use]
 pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
-    let mut village = Village::new(nodes, weather, seed);
-    village.go_on_for(SETTLE_US + seed % SECOND_US);
-    village.turns.clear();
+    let mut sim = GossipSim::new(nodes, weather, seed);
+    sim.go_on_for(SETTLE_US + seed % SECOND_US);
+    sim.turns.clear();
     let victim = seed as usize % nodes;
-    let died_us = village.now_us;
-    village.kill(victim);
-    let all_know =
-        |village: &Village| (0..nodes).all(|at| at == victim || village.belief(at, victim) == Liveness::Dead);
+    let died_us = sim.now_us;
+    sim.kill(victim);
+    let all_know = |sim: &GossipSim| (0..nodes).all(|at| at == victim || sim.belief(at, victim) == Liveness::Dead);
     for _ in 0..6_000 {
-        village.go_on_for(SECOND_US / 10);
-        if all_know(&village) {
+        sim.go_on_for(SECOND_US / 10);
+        if all_know(&sim) {
             let times = |to: Liveness| -> Vec<u64> {
-                let turns = village.turns.iter();
+                let turns = sim.turns.iter();
                 let fitting = turns.filter(|turn| turn.of == victim && turn.to == to);
                 fitting.map(|turn| turn.at_us).collect()
             };
@@ -79,31 +78,27 @@ pub struct Peace {
 /// Watches a village in which nobody dies.
 #[must_use]
 pub fn peace(nodes: usize, weather: Weather, seconds: u64, seed: u64) -> Peace {
-    let mut village = Village::new(nodes, weather, seed);
-    village.go_on_for(SETTLE_US);
-    let mut false_deaths = count(&village, Liveness::Dead);
+    let mut sim = GossipSim::new(nodes, weather, seed);
+    sim.go_on_for(SETTLE_US);
+    let mut false_deaths = count(&sim, Liveness::Dead);
     let mut suspicions = 0;
-    village.turns.clear();
-    let messages = village.messages;
-    village.go_on_for(seconds * SECOND_US);
-    false_deaths += count(&village, Liveness::Dead);
-    suspicions += count(&village, Liveness::Suspect);
+    sim.turns.clear();
+    let messages = sim.messages;
+    sim.go_on_for(seconds * SECOND_US);
+    false_deaths += count(&sim, Liveness::Dead);
+    suspicions += count(&sim, Liveness::Suspect);
     let node_seconds = (nodes as u64 * seconds) as f64;
-    let messages_a_second = (village.messages - messages) as f64 / node_seconds;
+    let messages_a_second = (sim.messages - messages) as f64 / node_seconds;
     Peace {
         nodes,
         seconds,
         false_deaths,
         suspicions,
-        bytes_a_second: messages_a_second * village.bytes_a_message(),
+        bytes_a_second: messages_a_second * sim.bytes_a_message(),
         messages_a_second,
     }
 }
 
-fn count(village: &Village, to: Liveness) -> usize {
-    village
-        .turns
-        .iter()
-        .filter(|turn| turn.to == to && turn.from != to)
-        .count()
+fn count(sim: &GossipSim, to: Liveness) -> usize {
+    sim.turns.iter().filter(|turn| turn.to == to && turn.from != to).count()
 }

@@ -26,7 +26,7 @@ const ANY_COPIES: u8 = 5;
 
 /// What an operator may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Deed {
+pub enum Action {
     /// Other homes become the first of their partitions.
     Reorder,
     /// Some partitions get another home, and other fallbacks.
@@ -50,14 +50,14 @@ pub enum Deed {
 /// See the module.
 #[derive(Clone, Debug)]
 pub struct RingPlan {
-    /// Shortest and longest time between two deeds, in microseconds.
+    /// Shortest and longest time between two actions, in microseconds.
     pub gap_us: (u64, u64),
     /// The cluster group's messages reach some hosts up to so much later, in microseconds.
     pub late_us_max: u64,
     /// Nothing else goes wrong: updates must be answered as by one server, whoever is first.
     pub is_all: bool,
     /// What is drawn from.
-    pub deeds: Vec<Deed>,
+    pub actions: Vec<Action>,
     /// Hosts that may join.
     pub spares: usize,
 }
@@ -69,29 +69,29 @@ impl Scenario {
         match rng.below(10) {
             _ if self.seed >= CALM_SEEDS_FROM => self.calm_all_but_the_ring(&mut rng),
             _ if self.seed >= MOVING_SEEDS_FROM => self.move_beside_faults(&mut moving),
-            0 if self.nodes > 1 => self.beside_faults(vec![Deed::Reorder], 0, &mut rng),
+            0 if self.nodes > 1 => self.beside_faults(vec![Action::Reorder], 0, &mut rng),
             1 if self.nodes > 1 => self.calm_all_but_the_ring(&mut rng),
             _ if moving.percent(15) => self.move_beside_faults(&mut moving),
             _ => {}
         }
     }
 
-    fn beside_faults(&mut self, deeds: Vec<Deed>, spares: usize, rng: &mut Rng) {
+    fn beside_faults(&mut self, actions: Vec<Action>, spares: usize, rng: &mut Rng) {
         // Voters whose disks lie may decide two things under one number.
         self.faults.retain(|fault| *fault != FaultKind::LyingSync);
         self.ring = Some(RingPlan {
             gap_us: rng.pick(&[(100_000, 500_000), (300_000, 3_000_000)]),
             late_us_max: rng.pick(&[5_000, 100_000, 1_000_000]),
             is_all: false,
-            deeds,
+            actions,
             spares,
         });
     }
 
     fn move_beside_faults(&mut self, rng: &mut Rng) {
-        use Deed as D;
-        let mut deeds = vec![D::Move, D::Move];
-        deeds.extend(
+        use Action as D;
+        let mut actions = vec![D::Move, D::Move];
+        actions.extend(
             [D::Move, D::Reorder, D::Abort, D::Bucket]
                 .iter()
                 .filter(|_| rng.percent(50)),
@@ -99,21 +99,21 @@ impl Scenario {
         if rng.percent(65) {
             // A bucket gets another n only while nothing of it moves.
             if rng.percent(40) {
-                deeds = vec![D::Resize; 3];
+                actions = vec![D::Resize; 3];
             }
-            deeds.extend(
+            actions.extend(
                 [D::Resize, D::Leave, D::Lose, D::GiveUp]
                     .iter()
                     .filter(|_| rng.percent(50)),
             );
-            deeds.push(D::Join);
+            actions.push(D::Join);
             self.nodes = self.nodes.min(5);
             self.load.own_quorums = 0;
         } else {
             self.nodes = self.nodes.max(4);
         }
-        let spares = if deeds.contains(&D::Join) { 2 } else { 0 };
-        self.beside_faults(deeds, spares, rng);
+        let spares = if actions.contains(&D::Join) { 2 } else { 0 };
+        self.beside_faults(actions, spares, rng);
         if rng.percent(40) {
             self.let_copies_differ();
         }
@@ -154,10 +154,10 @@ impl Scenario {
             gap_us: (500_000, 2_000_000),
             late_us_max,
             is_all: true,
-            deeds: if moves {
-                vec![Deed::Move, Deed::Move, Deed::Move, Deed::Reorder, Deed::Abort]
+            actions: if moves {
+                vec![Action::Move, Action::Move, Action::Move, Action::Reorder, Action::Abort]
             } else {
-                vec![Deed::Reorder]
+                vec![Action::Reorder]
             },
             spares: 0,
         });

@@ -8,7 +8,7 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::rng::Rng;
-use crate::scenario::changes::{CALM_SEEDS_FROM, Deed, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
+use crate::scenario::changes::{Action, CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
 use crate::scenario::{FaultKind, GcPlan, Scenario};
 
 /// Partitions move while writes wait in the queues of the stores.
@@ -56,7 +56,7 @@ impl Scenario {
             gap_us: (500_000, 2_000_000),
             late_us_max: 1_000_000,
             is_all: false,
-            deeds: vec![Deed::Move],
+            actions: vec![Action::Move],
             spares: 0,
         });
     }

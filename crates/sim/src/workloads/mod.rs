@@ -2,9 +2,9 @@
 
 pub mod claims;
 pub mod clients;
-pub mod crowd;
 pub(crate) mod decisions;
 pub(crate) mod forgery;
+pub mod hot_key;
 pub mod leavers;
 pub mod operator;
 pub mod redis;

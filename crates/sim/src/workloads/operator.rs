@@ -10,7 +10,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
 use crate::scenario::FaultKind;
-use crate::scenario::changes::{Deed, RingPlan};
+use crate::scenario::changes::{Action, RingPlan};
 use crate::workloads::scratch;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
@@ -20,7 +20,7 @@ use crate::world::{Alarm, Event, World};
 const STREAM: u64 = 32;
 /// How often the operator and the planners look at the cluster, in microseconds.
 const TEND_US: u64 = 250_000;
-/// Shortest and longest time between two deeds while clients rest, in microseconds: tombstone GC needs minutes without a change.
+/// Shortest and longest time between two actions while clients rest, in microseconds: tombstone GC needs minutes without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 
 /// How long a host is away that was caught in a move, in microseconds: longer than tombstone GC takes.
@@ -39,7 +39,7 @@ pub struct Operator {
     planners: Vec<Planner>,
     /// A host was caught in the middle of a move.
     has_caught: bool,
-    /// No deed is done before then.
+    /// No action is done before then.
     idle_until_us: u64,
     until_us: u64,
 }
@@ -61,7 +61,7 @@ impl Operator {
         }
     }
 
-    /// Does the next deed.
+    /// Does the next action.
     pub fn change_ring(&mut self, world: &mut World) {
         let Some(plan) = world.scenario.ring.clone().filter(|_| world.now_us < self.until_us) else {
             return;
@@ -92,31 +92,31 @@ impl Operator {
     fn draw(&mut self, plan: &RingPlan, world: &mut World) -> Option<Command> {
         let host = self.rng.index(world.hosts.len());
         let expected = world.ring.epoch().number;
-        match self.rng.pick(&plan.deeds) {
-            Deed::Reorder => return Some(self.plan(Self::reordered, world)),
-            Deed::Move => return Some(self.plan(Self::moved, world)),
-            Deed::Abort => return Some(Command::CallOff { expected }),
-            Deed::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
-            Deed::Resize => {
+        match self.rng.pick(&plan.actions) {
+            Action::Reorder => return Some(self.plan(Self::reordered, world)),
+            Action::Move => return Some(self.plan(Self::moved, world)),
+            Action::Abort => return Some(Command::CallOff { expected }),
+            Action::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
+            Action::Resize => {
                 let bucket = world.scenario.buckets[self.rng.index(world.scenario.buckets.len())].id;
                 return world
                     .ring
                     .cluster()
                     .to_resize(bucket, Wanted::Copies(self.rng.between(copies_min(world), 5) as u8));
             }
-            Deed::Join => {
+            Action::Join => {
                 let spare = world.standing(Standing::Spare).next()?;
                 world.add(spare);
             }
-            Deed::Leave if self.may_go(host, world) => {
+            Action::Leave if self.may_go(host, world) => {
                 return Some(change_request(vec![(world.hosts[host].id, 0)], world));
             }
-            Deed::Lose | Deed::GiveUp if !self.may_lose => {}
+            Action::Lose | Action::GiveUp if !self.may_lose => {}
             // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the highest.
-            Deed::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
-            Deed::Lose if self.may_go(host, world) => world.destroy(host),
-            Deed::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
-            Deed::Leave | Deed::Lose | Deed::GiveUp => {}
+            Action::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
+            Action::Lose if self.may_go(host, world) => world.destroy(host),
+            Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
+            Action::Leave | Action::Lose | Action::GiveUp => {}
         }
         None
     }
@@ -314,7 +314,7 @@ fn leads(host: usize, world: &World) -> bool {
 /// True if no node is a quorum alone. One that was removed without knowing it would answer and acknowledge for itself.
 fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
     let mut buckets = world.scenario.buckets.iter();
-    let stay = world.ring.members().len() > 2 && !plan.deeds.contains(&Deed::Resize);
+    let stay = world.ring.members().len() > 2 && !plan.actions.contains(&Action::Resize);
     stay && buckets.all(|bucket| world.ring.copies(bucket.id) > 1 && ![bucket.r, bucket.w].contains(&QuorumSize::One))
 }
 

@@ -161,7 +161,7 @@ pub enum Alarm {
     /// A Redis client, and which of its waits this is.
     Redis(usize, u64),
     /// A crowd of them, and which of its waits this is.
-    Crowd(u64),
+    HotKeyWorkload(u64),
     /// A client that leaves its keys for good, and which of its waits this is.
     Leaver(usize, u64),
     /// Operators look for what may be forgotten.

@@ -1,28 +1,28 @@
 //! Gossip alone: how news spreads, and who is suspected when nobody has died.
 
 use torc_core::gossip::liveness::Liveness;
-use torc_sim::gossip::{Turn, Village, Weather, rules};
+use torc_sim::gossip::{GossipSim, Turn, Weather, rules};
 use torc_sim::measure::gossip::{death, peace};
 
 const SECOND_US: u64 = 1_000_000;
 
 /// Beliefs of one node about another that changed to this.
-fn turns(village: &Village, of: usize, to: Liveness) -> Vec<Turn> {
+fn turns(sim: &GossipSim, of: usize, to: Liveness) -> Vec<Turn> {
     let fits = |turn: &&Turn| turn.of == of && turn.to == to;
-    village.turns.iter().filter(fits).copied().collect()
+    sim.turns.iter().filter(fits).copied().collect()
 }
 
-fn settled(nodes: usize, weather: Weather, seed: u64) -> Village {
-    let mut village = Village::new(nodes, weather, seed);
-    village.go_on_for(120 * SECOND_US);
-    assert!(all_alive(&village), "everybody knows everybody");
-    village.turns.clear();
-    village
+fn settled(nodes: usize, weather: Weather, seed: u64) -> GossipSim {
+    let mut sim = GossipSim::new(nodes, weather, seed);
+    sim.go_on_for(120 * SECOND_US);
+    assert!(all_alive(&sim), "everybody knows everybody");
+    sim.turns.clear();
+    sim
 }
 
-fn all_alive(village: &Village) -> bool {
-    let nodes = village.len();
-    (0..nodes).all(|at| (0..nodes).all(|of| village.belief(at, of) == Liveness::Alive))
+fn all_alive(sim: &GossipSim) -> bool {
+    let nodes = sim.len();
+    (0..nodes).all(|at| (0..nodes).all(|of| sim.belief(at, of) == Liveness::Alive))
 }
 
 #[test]
@@ -52,9 +52,9 @@ fn in_ten_minutes_of_a_hundred_nodes_no_living_one_is_called_dead() {
 #[test]
 fn a_large_cluster_that_starts_calls_nobody_dead() {
     for seed in 1..=3 {
-        let mut village = Village::new(300, Weather::FOUL, seed);
-        village.go_on_for(60 * SECOND_US);
-        let dead: Vec<_> = village.turns.iter().filter(|turn| turn.to == Liveness::Dead).collect();
+        let mut sim = GossipSim::new(300, Weather::FOUL, seed);
+        sim.go_on_for(60 * SECOND_US);
+        let dead: Vec<_> = sim.turns.iter().filter(|turn| turn.to == Liveness::Dead).collect();
         assert!(dead.is_empty(), "{dead:?}");
     }
 }
@@ -84,29 +84,29 @@ fn a_death_is_noticed_within_seconds() {
 #[test]
 fn a_node_that_stands_still_is_suspected_and_comes_back_and_suspects_nobody_itself() {
     for pause_s in [1, 3, 8, 15, 60] {
-        let mut village = settled(5, Weather::FAIR, pause_s);
-        village.pause(2, pause_s * SECOND_US);
-        village.go_on_for((pause_s + 20) * SECOND_US);
-        assert!(all_alive(&village), "all are alive after a pause of {pause_s} s");
+        let mut sim = settled(5, Weather::FAIR, pause_s);
+        sim.pause(2, pause_s * SECOND_US);
+        sim.go_on_for((pause_s + 20) * SECOND_US);
+        assert!(all_alive(&sim), "all are alive after a pause of {pause_s} s");
         for other in [0, 1, 3, 4] {
-            let suspected = turns(&village, 2, Liveness::Suspect)
+            let suspected = turns(&sim, 2, Liveness::Suspect)
                 .iter()
                 .filter(|turn| turn.at == other && turn.from == Liveness::Alive)
                 .count();
-            let dead = turns(&village, 2, Liveness::Dead)
+            let dead = turns(&sim, 2, Liveness::Dead)
                 .iter()
                 .filter(|turn| turn.at == other)
                 .count();
             assert!(
                 suspected <= 1 && dead <= 1,
                 "nobody wavers over a pause of {pause_s} s: {:?}",
-                village.turns
+                sim.turns
             );
             assert!(pause_s > 3 || suspected + dead == 0, "a short pause is nothing");
             assert!(pause_s < 8 || suspected + dead > 0, "a pause of {pause_s} s is noticed");
             assert!(pause_s < 15 || dead == 1, "one of {pause_s} s is a death until it ends");
         }
-        let blamed: Vec<_> = village
+        let blamed: Vec<_> = sim
             .turns
             .iter()
             .filter(|turn| turn.at == 2 && turn.to != Liveness::Alive)
@@ -120,85 +120,82 @@ fn a_node_that_stands_still_is_suspected_and_comes_back_and_suspects_nobody_itse
 
 #[test]
 fn a_node_that_one_other_can_not_hear_stays_alive_by_what_the_rest_say() {
-    let mut village = settled(5, Weather::FAIR, 4);
-    village.cut(1, 0);
-    village.go_on_for(120 * SECOND_US);
-    assert!(all_alive(&village), "{:?}", village.turns);
-    assert!(
-        turns(&village, 1, Liveness::Dead).is_empty(),
-        "one source is not enough"
-    );
+    let mut sim = settled(5, Weather::FAIR, 4);
+    sim.cut(1, 0);
+    sim.go_on_for(120 * SECOND_US);
+    assert!(all_alive(&sim), "{:?}", sim.turns);
+    assert!(turns(&sim, 1, Liveness::Dead).is_empty(), "one source is not enough");
 }
 
 #[test]
 fn of_two_nodes_a_silent_one_is_dead_after_three_suspicion_times_and_alive_when_it_is_heard() {
-    let mut village = settled(2, Weather::FAIR, 5);
-    village.cut(0, 1);
-    village.cut(1, 0);
-    village.go_on_for(12 * SECOND_US);
+    let mut sim = settled(2, Weather::FAIR, 5);
+    sim.cut(0, 1);
+    sim.cut(1, 0);
+    sim.go_on_for(12 * SECOND_US);
     assert_eq!(
-        village.belief(0, 1),
+        sim.belief(0, 1),
         Liveness::Suspect,
         "there is nobody to ask: {:?}",
-        village.turns
+        sim.turns
     );
-    village.go_on_for(20 * SECOND_US);
-    assert_eq!(village.belief(0, 1), Liveness::Dead);
-    village.repair(0, 1);
-    village.repair(1, 0);
-    village.go_on_for(10 * SECOND_US);
-    assert!(all_alive(&village), "{:?}", village.turns);
+    sim.go_on_for(20 * SECOND_US);
+    assert_eq!(sim.belief(0, 1), Liveness::Dead);
+    sim.repair(0, 1);
+    sim.repair(1, 0);
+    sim.go_on_for(10 * SECOND_US);
+    assert!(all_alive(&sim), "{:?}", sim.turns);
 }
 
 #[test]
 fn a_cluster_that_was_cut_in_two_is_whole_again_soon_after() {
-    let mut village = settled(10, Weather::FAIR, 6);
+    let mut sim = settled(10, Weather::FAIR, 6);
     let ways: Vec<(usize, usize)> = (0..10)
         .flat_map(|a| (0..10).map(move |b| (a, b)))
         .filter(|&(a, b)| (a < 4) != (b < 4))
         .collect();
-    ways.iter().for_each(|&(a, b)| village.cut(a, b));
-    village.go_on_for(60 * SECOND_US);
+    ways.iter().for_each(|&(a, b)| sim.cut(a, b));
+    sim.go_on_for(60 * SECOND_US);
     for &(a, b) in &ways {
-        assert_eq!(village.belief(a, b), Liveness::Dead, "each half calls the other dead");
+        assert_eq!(sim.belief(a, b), Liveness::Dead, "each half calls the other dead");
     }
-    ways.iter().for_each(|&(a, b)| village.repair(a, b));
-    village.go_on_for(20 * SECOND_US);
-    assert!(all_alive(&village));
+    ways.iter().for_each(|&(a, b)| sim.repair(a, b));
+    sim.go_on_for(20 * SECOND_US);
+    assert!(all_alive(&sim));
 }
 
 #[test]
 fn a_node_whose_links_come_and_go_does_not_come_and_go_with_them() {
-    let mut village = settled(5, Weather::FAIR, 7);
+    let mut sim = settled(5, Weather::FAIR, 7);
     // Down for eight seconds, up for four, for ten minutes: fifty times.
     for _ in 0..50 {
         for other in [0, 1, 3, 4] {
-            village.cut(2, other);
-            village.cut(other, 2);
+            sim.cut(2, other);
+            sim.cut(other, 2);
         }
-        village.go_on_for(8 * SECOND_US);
+        sim.go_on_for(8 * SECOND_US);
         for other in [0, 1, 3, 4] {
-            village.repair(2, other);
-            village.repair(other, 2);
+            sim.repair(2, other);
+            sim.repair(other, 2);
         }
-        village.go_on_for(4 * SECOND_US);
+        sim.go_on_for(4 * SECOND_US);
     }
-    let returns = turns(&village, 2, Liveness::Alive)
+    let returns = turns(&sim, 2, Liveness::Alive)
         .iter()
         .filter(|turn| turn.at == 0)
         .count();
     assert!(returns <= 12, "it came back {returns} times of fifty at one node");
-    village.go_on_for(60 * SECOND_US);
-    assert!(all_alive(&village), "in the end it is back");
+    sim.go_on_for(60 * SECOND_US);
+    assert!(all_alive(&sim), "in the end it is back");
 }
 
 #[test]
 fn a_node_that_starts_again_is_alive_at_once() {
-    let mut village = settled(5, Weather::FAIR, 8);
-    village.kill(3);
-    village.go_on_for(20 * SECOND_US);
-    assert!((0..5).all(|at| at == 3 || village.belief(at, 3) == Liveness::Dead));
-    village.start(3);
-    village.go_on_for(5 * SECOND_US);
-    assert!(all_alive(&village), "{:?}", village.turns);
+    let mut sim = settled(5, Weather::FAIR, 8);
+    sim.kill(3);
+    sim.go_on_for(20 * SECOND_US);
+    assert!((0..5).all(|at| at == 3 || sim.belief(at, 3) == Liveness::Dead));
+    sim.start(3);
+    sim.go_on_for(5 * SECOND_US);
+    assert!(all_alive(&sim), "{:?}", sim.turns);
 }

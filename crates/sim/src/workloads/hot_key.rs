@@ -60,7 +60,7 @@ struct Ask {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Crowd {
+pub struct HotKeyWorkload {
     is_there: bool,
     bucket: BucketId,
     rng: Rng,
@@ -85,7 +85,7 @@ fn have_all_met(world: &World) -> bool {
     nodes.all(|node| world.ring.members().iter().all(|member| node.is_reachable(member.id)))
 }
 
-impl Crowd {
+impl HotKeyWorkload {
     /// A crowd that begins soon and stops asking at `until_us`. It is there in three of ten runs, if each read of the bucket meets each
     /// write and nobody clears it.
     #[must_use]
@@ -97,7 +97,7 @@ impl Crowd {
         let is_chosen = is_chosen || world.scenario.is_about_the_ring();
         let is_there = is_chosen && is_quorate && world.scenario.load.clears == 0;
         if is_there {
-            world.schedule(500_000, Event::Outside(Alarm::Crowd(0)));
+            world.schedule(500_000, Event::Outside(Alarm::HotKeyWorkload(0)));
         }
         Self {
             is_there,
@@ -303,7 +303,7 @@ impl Crowd {
 
     fn wait(&mut self, for_us: u64, world: &mut World) {
         self.turn += 1;
-        world.schedule(world.now_us + for_us, Event::Outside(Alarm::Crowd(self.turn)));
+        world.schedule(world.now_us + for_us, Event::Outside(Alarm::HotKeyWorkload(self.turn)));
     }
 
     /// On with another key.
