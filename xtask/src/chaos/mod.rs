@@ -1,11 +1,12 @@
 //! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one machine.
-//! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each trouble the
+//! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each fault the
 //! ring must come to rest by itself, and at the end all homes must hold the same. What clients of the consistent bucket
 //! were answered must be linearizable.
 
 mod calm;
 mod change;
 mod cluster;
+mod fault;
 mod flood;
 mod known;
 mod meter;
@@ -16,7 +17,6 @@ mod rounds;
 mod sample;
 mod stages;
 mod strong;
-mod trouble;
 pub mod upgrade;
 mod wave;
 mod writer;
@@ -33,19 +33,19 @@ use crate::{children, server};
 
 use self::change::Change;
 use self::cluster::Cluster;
+use self::fault::Fault;
 use self::meter::Meter;
 use self::report::Report;
 use self::sample::Sampler;
 use self::strong::Strong;
-use self::trouble::Trouble;
 use self::writer::{Totals, Writer};
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// How long troubles begin, in minutes.
+    /// How long faults begin, in minutes.
     #[arg(long, default_value_t = 60)]
     minutes: u64,
-    /// Draws troubles and keys; the time by default. With an odd one the nodes stand in two data centres.
+    /// Draws faults and keys; the time by default. With an odd one the nodes stand in two data centres.
     #[arg(long, default_value_t = now_ms(), hide_default_value = true)]
     seed: u64,
     /// Clients, each with keys of its own.
@@ -60,19 +60,19 @@ pub struct Options {
     /// Partitions of the ring. With fewer, a change takes less processor time.
     #[arg(long, default_value_t = 256)]
     partitions: u32,
-    /// A trouble lasts up to so many seconds.
-    #[arg(long, default_value_t = 25)]
-    trouble_seconds: u64,
-    /// Only these troubles.
-    #[arg(long, value_delimiter = ',')]
-    troubles: Vec<Trouble>,
+    /// A fault lasts up to so many seconds.
+    #[arg(long, default_value_t = 25, alias = "trouble-seconds")]
+    fault_seconds: u64,
+    /// Only these faults.
+    #[arg(long, value_delimiter = ',', alias = "troubles")]
+    faults: Vec<Fault>,
     /// Only these changes of the ring.
     #[arg(long, value_delimiter = ',')]
     changes: Vec<Change>,
-    /// No troubles: measure what it costs to go from 3 nodes to 6 and back.
+    /// No faults: measure what it costs to go from 3 nodes to 6 and back.
     #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes"])]
     calm: bool,
-    /// No troubles: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
+    /// No faults: the autoscaler goes from 3 nodes to 9 under a wave of `torc bench`, and then to 4.
     #[arg(long, conflicts_with_all = ["minutes", "trouble_seconds", "troubles", "changes", "calm"])]
     wave: bool,
     #[command(flatten)]
@@ -83,7 +83,7 @@ pub struct Options {
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long)]
     torc: Option<PathBuf>,
-    /// No troubles but restarts: replace --torc by this one, node by node.
+    /// No faults but restarts: replace --torc by this one, node by node.
     #[arg(long, value_name = "TORC", requires = "torc", conflicts_with_all = ["minutes", "troubles", "changes", "calm", "wave", "stages"])]
     upgrade_to: Option<PathBuf>,
     /// Where chaos.json, chaos.svg and the history strong.jsonl go.
@@ -130,7 +130,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             &dir,
         )?,
         None => calm::run(&cluster, Meter::new(&cluster, &mut writers, &tally))?,
-        Some(judge) => make_trouble(
+        Some(judge) => inject_fault(
             options,
             &judge,
             &root.join(&options.out),
@@ -145,7 +145,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn make_trouble(
+fn inject_fault(
     options: &Options,
     judge: &Path,
     out: &Path,
@@ -235,7 +235,7 @@ fn now_ms() -> u64 {
     since.as_millis() as u64
 }
 
-/// A small generator (SplitMix64), so that a seed draws the same troubles and keys again.
+/// A small generator (SplitMix64), so that a seed draws the same faults and keys again.
 #[derive(Debug, Clone)]
 pub struct Draw(u64);
 

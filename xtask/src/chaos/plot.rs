@@ -1,4 +1,4 @@
-//! The run as a picture: four panels over the same time, troubles as bands behind them.
+//! The run as a picture: four panels over the same time, faults as bands behind them.
 
 use super::report::Report;
 use super::sample::Sample;
@@ -42,17 +42,17 @@ pub fn draw(report: &Report) -> String {
     let end_s = report.samples.last().map_or(1.0, |sample| sample.at_s.max(1.0));
     let x = |at_s: f64| LEFT + (RIGHT - LEFT) * (at_s / end_s).clamp(0.0, 1.0);
     let title = format!(
-        "Chaos: {:.0} minutes, {} operations, {} troubles, {} broken promises",
+        "Chaos: {:.0} minutes, {} operations, {} faults, {} broken promises",
         report.seconds / 60.0,
         report.reads + report.writes,
-        report.troubles.len(),
+        report.faults.len(),
         report.broken_promises
     );
-    let legend = "Grey: a trouble lasts; faint grey: until all nodes are ready again. Point at a band to see which.";
+    let legend = "Grey: a fault lasts; faint grey: until all nodes are ready again. Point at a band to see which.";
     let mut svg = Svg::new(WIDTH, height, &title);
     svg.text(LEFT, 24.0, "start", GREY, &title);
     svg.text(LEFT, 44.0, "start", GREY, legend);
-    for mark in &report.troubles {
+    for mark in &report.faults {
         let what = format!("{:.0} s: {}", mark.began_s, mark.what);
         svg.band(x(mark.began_s)..x(mark.ended_s), TOP..height - PANEL_GAP, 0.3, &what);
         svg.band(x(mark.ended_s)..x(mark.whole_s), TOP..height - PANEL_GAP, 0.1, &what);

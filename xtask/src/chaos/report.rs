@@ -34,7 +34,8 @@ pub struct Report {
     pub unequal_keys: Option<u64>,
     pub memory_bytes_max_of_a_node: u64,
     pub strong: Notes,
-    pub troubles: Vec<Mark>,
+    #[serde(rename = "troubles")]
+    pub faults: Vec<Mark>,
     pub samples: Vec<Sample>,
 }
 
@@ -44,7 +45,7 @@ impl Report {
         cluster: &Cluster,
         tally: &Mutex<Totals>,
         samples: Vec<Sample>,
-        troubles: Vec<Mark>,
+        faults: Vec<Mark>,
         unequal_keys: Option<u64>,
         strong: Notes,
     ) -> Self {
@@ -72,7 +73,7 @@ impl Report {
             unequal_keys,
             memory_bytes_max_of_a_node: peak_bytes,
             strong,
-            troubles,
+            faults,
             samples,
         }
     }
@@ -95,12 +96,12 @@ impl Report {
     pub fn summary(&self) -> String {
         let errors: u64 = self.errors.values().sum();
         let mut text = format!(
-            "chaos: {:.0} s, {} reads, {} writes ({} by fallbacks), {errors} errors, {} troubles; slowest {} ms, at most {} MiB a node\n",
+            "chaos: {:.0} s, {} reads, {} writes ({} by fallbacks), {errors} errors, {} faults; slowest {} ms, at most {} MiB a node\n",
             self.seconds,
             self.reads,
             self.writes,
             self.sloppy_writes,
-            self.troubles.len(),
+            self.faults.len(),
             self.slowest_ms,
             self.memory_bytes_max_of_a_node >> 20
         );

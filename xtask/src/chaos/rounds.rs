@@ -1,4 +1,4 @@
-//! One round after another: a change of the ring begins, a trouble strikes while partitions move, and the cluster has to come
+//! One round after another: a change of the ring begins, a fault strikes while partitions move, and the cluster has to come
 //! to rest by itself.
 
 use std::sync::Mutex;
@@ -10,9 +10,9 @@ use serde::Serialize;
 
 use super::change::{self, Change};
 use super::cluster::{Cluster, REST_TIME_MAX, View};
+use super::fault::{Fault, Strike};
 use super::node::{Node, Standing};
 use super::strong::{Strong, group};
-use super::trouble::{Strike, Trouble};
 use super::writer::Totals;
 use super::{Draw, Options, patiently};
 
@@ -23,7 +23,7 @@ const ABORTS_ONE_IN: u64 = 4;
 #[derive(Debug, Clone, Serialize)]
 pub struct Mark {
     pub what: String,
-    /// When the trouble began.
+    /// When the fault began.
     pub moves_left: u64,
     pub began_s: f64,
     pub ended_s: f64,
@@ -51,18 +51,18 @@ pub fn run(
 ) -> anyhow::Result<()> {
     let until_s = cluster.seconds() + options.minutes as f64 * 60.0;
     let mut draw = Draw::new(options.seed, 0);
-    let (mut troubles, mut changes) = (Vec::new(), Vec::new());
+    let (mut faults, mut changes) = (Vec::new(), Vec::new());
     while cluster.seconds() < until_s && tally.lock().expect("no holder panics").broken_count == 0 {
-        let trouble = deal(&mut troubles, &options.troubles, &mut draw);
+        let fault = deal(&mut faults, &options.faults, &mut draw);
         let change = match deal(&mut changes, &options.changes, &mut draw) {
-            Change::ReplaceDead if trouble.destroys() => Change::Replace.within_bounds(cluster)?,
+            Change::ReplaceDead if fault.destroys() => Change::Replace.within_bounds(cluster)?,
             change => change.within_bounds(cluster)?,
         };
-        let lasts = Duration::from_millis(draw.below(options.trouble_seconds * 1_000));
+        let lasts = Duration::from_millis(draw.below(options.fault_seconds * 1_000));
         // Its own numbers: how many it draws depends on timing.
         let mut draw = Draw::new(draw.below(u64::MAX), 1);
-        let mark = round(cluster, change, trouble, lasts, &mut draw);
-        marks.push(mark.with_context(|| format!("{change:?} with {trouble:?}"))?);
+        let mark = round(cluster, change, fault, lasts, &mut draw);
+        marks.push(mark.with_context(|| format!("{change:?} with {fault:?}"))?);
         strong.drill(marks.len() - 1)?;
         let tally = tally.lock().expect("no holder panics");
         let (done, failed) = (tally.reads + tally.writes, tally.errors.values().sum::<u64>());
@@ -82,13 +82,7 @@ fn deal<T: ValueEnum>(left: &mut Vec<T>, chosen: &[T], draw: &mut Draw) -> T {
     left.swap_remove(draw.below(left.len() as u64) as usize)
 }
 
-fn round(
-    cluster: &Cluster,
-    change: Change,
-    trouble: Trouble,
-    lasts: Duration,
-    draw: &mut Draw,
-) -> anyhow::Result<Mark> {
+fn round(cluster: &Cluster, change: Change, fault: Fault, lasts: Duration, draw: &mut Draw) -> anyhow::Result<Mark> {
     let begun = change.begin(cluster, draw)?;
     let mut view = await_moves(cluster, draw.one_of(&[0, 0, 1, 1, 20, 40, 70, 100]))?;
     view.strong_leader = group::leader(cluster);
@@ -99,7 +93,7 @@ fn round(
     }
     let mut members = cluster.members();
     // A leaver that came back empty after its removal would join as a new node.
-    members.retain(|node| !trouble.destroys() || node.standing() == Standing::Member);
+    members.retain(|node| !fault.destroys() || node.standing() == Standing::Member);
     let roles = [
         Role::Target,
         Role::Source,
@@ -108,7 +102,7 @@ fn round(
         Role::StrongLeader,
         Role::Bystander,
     ];
-    let role = if trouble == Trouble::DiskFull {
+    let role = if fault == Fault::DiskFull {
         Role::Target
     } else {
         draw.one_of(&roles)
@@ -122,15 +116,15 @@ fn round(
         other,
         meanwhile: &|| std::thread::sleep(lasts),
     };
-    let (words, began_s) = (trouble.words(&strike), cluster.seconds());
+    let (words, began_s) = (fault.words(&strike), cluster.seconds());
     let mut roles: Vec<_> = roles.into_iter().filter(|role| role.is_of(node, &view)).collect();
     roles.dedup();
     cluster.note(format!(
         "{words}; {moves_left} moves are left, {} is {roles:?}",
         node.name
     ));
-    trouble.make(&strike, draw)?;
-    cluster.note("the trouble is over".to_owned());
+    fault.make(&strike, draw)?;
+    cluster.note("the fault is over".to_owned());
     let ended_s = cluster.seconds();
     if is_aborted {
         change::resume(cluster)?;

@@ -1,5 +1,5 @@
-//! Every trouble in every stage of a move. A case follows one partition at a witness, a node that has no role in the case. It counts
-//! only if the witness shows the stage before the trouble and again once the trouble is in force. Otherwise it is tried again.
+//! Every fault in every stage of a move. A case follows one partition at a witness, a node that has no role in the case. It counts
+//! only if the witness shows the stage before the fault and again once the fault is in force. Otherwise it is tried again.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,9 +10,9 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, REST_TIME_MAX};
+use super::fault::{Fault, Strike};
 use super::node::Node;
 use super::rounds::Mark;
-use super::trouble::{Strike, Trouble};
 use super::{Draw, Options, change, patiently};
 use crate::client::Client;
 
@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 /// A stage may last only milliseconds. After a miss the messages of source and target are late by so many, which makes it last.
 const DELAY_MS: u32 = 400;
 const TRIES_MAX: u32 = 20;
-/// The witness has so long to hear of a step that was decided just before the trouble.
+/// The witness has so long to hear of a step that was decided just before the fault.
 const NEWS_TIME: Duration = Duration::from_millis(15);
 /// Bytes a second: a node's usual pace, and one at which the copying lasts.
 const PACE: u64 = 32 << 20;
@@ -59,7 +59,7 @@ pub fn run(options: &Options, cluster: &Cluster, marks: &mut Vec<Mark>) -> anyho
     for case in Case::all() {
         table += &format!("| {} |", case.words());
         for stage in STAGES {
-            let lasts = Duration::from_millis(500 + draw.below(options.trouble_seconds * 1_000));
+            let lasts = Duration::from_millis(500 + draw.below(options.fault_seconds * 1_000));
             let mark = case.hit(stage, lasts, cluster, &paths, &mut draw);
             let mark = mark.with_context(|| format!("{} while {stage}", case.words()))?;
             table += &format!(" {:.1} |", mark.whole_s - mark.ended_s);
@@ -67,7 +67,7 @@ pub fn run(options: &Options, cluster: &Cluster, marks: &mut Vec<Mark>) -> anyho
         }
         table.push('\n');
     }
-    println!("chaos: every stage was hit. Seconds from the trouble's end until the cluster was at rest:\n{table}");
+    println!("chaos: every stage was hit. Seconds from the fault's end until the cluster was at rest:\n{table}");
     Ok(())
 }
 
@@ -93,7 +93,7 @@ impl Case {
         }
     }
 
-    /// Changes the ring until the trouble has met the stage.
+    /// Changes the ring until the fault has met the stage.
     fn hit(
         self,
         stage: &str,
@@ -139,13 +139,13 @@ impl Case {
         bail!("the stage was missed {TRIES_MAX} times: run it on a machine that is less busy")
     }
 
-    /// Returns when the trouble is over; true if it has met the stage.
+    /// Returns when the fault is over; true if it has met the stage.
     fn strike(self, scene: &Scene, stage: &str, lasts: Duration, draw: &mut Draw) -> anyhow::Result<bool> {
-        let (trouble, node, other) = match self {
-            Self::Kill(role) => (Trouble::Kill, role, role),
-            Self::Pause(role) => (Trouble::Pause, role, role),
-            Self::Cut(one, other) => (Trouble::CutTwo, one, other),
-            Self::DiskFull => (Trouble::DiskFull, TARGET, TARGET),
+        let (fault, node, other) = match self {
+            Self::Kill(role) => (Fault::Kill, role, role),
+            Self::Pause(role) => (Fault::Pause, role, role),
+            Self::Cut(one, other) => (Fault::CutTwo, one, other),
+            Self::DiskFull => (Fault::DiskFull, TARGET, TARGET),
             Self::Abort => return scene.abort(stage),
             Self::KillAll => return scene.kill_all(stage),
         };
@@ -159,7 +159,7 @@ impl Case {
                 std::thread::sleep(lasts);
             }
         };
-        trouble.make(
+        fault.make(
             &Strike {
                 cluster,
                 node,

@@ -208,7 +208,7 @@ impl Writer {
         answer
     }
 
-    /// Tells a broken promise: the key's last requests among the troubles of that time, and what its homes hold now.
+    /// Tells a broken promise: the key's last requests among the faults of that time, and what its homes hold now.
     fn breaks(&self, key: usize, what: &str) {
         let mut tally = self.tally.lock().expect("no holder panics");
         tally.broken_count += 1;

@@ -1,4 +1,4 @@
-//! What goes wrong. Each trouble begins, lasts and ends.
+//! What goes wrong. Each fault begins, lasts and ends.
 
 use std::sync::atomic::Ordering;
 
@@ -10,9 +10,9 @@ use super::cluster::Cluster;
 use super::flood::Flood;
 use super::node::Node;
 
-/// Kinds of trouble.
+/// Kinds of fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Trouble {
+pub enum Fault {
     Kill,
     KillTwo,
     KillDataCentre,
@@ -34,17 +34,17 @@ pub enum Trouble {
     FlipBits,
 }
 
-/// Whom a trouble strikes, and for how long.
+/// Whom a fault strikes, and for how long.
 pub struct Strike<'a> {
     pub cluster: &'a Cluster,
     pub node: &'a Node,
     /// The second one, where it takes two.
     pub other: &'a Node,
-    /// The trouble ends when this returns.
+    /// The fault ends when this returns.
     pub meanwhile: &'a dyn Fn(),
 }
 
-impl Trouble {
+impl Fault {
     /// True if a node loses data. Nothing is promised if two do at a time.
     pub fn destroys(self) -> bool {
         matches!(self, Self::Wipe | Self::FlipBits)
@@ -75,7 +75,7 @@ impl Trouble {
         }
     }
 
-    /// Returns when the trouble is over.
+    /// Returns when the fault is over.
     pub fn make(self, strike: &Strike, draw: &mut Draw) -> anyhow::Result<()> {
         let Strike {
             cluster,
