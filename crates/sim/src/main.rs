@@ -9,7 +9,7 @@ use torc_sim::sweep::sweep;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenes --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim sweep --seeds N [--from S] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenarios --seeds N | rate | cost | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 
@@ -33,7 +33,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         (Some("rate"), ..) => rate_command(),
-        (Some("scenes"), _, Some(seeds)) => scenes_command(seeds),
+        (Some("scenes"), _, Some(seeds)) => scenarios_command(seeds),
         (Some("cost"), ..) => cost_command(),
         (Some("placement"), ..) => placement_command(),
         (Some("gossip"), ..) => gossip_command(number("--nodes"), number("--seconds")),
@@ -110,10 +110,10 @@ fn rate_command() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Plays every scene with so many seeds. A scene that fails names its line.
-fn scenes_command(seeds: u64) -> ExitCode {
-    let failures = torc_sim::scenes::failures(seeds);
-    println!("scenes that failed: {failures:#?}");
+/// Plays every scenario with so many seeds. A scenario that fails names its line.
+fn scenarios_command(seeds: u64) -> ExitCode {
+    let failures = torc_sim::scenarios::failures(seeds);
+    println!("scenarios that failed: {failures:#?}");
     ExitCode::from(u8::from(!failures.is_empty()))
 }
 
@@ -257,7 +257,7 @@ fn mutants_command(first: u64, seeds: u64, names: &[&str]) -> ExitCode {
 
 fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
     let report = run(seed, steps_kept);
-    println!("{:#?}", torc_sim::scenario::Scenario::draw(seed));
+    println!("{:#?}", torc_sim::setup::Setup::draw(seed));
     println!("\nwhat befell them:");
     for event in &report.befell {
         println!("{event}");
@@ -268,8 +268,8 @@ fn repro_command(seed: u64, steps_kept: usize) -> ExitCode {
             println!("{step}");
         }
     }
-    for story in &report.stories {
-        println!("\n{story}");
+    for trace in &report.traces {
+        println!("\n{trace}");
     }
     println!("\nseed {seed}: {} steps, hash {:016x}", report.steps, report.hash);
     match report.violation {

@@ -12,9 +12,9 @@ use crate::checkers::Violation;
 use crate::consistent;
 use crate::gossip::rules;
 use crate::run::run;
-use crate::scenario::changes::{CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM};
-use crate::scenario::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
-use crate::scenes;
+use crate::scenarios;
+use crate::setup::changes::{CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM};
+use crate::setup::delays::{OVERTAKEN_SEEDS, QUEUED_SEEDS};
 use crate::workloads::claims;
 
 /// A planted bug, by where it is.
@@ -57,14 +57,14 @@ impl Bug {
         plant(in_core);
         commands::ACTIVE.set(in_commands);
         match self {
-            // Only its scene writes more than a disk takes.
+            // Only its scenario writes more than a disk takes.
             Self::Available(mutant) | Self::Consistent(mutant @ Mutant::TakesWithoutRoom) => judge(mutant, seed),
             Self::Consistent(mutant) => {
                 let of_run = run(consistent::SEEDS_FROM + seed, 0).violation;
                 // Both must find the bug, and both must be clean without it.
-                match scenes::catching(mutant) {
-                    Some(scene) if is_planted => of_run.and_then(|_| scenes::play(scene, seed).err()),
-                    Some(scene) => of_run.or_else(|| scenes::play(scene, seed).err()),
+                match scenarios::catching(mutant) {
+                    Some(scenario) if is_planted => of_run.and_then(|_| scenarios::play(scenario, seed).err()),
+                    Some(scenario) => of_run.or_else(|| scenarios::play(scenario, seed).err()),
                     None => of_run,
                 }
             }
@@ -147,8 +147,8 @@ fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'sta
 /// and breaks no promise. In the whole world clients also send back only what they were given. Where faults end updates as
 /// `unknown`, little can be said of what two first homes make of them.
 fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
-    if let Some(scene) = scenes::catching(mutant) {
-        return scenes::play(scene, seed).err();
+    if let Some(scenario) = scenarios::catching(mutant) {
+        return scenarios::play(scenario, seed).err();
     }
     match mutant {
         Mutant::DeadOnOneSource | Mutant::PauseIsSilence => village_rules::check(seed).err(),

@@ -23,7 +23,7 @@ use crate::checkers::{
 use crate::history::shown::Shown;
 use crate::history::{Fate, History};
 use crate::rng::Rng;
-use crate::scenario::{GcPlan, Scenario};
+use crate::setup::{GcPlan, Setup};
 use crate::workloads::clients::Clients;
 use crate::workloads::hot_key::HotKeyWorkload;
 use crate::workloads::leavers::Leavers;
@@ -69,14 +69,14 @@ pub struct Report {
     /// All that befell the nodes, if words were asked for.
     pub befell: Vec<String>,
     /// Every key's puts, if words were kept.
-    pub stories: Vec<String>,
+    pub traces: Vec<String>,
 }
 
 /// Runs a seed, and keeps so many steps of each node in words.
 #[must_use]
 pub fn run(seed: u64, steps_kept: usize) -> Report {
-    let world = World::new(Scenario::draw(seed), steps_kept);
-    if let Some(plan) = world.scenario.group.clone() {
+    let world = World::new(Setup::draw(seed), steps_kept);
+    if let Some(plan) = world.setup.group.clone() {
         return crate::consistent::run(&plan, world, steps_kept > 0);
     }
     let mut run = Run::new(world);
@@ -85,19 +85,19 @@ pub fn run(seed: u64, steps_kept: usize) -> Report {
     Report::of(
         &run.world,
         ended,
-        (0..keys).map(|key| run.history.story_of(key)).collect(),
+        (0..keys).map(|key| run.history.trace_of(key)).collect(),
     )
 }
 
 impl Report {
-    pub(crate) fn of(world: &World, ended: std::thread::Result<Result<(), Violation>>, stories: Vec<String>) -> Self {
+    pub(crate) fn of(world: &World, ended: std::thread::Result<Result<(), Violation>>, traces: Vec<String>) -> Self {
         let trace = &world.trace;
         Self {
-            seed: world.scenario.seed,
+            seed: world.setup.seed,
             hash: trace.hash(),
             steps: trace.steps(),
             violation: ended.map_or_else(|panic| Some(Violation::of_panic(&*panic)), Result::err),
-            stories,
+            traces,
             last_steps: (0..world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
             befell: trace.befell().to_vec(),
         }
@@ -127,15 +127,15 @@ pub(crate) struct Run {
 impl Run {
     fn new(mut world: World) -> Self {
         let history = History::new(&world);
-        let hostile_until_us = world.scenario.hostile_us;
-        let faulty_us = world.scenario.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
-        if let Some(plan) = &world.scenario.tombstone_gc {
+        let hostile_until_us = world.setup.hostile_us;
+        let faulty_us = world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
+        if let Some(plan) = &world.setup.tombstone_gc {
             let at = plan.every_us;
             world.schedule(at, Event::Outside(Alarm::Gc));
         }
         Self {
             operator: Operator::new(&mut world, hostile_until_us + faulty_us),
-            decisions_rng: Rng::new(world.scenario.seed, DECISIONS_STREAM),
+            decisions_rng: Rng::new(world.setup.seed, DECISIONS_STREAM),
             decisions_known: vec![0; world.hosts.len()],
             clients: Clients::new(&mut world, &history, hostile_until_us),
             redis: RedisClients::new(&mut world, hostile_until_us),
@@ -154,21 +154,16 @@ impl Run {
 
     fn play(&mut self) -> Result<(), Violation> {
         self.go_on_until(self.hostile_until_us)?;
-        if self.world.scenario.compares_late {
+        if self.world.setup.compares_late {
             (0..self.world.hosts.len()).for_each(|host| self.world.pause_work(host, Work::AntiEntropy, false));
         }
         // Clients rest, while now and then something goes on going wrong, for as long as it takes to forget something.
-        let faulty_us = self
-            .world
-            .scenario
-            .tombstone_gc
-            .as_ref()
-            .map_or(0, |plan| plan.faulty_us);
+        let faulty_us = self.world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
         self.go_on_for(faulty_us)?;
         self.calm()?;
         self.agree()?;
         self.heal_unread()?;
-        if self.world.scenario.tombstone_gc.is_some() {
+        if self.world.setup.tombstone_gc.is_some() {
             self.gc_in_calm()?;
         }
         self.rest()?;
@@ -180,7 +175,7 @@ impl Run {
 
     /// Nobody touches anything for minutes: what comes back by itself has the time for it.
     fn rest(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.scenario.rest_us)?;
+        self.go_on_for(self.world.setup.rest_us)?;
         self.become_whole()?;
         self.heal_unread()
     }
@@ -188,10 +183,10 @@ impl Run {
     /// Everything dead is forgotten; then the one disk that is ever replaced is replaced by the copy of long ago.
     fn gc_in_calm(&mut self) -> Result<(), Violation> {
         self.go_on_for(GC_US)?;
-        if self.world.scenario.ring.is_some() {
+        if self.world.setup.ring.is_some() {
             self.move_after_tombstone_gc()?;
         }
-        let host = self.world.scenario.restored;
+        let host = self.world.setup.restored;
         if self.world.hosts[host].copy.is_some() {
             self.world.restore(host, 1_000_000);
             self.look()?;
@@ -214,7 +209,7 @@ impl Run {
 
     /// Operators look for what may be forgotten, again and again.
     fn look_for_dead(&mut self) {
-        let Some(plan) = self.world.scenario.tombstone_gc.clone() else {
+        let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
         };
         let is_hostile = self.world.now_us < self.hostile_until_us + plan.faulty_us;
@@ -233,7 +228,7 @@ impl Run {
 
     /// A copy of a disk is put away for long, and a host goes away for long.
     fn begin_absences(&mut self, plan: &GcPlan) {
-        let restored = self.world.scenario.restored;
+        let restored = self.world.setup.restored;
         if self.is_half_over {
             return;
         }
@@ -418,8 +413,8 @@ impl Run {
             self.world.pause_work(host, Work::Hints, false);
         }
         self.look()?;
-        let late_us = self.world.scenario.network.tail_us_max.max(CLOCKS_SETTLE_US);
-        let tail_is_used = self.world.scenario.network.tail > 0;
+        let late_us = self.world.setup.network.tail_us_max.max(CLOCKS_SETTLE_US);
+        let tail_is_used = self.world.setup.network.tail > 0;
         let rest_us = if tail_is_used { late_us } else { CLOCKS_SETTLE_US };
         // Whoever was being stopped or was down has come back by now.
         self.go_on_for(15_000_000)?;
@@ -463,7 +458,7 @@ impl Run {
 
     /// Everybody reads all that it has on disk. In half of the runs nobody asks for it: then reads alone must repair.
     fn scrub_everything(&mut self) -> Result<(), Violation> {
-        if self.world.scenario.seed.is_multiple_of(2) {
+        if self.world.setup.seed.is_multiple_of(2) {
             return Ok(());
         }
         for host in 0..self.world.hosts.len() {
@@ -518,7 +513,7 @@ impl Run {
         liveness::check_rest(&self.world)?;
         hints::check_rest(&self.world)?;
         convergence::check_repaired(&self.history, &self.world)?;
-        let n = self.world.scenario.copies(&self.world.scenario.buckets[1]);
+        let n = self.world.setup.copies(&self.world.setup.buckets[1]);
         for (key, shown) in shown.iter().enumerate() {
             let read = StrictRead {
                 started_us: self.world.now_us,

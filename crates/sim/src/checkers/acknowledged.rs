@@ -23,7 +23,7 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
     if history.was_pruned(id) {
         return Ok(());
     }
-    let dcs = world.scenario.dcs;
+    let dcs = world.setup.dcs;
     // Any home that took part would have refused an old ring. Without one, nobody can tell a node that the key has more homes now.
     let is_without_homes = !put.strict && !key.homes.iter().any(|home| held(*home));
     let known = key

@@ -3,7 +3,7 @@
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
-use crate::history::{Fate, Flush, History, KeyId, PutId, PutStory};
+use crate::history::{Fate, Flush, History, KeyId, PutId, PutTrace};
 
 /// Judges what a strict read showed.
 pub fn check_read(history: &History, key: KeyId, read: &StrictRead) -> Result<(), Violation> {
@@ -77,7 +77,7 @@ pub fn may_be_cleared(history: &History, id: PutId) -> bool {
 }
 
 /// True if the put was acknowledged before the clear began, by homes of which the clear has heard.
-fn hides(flush: &Flush, put: &PutStory, n: u8, lost_at_us: Option<u64>) -> bool {
+fn hides(flush: &Flush, put: &PutTrace, n: u8, lost_at_us: Option<u64>) -> bool {
     flush.fate == Fate::Acknowledged
         && flush.is_strict
         && !flush.is_void

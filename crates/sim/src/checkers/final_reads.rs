@@ -42,7 +42,7 @@ impl Run {
 
     /// Lists the bucket with siblings in small pages, as a whole and key by key.
     pub(crate) fn list_everything(&mut self, shown: &[Shown]) -> Result<(), Violation> {
-        let bucket = self.world.scenario.buckets[0].id;
+        let bucket = self.world.setup.buckets[0].id;
         let options = Options {
             read: Some(QuorumSize::All),
             timeout_ms: Some(TIMEOUT_MS),
@@ -81,7 +81,7 @@ impl Run {
         let mut start = Bytes::new();
         loop {
             let command = Command::List(List {
-                bucket: self.world.scenario.buckets[0].id,
+                bucket: self.world.setup.buckets[0].id,
                 key: key.clone(),
                 prefix: Bytes::new(),
                 start,

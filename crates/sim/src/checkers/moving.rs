@@ -11,7 +11,7 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
     let key = &history.keys[key];
     for &id in &key.puts {
         let put = &history.puts[id];
-        let is_at_homes = put.strict || world.scenario.is_about_the_ring();
+        let is_at_homes = put.strict || world.setup.is_about_the_ring();
         let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
         if put.fate != Fate::Acknowledged || !is_at_homes || !is_unharmed || history.was_pruned(id) {
             continue;
@@ -22,7 +22,7 @@ pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violati
         let holders = history.holders(id, world).len() + removed.filter(had_it).count();
         let stays = |home: &&usize| world.hosts[**home].standing == Standing::Wanted;
         if holders
-            < usize::from(data_centres::least(put.size, &key.homes, world.scenario.dcs))
+            < usize::from(data_centres::least(put.size, &key.homes, world.setup.dcs))
                 .min(key.homes.iter().filter(stays).count())
         {
             let words = format!(
@@ -48,7 +48,7 @@ pub fn unrest(world: &World) -> Option<String> {
     if let Some((place, part)) = parts.find(|(_, part)| !part.is_at_rest()) {
         return Some(format!("{place:?} is {part:?}"));
     }
-    if world.scenario.has_planner() && !cluster.is_settled() {
+    if world.setup.has_planner() && !cluster.is_settled() {
         return Some(format!("the change is {:?}", cluster.phase()));
     }
     let mut hosts = world.hosts.iter();

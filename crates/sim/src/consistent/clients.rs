@@ -13,7 +13,7 @@ use crate::consistent::call::{Call, Fate, Shape, Watch};
 use crate::consistent::model::{KINDS, LOCK, Order, RENEW, UNLOCK};
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
-use crate::scenario::FaultKind;
+use crate::setup::FaultKind;
 use crate::world::{Alarm, Event, World};
 
 const STREAM: u64 = 41;
@@ -45,13 +45,13 @@ pub struct Clients {
 
 impl Clients {
     pub fn new(plan: &GroupPlan, world: &mut World) -> Self {
-        let count = world.scenario.load.clients;
+        let count = world.setup.load.clients;
         (0..count).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
         Self {
             calls: Vec::new(),
             open: BTreeMap::new(),
             clients: vec![Client::default(); count],
-            rng: Rng::new(world.scenario.seed, STREAM),
+            rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
             last_value: 0,
             only_reads_at: None,
@@ -60,12 +60,12 @@ impl Clients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World) {
-        if wait != self.clients[client].wait || world.now_us >= world.scenario.hostile_us {
+        if wait != self.clients[client].wait || world.now_us >= world.setup.hostile_us {
             return;
         }
         if let Some(request) = self.clients[client]
             .request
-            .filter(|_| !world.scenario.is_calm() && self.rng.percent(50))
+            .filter(|_| !world.setup.is_calm() && self.rng.percent(50))
             && let Some(number) = self.open.get(&request)
         {
             world.step(self.calls[*number].host, Input::Abandon(request));
@@ -114,7 +114,7 @@ impl Clients {
         let error = call.end(outcome, world.now_us);
         let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));
         let is_early = call.fate == Fate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
-        let must_serve = world.scenario.is_calm() && !world.is_removed(call.host);
+        let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
         if is_unexplained || is_early || (must_serve && matches!(outcome, Outcome::Failed(_))) {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
@@ -126,7 +126,7 @@ impl Clients {
         )?;
         if let Some(client) = self.clients.iter().position(|client| client.request == Some(request)) {
             self.clients[client].learn(call);
-            let think_us = self.rng.log_between(10, world.scenario.load.think_us_max);
+            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
             self.wake(client, think_us, world);
         }
         Ok(())
@@ -134,13 +134,13 @@ impl Clients {
 
     fn wake(&mut self, client: usize, after_us: u64, world: &mut World) {
         self.clients[client].wait += 1;
-        let at_us = (world.now_us + after_us).next_multiple_of(world.scenario.load.heartbeat_us);
+        let at_us = (world.now_us + after_us).next_multiple_of(world.setup.load.heartbeat_us);
         world.schedule(at_us, Event::Outside(Alarm::Client(client, self.clients[client].wait)));
     }
 
     fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<Order>) {
         // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
-        let may_be_full = world.scenario.faults.contains(&FaultKind::DiskFull);
+        let may_be_full = world.setup.faults.contains(&FaultKind::DiskFull);
         let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
             _ if self.only_reads_at == Some(host) => Shape::Read,
             (Some(watch), _) => Shape::Transaction(Some(watch)),
@@ -160,7 +160,7 @@ impl Clients {
 
     fn draw_order(&mut self, client: usize, is_read: bool, world: &World) -> Order {
         let (kind, read, writes) = self.rng.pick(&KINDS);
-        let key = format!("{kind}{}", self.rng.index(world.scenario.load.keys));
+        let key = format!("{kind}{}", self.rng.index(world.setup.load.keys));
         let form = if is_read || self.rng.percent(10) {
             read
         } else {
@@ -199,7 +199,7 @@ fn wait_ms(shape: &Shape) -> u64 {
 
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
-    world.scenario.faults.iter().any(|fault| match fault {
+    world.setup.faults.iter().any(|fault| match fault {
         FaultKind::DiskFull => error.contains("DISKFULL"),
         FaultKind::FailingReads | FaultKind::FailingSync => error.contains("IOERR"),
         FaultKind::Pause => error.contains("was stopped after"),

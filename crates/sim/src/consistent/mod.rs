@@ -53,8 +53,8 @@ struct Run {
     harmed_at: Option<u64>,
 }
 
-pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_story: bool) -> Report {
-    let until_us = world.scenario.hostile_us;
+pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_trace: bool) -> Report {
+    let until_us = world.setup.hostile_us;
     world
         .hosts
         .iter_mut()
@@ -64,7 +64,7 @@ pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_story: bool) -> Repo
         members: Members::new(),
         faults: Faults::new(&mut world, until_us),
         operator: Operator::new(&mut world, until_us),
-        rng: Rng::new(world.scenario.seed, STREAM),
+        rng: Rng::new(world.setup.seed, STREAM),
         ambushes: Vec::new(),
         harmed_at: Some(0),
         world,
@@ -72,8 +72,8 @@ pub(crate) fn run(plan: &GroupPlan, mut world: World, tells_story: bool) -> Repo
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
     let views = (0..run.world.hosts.len()).map(|host| format!("host {host}: {:?}", view(host, &run.world)));
     let lines = run.clients.calls.iter().map(Call::to_string).chain(views);
-    let story = tells_story.then(|| lines.collect::<Vec<_>>().join("\n"));
-    Report::of(&run.world, ended, story.into_iter().collect())
+    let trace = tells_trace.then(|| lines.collect::<Vec<_>>().join("\n"));
+    Report::of(&run.world, ended, trace.into_iter().collect())
 }
 
 /// The group as a running host sees it.
@@ -83,7 +83,7 @@ fn view(host: usize, world: &World) -> Option<GroupView> {
 
 impl Run {
     fn play(&mut self) -> Result<(), Violation> {
-        self.go_on_for(self.world.scenario.hostile_us)?;
+        self.go_on_for(self.world.setup.hostile_us)?;
         self.ambushes.clear();
         self.faults.stop(&mut self.world);
         (0..self.world.hosts.len()).for_each(|host| self.world.heal(host));
@@ -140,7 +140,7 @@ impl Run {
                 Happening::Replied(request, outcome) => {
                     let number = self.clients.open[&request];
                     self.clients.on_reply(request, &outcome, &mut self.world)?;
-                    shown::check(&self.clients.calls[number], &mut self.members, &self.world.scenario)?;
+                    shown::check(&self.clients.calls[number], &mut self.members, &self.world.setup)?;
                 }
                 Happening::HungUp(request) => drop(self.clients.open.remove(&request)),
                 Happening::Noticed(host, notice) => damage::check(host, &notice, &self.world)?,
@@ -170,7 +170,7 @@ impl Run {
         self.ask(
             hosts[0],
             Shape::Read,
-            (0..self.world.scenario.load.keys).flat_map(reads).collect(),
+            (0..self.world.setup.load.keys).flat_map(reads).collect(),
         )?;
         let journal = self.ask(hosts[0], Shape::Read, vec![Order::new("LRANGE K 0 -1", JOURNAL, 0, 0)]);
         self.clients

@@ -6,8 +6,8 @@ use torc_core::model::bucket::Bucket;
 use crate::consistent::BUCKET;
 use crate::consistent::model::DRIFT_PPM_MAX;
 use crate::rng::Rng;
-use crate::scenario::changes::{Action, RingPlan};
-use crate::scenario::{FaultKind, Scenario, draw_network};
+use crate::setup::changes::{Action, RingPlan};
+use crate::setup::{FaultKind, Setup, draw_network};
 
 const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
@@ -29,7 +29,7 @@ pub struct GroupPlan {
     pub reads: u64,
 }
 
-impl Scenario {
+impl Setup {
     /// Makes it a run with one bucket, which is consistent.
     pub(crate) fn make_consistent(&mut self) {
         let rng = &mut Rng::new(self.seed, STREAM);

@@ -6,14 +6,14 @@ use torc_redis::{Memory, Reply};
 use crate::checkers::Violation;
 use crate::consistent::call::{Call, Fate, JOURNAL};
 use crate::consistent::members::Members;
-use crate::scenario::Scenario;
+use crate::setup::Setup;
 
 /// Judges a call that has just ended.
-pub fn check(call: &Call, members: &mut Members, scenario: &Scenario) -> Result<(), Violation> {
+pub fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result<(), Violation> {
     if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
         return Ok(());
     }
-    if scenario.keeps_three_voters() && call.ended_us - call.began_us < 2 * scenario.network.delay_us.0 {
+    if setup.keeps_three_voters() && call.ended_us - call.began_us < 2 * setup.network.delay_us.0 {
         return Violation::new(
             "acknowledged",
             format!("no other voter can have been asked so quickly: {call}"),

@@ -5,7 +5,7 @@
 use torc_core::cluster::group_view::MemberView;
 
 use crate::consistent::{LOG, Run, view};
-use crate::scenario::FaultKind;
+use crate::setup::FaultKind;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Alarm, Event};
@@ -27,10 +27,10 @@ const MOMENTS: [Moment; 8] = [
 impl Run {
     /// The time for the next fault has come.
     pub(super) fn on_fault(&mut self) {
-        if self.world.now_us >= self.world.scenario.hostile_us {
+        if self.world.now_us >= self.world.setup.hostile_us {
             return;
         }
-        let (low, high) = self.world.scenario.fault_gap_us;
+        let (low, high) = self.world.setup.fault_gap_us;
         self.world.schedule(
             self.world.now_us + self.rng.between(low, high),
             Event::Outside(Alarm::Fault),
@@ -67,9 +67,9 @@ impl Run {
 
     /// A host that has dropped its log and still has records may crash.
     pub(super) fn interrupt_clearing(&mut self, host: usize) {
-        let (scenario, disk) = (&self.world.scenario, &self.world.hosts[host].disk);
+        let (setup, disk) = (&self.world.setup, &self.world.hosts[host].disk);
         let is_clearing = disk.durable().logs.get(&LOG).is_some_and(|log| log.head.len() == 1);
-        if is_clearing && self.world.now_us < scenario.hostile_us && !scenario.is_calm() && self.rng.percent(3) {
+        if is_clearing && self.world.now_us < setup.hostile_us && !setup.is_calm() && self.rng.percent(3) {
             self.world.kill(host, Death::Machine, 10_000);
         }
     }
@@ -84,7 +84,7 @@ impl Run {
 
     fn strike(&mut self, host: usize) {
         let (kind, down_us) = (
-            self.rng.pick(&self.world.scenario.faults),
+            self.rng.pick(&self.world.setup.faults),
             self.rng.log_between(1_000, 6_000_000),
         );
         match kind {
@@ -113,7 +113,7 @@ impl Run {
 
     /// Only peers that remember a later boot can tell a node that its disk is old.
     fn restore(&mut self, down_us: u64) {
-        let (host, world) = (self.world.scenario.restored, &mut self.world);
+        let (host, world) = (self.world.setup.restored, &mut self.world);
         let Some(copy) = &world.hosts[host].copy else {
             world.hosts[host].copy = Some(world.hosts[host].disk.copy());
             return world.kill(host, Death::Process, 10_000);

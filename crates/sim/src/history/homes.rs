@@ -42,7 +42,7 @@ impl History {
         if before.len() < key.homes.len() {
             key.grown.push((world.now_us, before.clone()));
         }
-        key.fallbacks = match world.scenario.ring {
+        key.fallbacks = match world.setup.ring {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };

@@ -17,7 +17,7 @@ use crate::history::lookup::Lookup;
 pub struct Key {
     /// Its bucket.
     pub bucket: Arc<Bucket>,
-    /// Copies, for telling whether quorums meet: see `Scenario::copies`.
+    /// Copies, for telling whether quorums meet: see `Setup::copies`.
     pub n: u8,
     /// The bucket's w, as a number.
     pub w: u8,

@@ -62,7 +62,7 @@ pub enum Fate {
 
 /// One put or delete.
 #[derive(Debug)]
-pub struct PutStory {
+pub struct PutTrace {
     /// Which key.
     pub key: KeyId,
     /// Writes a tombstone.
@@ -116,7 +116,7 @@ pub struct PutStory {
     pub seen_by: Vec<PutId>,
 }
 
-impl PutStory {
+impl PutTrace {
     /// A put that is about to be sent for the first time.
     #[must_use]
     pub fn new(key: KeyId, now_us: u64) -> Self {
@@ -195,7 +195,7 @@ pub struct History {
     /// All keys.
     pub keys: Vec<Key>,
     /// All puts and deletes.
-    pub puts: Vec<PutStory>,
+    pub puts: Vec<PutTrace>,
     /// All clears.
     pub flushes: Vec<Flush>,
     /// Stamps of tombstones of which nobody knows yet whose they are.
@@ -204,12 +204,12 @@ pub struct History {
 }
 
 impl History {
-    /// The keys of a scenario.
+    /// The keys of a setup.
     #[must_use]
     pub fn new(world: &World) -> Self {
         let mut history = Self::default();
         for bucket in world.catalog.iter() {
-            for number in 0..world.scenario.load.keys {
+            for number in 0..world.setup.load.keys {
                 // Some are sort keys of one key.
                 let (key, sort) = match number % 3 {
                     2 => (format!("k{}", number - 1), format!("s{number}")),
@@ -225,7 +225,7 @@ impl History {
     pub fn add_key(&mut self, bucket: &Arc<Bucket>, key: &str, sort: &str, world: &World) -> KeyId {
         let hash = placement_hash(&bucket.name, key.as_bytes());
         let name = RecordKey::new(bucket.id, hash, key.as_bytes(), sort.as_bytes());
-        let n = world.scenario.copies(bucket);
+        let n = world.setup.copies(bucket);
         self.by_name.insert(name.clone(), self.keys.len());
         self.keys.push(Key {
             bucket: Arc::clone(bucket),
@@ -260,7 +260,7 @@ impl History {
     }
 
     /// A put is about to be sent.
-    pub fn begin(&mut self, put: PutStory) -> PutId {
+    pub fn begin(&mut self, put: PutTrace) -> PutId {
         let id = self.puts.len();
         let key = &mut self.keys[put.key];
         key.puts.push(id);
@@ -517,15 +517,15 @@ impl History {
 
     /// Every put of a key, in words.
     #[must_use]
-    pub fn story_of(&self, key: KeyId) -> String {
-        let mut story = format!(
+    pub fn trace_of(&self, key: KeyId) -> String {
+        let mut trace = format!(
             "{:?}, n={}, homes {:?}:",
             self.keys[key].name, self.keys[key].n, self.keys[key].homes
         );
         for &id in &self.keys[key].puts {
             let put = &self.puts[id];
             let dots: Vec<String> = put.dots.iter().map(|dot| short(*dot)).collect();
-            story.push_str(&format!(
+            trace.push_str(&format!(
                 "\n  {:.6}–{:.6} {} {id} w={} {:?} ×{} saw {:?} as {dots:?}{}{}{}",
                 put.started_us as f64 / 1e6,
                 put.ended_us as f64 / 1e6,
@@ -539,7 +539,7 @@ impl History {
                 if put.is_void { ", all copies destroyed" } else { "" },
             ));
         }
-        story
+        trace
     }
 
     /// True if some put that may have been applied had seen this one.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 
-use crate::history::{Fate, History, KeyId, PutId, PutStory, covers};
+use crate::history::{Fate, History, KeyId, PutId, PutTrace, covers};
 use crate::world::World;
 
 /// What a new version replaced when it was stamped.
@@ -120,7 +120,7 @@ impl History {
 }
 
 /// True for a delete that read first and may have stamped a tombstone that nobody knows to be its own.
-fn is_unclaimed(put: &PutStory) -> bool {
+fn is_unclaimed(put: &PutTrace) -> bool {
     let is_known = put.fate == Fate::Acknowledged && put.attempts == 1;
     put.reads_first && put.is_delete && put.may_exist() && !is_known
 }

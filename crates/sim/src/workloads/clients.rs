@@ -18,7 +18,7 @@ use crate::checkers::{
 };
 use crate::history::keys::Key;
 use crate::history::shown::{Shown, value_of};
-use crate::history::{Fate, History, KeyId, PutId, PutStory};
+use crate::history::{Fate, History, KeyId, PutId, PutTrace};
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
@@ -92,8 +92,8 @@ impl Clients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
     pub fn new(world: &mut World, history: &History, until_us: u64) -> Self {
-        let mut rng = Rng::new(world.scenario.seed, 4);
-        let clients: Vec<Client> = (0..world.scenario.load.clients).map(|_| Client::default()).collect();
+        let mut rng = Rng::new(world.setup.seed, 4);
+        let clients: Vec<Client> = (0..world.setup.load.clients).map(|_| Client::default()).collect();
         for index in 0..clients.len() {
             let at = 300_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Client(index, 0)));
@@ -104,8 +104,8 @@ impl Clients {
             shared: BTreeMap::new(),
             reads: history.keys.iter().map(|_| Vec::new()).collect(),
             rng,
-            reading_rng: Rng::new(world.scenario.seed, READING_STREAM),
-            places_rng: Rng::new(world.scenario.seed, PLACES_STREAM),
+            reading_rng: Rng::new(world.setup.seed, READING_STREAM),
+            places_rng: Rng::new(world.setup.seed, PLACES_STREAM),
             until_us,
         }
     }
@@ -297,9 +297,9 @@ impl Clients {
 
     /// Thinks before the next thing.
     fn rest(&mut self, client: usize, world: &mut World) {
-        let think_us_max = world.scenario.load.think_us_max;
+        let think_us_max = world.setup.load.think_us_max;
         let think_us = self.rng.log_between(0, think_us_max);
-        let at = (world.now_us + think_us + 1).next_multiple_of(world.scenario.load.heartbeat_us);
+        let at = (world.now_us + think_us + 1).next_multiple_of(world.setup.load.heartbeat_us);
         self.wait(client, at, world);
     }
 
@@ -359,13 +359,13 @@ impl Clients {
         world: &World,
     ) -> (Command, Part) {
         let key = self.rng.index(self.reads.len());
-        let load = &world.scenario.load;
+        let load = &world.setup.load;
         let strict = self.rng.percent(load.strict);
         let own = self.rng.percent(load.own_quorums);
         let n = history.keys[key].n;
         let own = own.then(|| QuorumSize::Count(self.rng.between(1, u64::from(n)) as u8));
-        let own = self.draw_place(world.scenario.dcs).or(own);
-        let dcs = world.scenario.dcs;
+        let own = self.draw_place(world.setup.dcs).or(own);
+        let dcs = world.setup.dcs;
         if self.rng.percent(4) {
             return self.draw_listing(key, timeout_ms, history);
         }
@@ -381,7 +381,7 @@ impl Clients {
             let r = history.keys[key].answers(size, Some(host), dcs);
             return (Command::Get(Get { target, options }), Part::Get { key, r, strict });
         }
-        let plan = world.scenario.tombstone_gc.as_ref();
+        let plan = world.setup.tombstone_gc.as_ref();
         let is_deleted = plan.is_some_and(|plan| !plan.keys_live_on || key.is_multiple_of(2));
         let is_cleaning = is_deleted && world.now_us + CLEANING_US >= self.until_us;
         let token = if is_cleaning {
@@ -410,7 +410,7 @@ impl Clients {
         // With an id it may be repeated at any host.
         let w = history.keys[key].answers(size, (!has_id).then_some(host), dcs);
         let (sent, saw) = token.map_or((None, Vec::new()), |token| (Some(token.context), token.saw));
-        history.begin(PutStory {
+        history.begin(PutTrace {
             is_delete,
             reads_first,
             saw,
@@ -420,7 +420,7 @@ impl Clients {
             w,
             size,
             strict,
-            ..PutStory::new(key, world.now_us)
+            ..PutTrace::new(key, world.now_us)
         });
         (
             put_command(id, self.put_options(id, timeout_ms, history), history),

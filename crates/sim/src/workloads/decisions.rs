@@ -20,7 +20,7 @@ impl Run {
         let address = self.decisions_rng.between(1, 9).to_string();
         let member = self.decisions_rng.index(self.world.hosts.len());
         // Elsewhere the operator has change requests, and these would make most of them stale.
-        if self.world.scenario.ring.is_none() {
+        if self.world.setup.ring.is_none() {
             self.propose(host, member, &address);
         }
         self.remember()
@@ -89,7 +89,7 @@ impl Run {
                 continue;
             }
             let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
-            if has_old_disk && self.world.scenario.ring.is_none() {
+            if has_old_disk && self.world.setup.ring.is_none() {
                 return Ok(());
             }
             let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();

@@ -90,19 +90,19 @@ impl HotKeyWorkload {
     /// write and nobody clears it.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let bucket = world.scenario.buckets[1].clone();
-        let n = world.scenario.copies(&bucket);
+        let bucket = world.setup.buckets[1].clone();
+        let n = world.setup.copies(&bucket);
         let is_quorate = answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
-        let is_chosen = matches!(world.scenario.seed % 10, 1 | 4 | 5);
-        let is_chosen = is_chosen || world.scenario.is_about_the_ring();
-        let is_there = is_chosen && is_quorate && world.scenario.load.clears == 0;
+        let is_chosen = matches!(world.setup.seed % 10, 1 | 4 | 5);
+        let is_chosen = is_chosen || world.setup.is_about_the_ring();
+        let is_there = is_chosen && is_quorate && world.setup.load.clears == 0;
         if is_there {
             world.schedule(500_000, Event::Outside(Alarm::HotKeyWorkload(0)));
         }
         Self {
             is_there,
             bucket: bucket.id,
-            rng: Rng::new(world.scenario.seed, 17),
+            rng: Rng::new(world.setup.seed, 17),
             until_us,
             turn: 0,
             key: 0,
@@ -137,7 +137,7 @@ impl HotKeyWorkload {
             self.look_at_it(world);
         } else if !self.asks.is_empty() {
             self.look_at_it(world);
-        } else if world.scenario.is_about_the_ring() && world.now_us < MEETING_US && !have_all_met(world) {
+        } else if world.setup.is_about_the_ring() && world.now_us < MEETING_US && !have_all_met(world) {
             self.look_later(world);
         } else if world.now_us < self.until_us {
             self.burst(world);
@@ -234,7 +234,7 @@ impl HotKeyWorkload {
         let mut host = self.rng.index(world.hosts.len());
         self.stampers.clear();
         for _ in 0..self.rng.between(2, 8) {
-            if world.scenario.is_about_the_ring() {
+            if world.setup.is_about_the_ring() {
                 host = self.rng.index(world.hosts.len());
             }
             self.tokens += 1;
@@ -296,7 +296,7 @@ impl HotKeyWorkload {
     }
 
     fn look_later(&mut self, world: &mut World) {
-        let is_short = world.scenario.is_about_the_ring();
+        let is_short = world.setup.is_about_the_ring();
         let at = 1 + self.rng.below(if is_short { SHORT_REST_US_MAX } else { REST_US_MAX });
         self.wait(at, world);
     }
@@ -324,7 +324,7 @@ impl HotKeyWorkload {
     fn judge(&mut self, view: &KeyView, world: &mut World) -> Result<(), Violation> {
         let asks = std::mem::take(&mut self.asks);
         let is_exact = asks.iter().all(|ask| ask.told != Some(Told::Unknown));
-        if self.stampers.len() > 1 && !(is_exact && world.scenario.is_about_the_ring()) {
+        if self.stampers.len() > 1 && !(is_exact && world.setup.is_about_the_ring()) {
             // At two homes they may not have seen one another's, which is what an available bucket is allowed. If the ring alone
             // has changed, only what nobody could tell may come at any time, and hide what was acknowledged.
             self.start_over(world);

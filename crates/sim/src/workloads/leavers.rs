@@ -11,7 +11,7 @@ use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
 use crate::history::shown::value_of;
-use crate::history::{Fate, History, PutId, PutStory};
+use crate::history::{Fate, History, PutId, PutTrace};
 use crate::rng::Rng;
 use crate::world::{Alarm, Event, World};
 
@@ -68,8 +68,8 @@ impl Leavers {
     /// Clients that begin soon and stop asking at `until_us`, in the runs that have them.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let mut rng = Rng::new(world.scenario.seed, STREAM);
-        let count = if world.scenario.has_leavers { CLIENTS } else { 0 };
+        let mut rng = Rng::new(world.setup.seed, STREAM);
+        let count = if world.setup.has_leavers { CLIENTS } else { 0 };
         for client in 0..count {
             let at = 400_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Leaver(client, 0)));
@@ -158,7 +158,7 @@ impl Leavers {
         request_ids::check_answers(history, id)?;
         self.clients[client].doing = match doing {
             Doing::Put(id) => {
-                let delete = history.begin(PutStory {
+                let delete = history.begin(PutTrace {
                     is_delete: true,
                     saw: vec![id],
                     sent: Some(answer.clone()),
@@ -220,7 +220,7 @@ impl Leavers {
         if self.keys == KEYS_MAX {
             return None;
         }
-        let bucket = world.catalog.bucket(world.scenario.buckets[0].id)?;
+        let bucket = world.catalog.bucket(world.setup.buckets[0].id)?;
         let key = history.add_key(bucket, &format!("left-{}", self.keys), "", world);
         self.keys += 1;
         let put = self.draw_put(key, history, world);
@@ -230,16 +230,16 @@ impl Leavers {
     }
 
     /// A put or delete that may be repeated, not sent yet.
-    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutStory {
+    fn draw_put(&mut self, key: usize, history: &History, world: &World) -> PutTrace {
         let size = history.keys[key].bucket.w;
-        PutStory {
+        PutTrace {
             attempts: 0,
             fate: Fate::NotApplied,
             request: Some(format!("left-{}", history.puts.len())),
-            w: history.keys[key].answers(size, None, world.scenario.dcs),
+            w: history.keys[key].answers(size, None, world.setup.dcs),
             size,
-            strict: self.rng.percent(world.scenario.load.strict),
-            ..PutStory::new(key, world.now_us)
+            strict: self.rng.percent(world.setup.load.strict),
+            ..PutTrace::new(key, world.now_us)
         }
     }
 }

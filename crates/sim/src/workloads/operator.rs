@@ -9,8 +9,8 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
-use crate::scenario::FaultKind;
-use crate::scenario::changes::{Action, RingPlan};
+use crate::setup::FaultKind;
+use crate::setup::changes::{Action, RingPlan};
 use crate::workloads::scratch;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
@@ -48,11 +48,11 @@ impl Operator {
     /// An operator that begins soon, and wants the cluster at rest from `until_us` on.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let begins_us = world.scenario.ring.as_ref().map_or(until_us, |plan| plan.gap_us.1);
+        let begins_us = world.setup.ring.as_ref().map_or(until_us, |plan| plan.gap_us.1);
         world.schedule(begins_us, Event::Outside(Alarm::Ring));
         world.schedule(begins_us, Event::Outside(Alarm::Tend));
         Self {
-            rng: Rng::new(world.scenario.seed, STREAM),
+            rng: Rng::new(world.setup.seed, STREAM),
             planners: world.hosts.iter().map(|_| Planner::default()).collect(),
             has_caught: false,
             may_lose: true,
@@ -63,7 +63,7 @@ impl Operator {
 
     /// Does the next action.
     pub fn change_ring(&mut self, world: &mut World) {
-        let Some(plan) = world.scenario.ring.clone().filter(|_| world.now_us < self.until_us) else {
+        let Some(plan) = world.setup.ring.clone().filter(|_| world.now_us < self.until_us) else {
             return;
         };
         for host in 0..world.hosts.len() {
@@ -75,7 +75,7 @@ impl Operator {
         {
             self.propose(command, world);
         }
-        let (low, high) = if world.now_us < world.scenario.hostile_us {
+        let (low, high) = if world.now_us < world.setup.hostile_us {
             plan.gap_us
         } else {
             REST_GAP_US
@@ -98,7 +98,7 @@ impl Operator {
             Action::Abort => return Some(Command::CallOff { expected }),
             Action::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
             Action::Resize => {
-                let bucket = world.scenario.buckets[self.rng.index(world.scenario.buckets.len())].id;
+                let bucket = world.setup.buckets[self.rng.index(world.setup.buckets.len())].id;
                 return world
                     .ring
                     .cluster()
@@ -204,14 +204,14 @@ impl Operator {
     /// Looks after the cluster.
     pub fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
-        if world.now_us < world.scenario.hostile_us {
+        if world.now_us < world.setup.hostile_us {
             scratch::ask(&mut self.rng, world);
             self.catch(world);
         }
         if self.rng.percent(25) {
             rescue(self.rng.index(world.hosts.len()), world);
         }
-        if !world.scenario.has_planner() {
+        if !world.setup.has_planner() {
             return;
         }
         world.dial();
@@ -224,7 +224,7 @@ impl Operator {
     /// Shortly before clients delete their keys, a host that is no home of what it holds goes away for minutes. Or its disk is
     /// copied, and comes back when the keys are forgotten.
     fn catch(&mut self, world: &mut World) {
-        if self.has_caught || world.scenario.tombstone_gc.is_none() || world.now_us < world.scenario.hostile_us / 2 {
+        if self.has_caught || world.setup.tombstone_gc.is_none() || world.now_us < world.setup.hostile_us / 2 {
             return;
         }
         let holds_for_others = |host: &usize| {
@@ -239,7 +239,7 @@ impl Operator {
             self.idle_until_us = world.now_us + CAUGHT_US;
             world.kill(host, Death::Process, CAUGHT_US);
         } else {
-            world.scenario.restored = host;
+            world.setup.restored = host;
             world.hosts[host].copy = Some(world.hosts[host].disk.copy());
         }
     }
@@ -298,10 +298,10 @@ fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
 
 /// Nobody can repair the only copy of a record: where records are damaged, others stay.
 fn copies_min(world: &World) -> u64 {
-    if world.scenario.keeps_three_voters() {
+    if world.setup.keeps_three_voters() {
         return 3;
     }
-    1 + u64::from(world.scenario.faults.contains(&FaultKind::BitFlip))
+    1 + u64::from(world.setup.faults.contains(&FaultKind::BitFlip))
 }
 
 fn leads(host: usize, world: &World) -> bool {
@@ -313,7 +313,7 @@ fn leads(host: usize, world: &World) -> bool {
 
 /// True if no node is a quorum alone. One that was removed without knowing it would answer and acknowledge for itself.
 fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
-    let mut buckets = world.scenario.buckets.iter();
+    let mut buckets = world.setup.buckets.iter();
     let stay = world.ring.members().len() > 2 && !plan.actions.contains(&Action::Resize);
     stay && buckets.all(|bucket| world.ring.copies(bucket.id) > 1 && ![bucket.r, bucket.w].contains(&QuorumSize::One))
 }

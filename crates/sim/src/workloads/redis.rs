@@ -91,14 +91,14 @@ impl RedisClients {
     /// Clients that begin soon and stop asking at `until_us`.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let bucket = world.scenario.buckets[1].clone();
-        let n = world.scenario.copies(&bucket);
-        let mut rng = Rng::new(world.scenario.seed, 6);
+        let bucket = world.setup.buckets[1].clone();
+        let n = world.setup.copies(&bucket);
+        let mut rng = Rng::new(world.setup.seed, 6);
         for client in 0..CLIENTS {
             let at = 400_000 + rng.below(1_000_000);
             world.schedule(at, Event::Outside(Alarm::Redis(client, 0)));
         }
-        let is_strict = !world.scenario.seed.is_multiple_of(4);
+        let is_strict = !world.setup.seed.is_multiple_of(4);
         let is_quorate = is_strict && answers_of(bucket.r, n) + answers_of(bucket.w, n) > n;
         Self {
             is_strict,
@@ -110,7 +110,7 @@ impl RedisClients {
             r: answers_of(bucket.r, n),
             w: answers_of(bucket.w, n),
             rng,
-            flush_rng: Rng::new(world.scenario.seed, 12),
+            flush_rng: Rng::new(world.setup.seed, 12),
             until_us,
         }
     }
@@ -290,7 +290,7 @@ impl RedisClients {
     }
 
     fn rest(&mut self, client: usize, world: &mut World) {
-        let at = world.now_us + 1 + self.rng.log_between(0, world.scenario.load.think_us_max);
+        let at = world.now_us + 1 + self.rng.log_between(0, world.setup.load.think_us_max);
         self.wait(client, at, world);
     }
 
@@ -301,13 +301,13 @@ impl RedisClients {
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
-        let clears = world.scenario.load.clears;
+        let clears = world.setup.load.clears;
         if clears > 0 && self.flush_rng.percent(clears) {
             self.flush(client, history, world);
             return;
         }
         let host = self.rng.index(world.hosts.len());
-        let has_jumps = world.scenario.faults.contains(&crate::scenario::FaultKind::ClockJump);
+        let has_jumps = world.setup.faults.contains(&crate::setup::FaultKind::ClockJump);
         let key = self.key(client);
         let target = Target {
             bucket: self.bucket,

@@ -1,4 +1,4 @@
-//! What goes wrong, and when. Every kind of fault that the scenario allows strikes at random hosts at random times; the
+//! What goes wrong, and when. Every kind of fault that the setup allows strikes at random hosts at random times; the
 //! history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions:
 //! at most a minority of clocks is off at once (a median is all that a node can trust), at most one home's copy of a
 //! record is damaged at once, only one host's disk is ever replaced by an older copy (two such disks may vouch for one
@@ -9,7 +9,7 @@ use torc_core::model::storage::{DiskSpace, StoreError};
 
 use crate::history::History;
 use crate::rng::Rng;
-use crate::scenario::FaultKind;
+use crate::setup::FaultKind;
 use crate::world::data_centres::dc_of;
 use crate::world::disk::SyncMode;
 use crate::world::image::Records;
@@ -56,14 +56,14 @@ impl Faults {
     /// Faults that begin soon and end at `until_us`.
     #[must_use]
     pub fn new(world: &mut World, until_us: u64) -> Self {
-        let mut rng = Rng::new(world.scenario.seed, 5);
-        if !world.scenario.faults.is_empty() {
+        let mut rng = Rng::new(world.setup.seed, 5);
+        if !world.setup.faults.is_empty() {
             let at = 500_000 + rng.below(2_000_000);
             world.schedule(at, Event::Outside(Alarm::Fault));
         }
         Self {
-            places_rng: Rng::new(world.scenario.seed, PLACES_STREAM),
-            spaces_rng: Rng::new(world.scenario.seed, SPACES_STREAM),
+            places_rng: Rng::new(world.setup.seed, PLACES_STREAM),
+            spaces_rng: Rng::new(world.setup.seed, SPACES_STREAM),
             rng,
             ongoing: Vec::new(),
             until_us,
@@ -75,11 +75,11 @@ impl Faults {
         if world.now_us >= self.until_us {
             return;
         }
-        let kind = self.rng.pick(&world.scenario.faults);
+        let kind = self.rng.pick(&world.setup.faults);
         self.begin(kind, history, world);
-        let (low, high) = world.scenario.fault_gap_us;
+        let (low, high) = world.setup.fault_gap_us;
         // While clients rest it is seldom.
-        let factor = if world.now_us < world.scenario.hostile_us {
+        let factor = if world.now_us < world.setup.hostile_us {
             1
         } else {
             REST_FACTOR
@@ -128,11 +128,8 @@ impl Faults {
     }
 
     fn begin(&mut self, kind: FaultKind, history: &History, world: &mut World) {
-        let host = world
-            .scenario
-            .victim
-            .unwrap_or_else(|| self.rng.index(world.hosts.len()));
-        let down_us_max = if world.scenario.victim.is_some() {
+        let host = world.setup.victim.unwrap_or_else(|| self.rng.index(world.hosts.len()));
+        let down_us_max = if world.setup.victim.is_some() {
             60_000
         } else {
             10_000_000
@@ -206,7 +203,7 @@ impl Faults {
 
     /// The one host whose disk is ever replaced by an older copy.
     fn restore(&mut self, down_us: u64, world: &mut World) {
-        let host = world.scenario.restored;
+        let host = world.setup.restored;
         match world.hosts[host].copy {
             // A copy that was made after a clean stop has the marker in it.
             None if self.rng.percent(70) => world.stop(host),
@@ -236,7 +233,7 @@ impl Faults {
         let way = self.rng.below(3);
         let mut ways = Vec::new();
         let mut pairs: Vec<(usize, usize)> = self.peers(host, world).into_iter().map(|peer| (host, peer)).collect();
-        let dcs = world.scenario.dcs;
+        let dcs = world.setup.dcs;
         if dcs > 1 && self.places_rng.percent(50) {
             // All of its data centre from all others.
             let is_near = |other: &usize| dc_of(*other, dcs) == dc_of(host, dcs);
@@ -271,7 +268,7 @@ impl Faults {
         let is_off = |ongoing: &Option<Ongoing>| matches!(ongoing, Some(Ongoing::Clock(..)));
         let off = self.ongoing.iter().filter(|ongoing| is_off(ongoing)).count();
         // A host that has yet to join can't outvote this clock.
-        let counts = |other: &usize| *other == host || *other < world.scenario.nodes || world.hosts[*other].boot > 0;
+        let counts = |other: &usize| *other == host || *other < world.setup.nodes || world.hosts[*other].boot > 0;
         if 2 * (off + 1) >= world.standing(Standing::Wanted).filter(counts).count() {
             return;
         }

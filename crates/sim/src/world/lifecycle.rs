@@ -59,19 +59,19 @@ impl World {
         let mut out = Outbox::new();
         let mut node = Node::new(seed, boot_state(&image, nonce), this.clock.now(now_us), &mut out);
         node.set_admission(AdmissionLimits {
-            running_max: self.scenario.running_max,
+            running_max: self.setup.running_max,
             ..AdmissionLimits::default()
         });
         if nonce & 2 != 0 {
             node.skip_handovers();
         }
-        if self.scenario.seed % 7 != 5 {
+        if self.setup.seed % 7 != 5 {
             node.skip_beat();
         }
-        node.set_backlog_bytes_max(self.scenario.backlog_bytes_max);
-        node.set_context_limits(self.scenario.contexts);
-        node.set_short_answer_bytes(self.scenario.short_answer_bytes);
-        if let Some(plan) = &self.scenario.group {
+        node.set_backlog_bytes_max(self.setup.backlog_bytes_max);
+        node.set_context_limits(self.setup.contexts);
+        node.set_short_answer_bytes(self.setup.short_answer_bytes);
+        if let Some(plan) = &self.setup.group {
             node.set_group_budget(plan.budget);
         }
         let deadline = node.next_deadline();
@@ -83,10 +83,10 @@ impl World {
         self.follow(host);
         self.perform(host, out);
         self.schedule_tick(host, deadline);
-        let at = now_us + self.scenario.disk.interval_us;
+        let at = now_us + self.setup.disk.interval_us;
         self.queue.push_sync(at, host, boot);
         self.tell_health(host);
-        if self.scenario.compares_late && now_us < self.scenario.hostile_us {
+        if self.setup.compares_late && now_us < self.setup.hostile_us {
             self.pause_work(host, Work::AntiEntropy, true);
         }
         for peer in 0..self.hosts.len() {
@@ -117,8 +117,8 @@ impl World {
         }
         // A copy of a wiped disk knows no ring at all.
         let is_empty = self.hosts[host].copy.as_ref().is_some_and(|copy| copy.logs.is_empty());
-        if (self.scenario.ring.is_none() && !is_empty) || self.is_ring_known_beside(host) {
-            self.hosts[host].ring_awaited = self.scenario.ring.as_ref().map_or(0, |_| self.ring.epoch().number);
+        if (self.setup.ring.is_none() && !is_empty) || self.is_ring_known_beside(host) {
+            self.hosts[host].ring_awaited = self.setup.ring.as_ref().map_or(0, |_| self.ring.epoch().number);
             self.kill(host, Death::Restore, down_us);
         }
     }

@@ -8,7 +8,7 @@ use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
 use torc_core::protocol::effect::Input;
 
-use crate::scenario::Scenario;
+use crate::setup::Setup;
 use crate::world::data_centres::dc_of;
 use crate::world::lifecycle::Death;
 use crate::world::{Event, Happening, Loss, World};
@@ -26,11 +26,11 @@ pub enum Standing {
     Gone,
 }
 
-/// The first snapshot of a scenario's cluster.
-pub(super) fn founding(scenario: &Scenario) -> Snapshot {
-    let members = (0..scenario.nodes).map(|host| member(host, scenario.dcs)).collect();
-    let cluster = Cluster::found(scenario.seed, scenario.partitions, members, scenario.buckets.clone());
-    Snapshot::founding(cluster, NodeId(1), scenario.seed)
+/// The first snapshot of a setup's cluster.
+pub(super) fn founding(setup: &Setup) -> Snapshot {
+    let members = (0..setup.nodes).map(|host| member(host, setup.dcs)).collect();
+    let cluster = Cluster::found(setup.seed, setup.partitions, members, setup.buckets.clone());
+    Snapshot::founding(cluster, NodeId(1), setup.seed)
 }
 
 fn member(host: usize, dcs: usize) -> Member {
@@ -94,7 +94,7 @@ impl World {
         };
         let (snapshot, id) = (node.snapshot(), self.hosts[host].id);
         // As the docs say, an operator starts a wiped member only while a node runs that knows the newest ring.
-        let is_moving = self.scenario.ring.is_some() && self.now_us < self.scenario.hostile_us;
+        let is_moving = self.setup.ring.is_some() && self.now_us < self.setup.hostile_us;
         if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
             return false;
         }
@@ -102,7 +102,7 @@ impl World {
             .cluster
             .member(id)
             .cloned()
-            .unwrap_or_else(|| member(host, self.scenario.dcs));
+            .unwrap_or_else(|| member(host, self.setup.dcs));
         match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
                 let log = snapshot.log_of(id, self.rng.draw());

@@ -31,7 +31,7 @@ use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
 use crate::rng::Rng;
-use crate::scenario::Scenario;
+use crate::setup::Setup;
 use crate::world::clients::Told;
 use crate::world::clock::Clock;
 use crate::world::disk::{Changed, Disk};
@@ -180,7 +180,7 @@ pub enum Alarm {
 #[derive(Debug)]
 pub struct World {
     /// What it was drawn from.
-    pub scenario: Scenario,
+    pub setup: Setup,
     /// The machines.
     pub hosts: Vec<Host>,
     /// Between them.
@@ -216,28 +216,28 @@ pub struct World {
 impl World {
     /// Hosts that are all about to start.
     #[must_use]
-    pub fn new(scenario: Scenario, steps_kept: usize) -> Self {
-        let mut rng = Rng::new(scenario.seed, 3);
-        let read_rng = Rng::new(scenario.seed, 16);
-        let catalog = Arc::new(Catalog::new(scenario.buckets.iter().cloned()));
-        let snapshot = founding(&scenario);
+    pub fn new(setup: Setup, steps_kept: usize) -> Self {
+        let mut rng = Rng::new(setup.seed, 3);
+        let read_rng = Rng::new(setup.seed, 16);
+        let catalog = Arc::new(Catalog::new(setup.buckets.iter().cloned()));
+        let snapshot = founding(&setup);
         let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
-        let mut hosts: Vec<Host> = (0..scenario.hosts()).map(|_| host(&scenario, &mut rng)).collect();
+        let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| host(&setup, &mut rng)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
             (host.id, host.standing) = (member.id, Standing::Wanted);
             let is_founder = member.id == NodeId(1);
             host.disk.begin_log(if is_founder {
                 snapshot.log_of_founder()
             } else {
-                snapshot.log_of(member.id, scenario.seed)
+                snapshot.log_of(member.id, setup.seed)
             });
         }
         let index_of = ring.members().iter().map(|member| member.id).zip(0..).collect();
         let count = hosts.len();
         let mut world = Self {
-            network: Network::new(count, scenario.network.clone(), scenario.seed),
+            network: Network::new(count, setup.network.clone(), setup.seed),
             trace: Trace::new(count, steps_kept),
-            scenario,
+            setup,
             hosts,
             happenings: Vec::new(),
             catalog,
@@ -255,7 +255,7 @@ impl World {
             has_lost_disk: false,
             is_rescued: false,
         };
-        for index in 0..world.scenario.nodes {
+        for index in 0..world.setup.nodes {
             let at = world.rng.between(0, 200_000);
             world.schedule(at, Event::Boot(index, 0));
         }
@@ -278,7 +278,7 @@ impl World {
         while let Some((at_us, host, boot)) = self.queue.pop_sync(until_us) {
             if self.is_boot(host, boot) {
                 self.hosts[host].disk.sync_in_background();
-                self.queue.push_sync(at_us + self.scenario.disk.interval_us, host, boot);
+                self.queue.push_sync(at_us + self.setup.disk.interval_us, host, boot);
             }
             if !self.happenings.is_empty() {
                 self.now_us = at_us;
@@ -500,7 +500,7 @@ impl World {
             *tick_at_us = at;
             let boot = *boot;
             let late_us = self
-                .scenario
+                .setup
                 .group
                 .as_ref()
                 .map_or(0, |plan| self.rng.below(plan.turn_us_max));
@@ -537,9 +537,9 @@ impl World {
     }
 }
 
-fn host(scenario: &Scenario, rng: &mut Rng) -> Host {
-    let skew = rng.below(scenario.skew_ms_max + 1) as i64;
-    let drift = rng.below(2 * scenario.drift_ppm_max + 1) as i64 - scenario.drift_ppm_max as i64;
+fn host(setup: &Setup, rng: &mut Rng) -> Host {
+    let skew = rng.below(setup.skew_ms_max + 1) as i64;
+    let drift = rng.below(2 * setup.drift_ppm_max + 1) as i64 - setup.drift_ppm_max as i64;
     Host {
         id: NodeId(0),
         standing: Standing::Spare,

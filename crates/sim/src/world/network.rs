@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::rng::Rng;
-use crate::scenario::NetworkPlan;
+use crate::setup::NetworkPlan;
 
 /// One end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

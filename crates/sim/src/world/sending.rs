@@ -49,7 +49,7 @@ impl World {
     }
 
     fn pack(&self, envelope: Box<Envelope>) -> Parcel {
-        if !self.scenario.network.is_encoded {
+        if !self.setup.network.is_encoded {
             return Parcel::Envelope(envelope);
         }
         let mut bytes = BytesMut::with_capacity(256);

@@ -24,11 +24,11 @@ impl World {
             | StoreOp::ReadLog { .. }
             | StoreOp::Scrub { .. }
             | StoreOp::Discard(_) => {
-                let at = self.now_us + self.rng.below(self.scenario.disk.read_us_max + 1);
+                let at = self.now_us + self.rng.below(self.setup.disk.read_us_max + 1);
                 self.schedule(at, Event::Read(host, boot, token, op));
             }
             StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
-                if self.scenario.load.reads_first > 0 {
+                if self.setup.load.reads_first > 0 {
                     self.note_asked(&op);
                 }
                 if self.hosts[host].disk.ask(token, op) {
@@ -40,7 +40,7 @@ impl World {
     }
 
     pub(super) fn schedule_next_batch(&mut self, host: usize, boot: u32) {
-        let pause_us = match self.scenario.disk.queue_us_max {
+        let pause_us = match self.setup.disk.queue_us_max {
             0 => 0,
             most => self.rng.log_between(100, most),
         };
@@ -76,7 +76,7 @@ impl World {
         }
         let batch = self.hosts[host].disk.apply_batch();
         if batch.must_sync {
-            let (low, high) = self.scenario.disk.sync_us;
+            let (low, high) = self.setup.disk.sync_us;
             let more = match self.hosts[host].disk.mode {
                 SyncMode::Slow(us) => us,
                 SyncMode::Honest | SyncMode::Lying | SyncMode::Failing => 0,

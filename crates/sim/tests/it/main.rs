@@ -4,7 +4,7 @@ mod claims;
 mod contexts;
 mod gossip;
 mod replay;
-mod scenes;
+mod scenarios;
 mod seeds;
 mod sizes;
 

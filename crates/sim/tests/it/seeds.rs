@@ -269,7 +269,7 @@ fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
 /// Other runs never fill a node's backlog.
 #[test]
 fn writes_that_are_refused_or_kept_waiting_break_no_promise() {
-    for seeds in torc_sim::scenario::delays::BACKLOG_SEEDS {
+    for seeds in torc_sim::setup::delays::BACKLOG_SEEDS {
         seeds.take(3).for_each(is_clean);
     }
 }

@@ -8,8 +8,8 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::rng::Rng;
-use crate::scenario::changes::{Action, CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
-use crate::scenario::{FaultKind, GcPlan, Scenario};
+use crate::setup::changes::{Action, CALM_SEEDS_FROM, GC_SEEDS, MOVING_SEEDS_FROM, RingPlan};
+use crate::setup::{FaultKind, GcPlan, Setup};
 
 /// Partitions move while writes wait in the queues of the stores.
 pub const QUEUED_SEEDS: Range<u64> = 1_400_000_000..GC_SEEDS.start;
@@ -22,7 +22,7 @@ pub const BACKLOG_SEEDS: [Range<u64>; 2] = [900_000_000..MOVING_SEEDS_FROM, 1_30
 /// Of its own, so that it moves nothing else.
 const BACKLOG_STREAM: u64 = 61;
 
-impl Scenario {
+impl Setup {
     /// Makes the run one of these, if its seed says so.
     pub(crate) fn delay_writes(&mut self) {
         if QUEUED_SEEDS.contains(&self.seed) {

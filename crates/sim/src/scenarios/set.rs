@@ -1,5 +1,5 @@
-//! The set of a scene: a world with one partition and one key, in which nothing goes wrong unasked. Anti-entropy is paused, so it
-//! covers up for no move. The voters hold no data, so a scene can keep news from any home.
+//! The set of a scenario: a world with one partition and one key, in which nothing goes wrong unasked. Anti-entropy is paused, so it
+//! covers up for no move. The voters hold no data, so a scenario can keep news from any home.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,8 +18,8 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
 
-use crate::scenario::Scenario;
-use crate::scenario::changes::CALM_SEEDS_FROM;
+use crate::setup::Setup;
+use crate::setup::changes::CALM_SEEDS_FROM;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::{Happening, World};
@@ -36,7 +36,7 @@ pub const PLACE: PartId = PartId {
 };
 pub const BUCKET: &str = "default";
 const KEY: &[u8] = b"k";
-/// Longer than any scene, in microseconds.
+/// Longer than any scenario, in microseconds.
 const EVER_US: u64 = 3_600_000_000;
 
 pub fn id(host: usize) -> NodeId {
@@ -81,19 +81,19 @@ impl Set {
     /// The same with any bucket.
     pub fn with_bucket(seed: u64, nodes: usize, only: Bucket) -> Self {
         let bucket = only.id;
-        let mut scenario = Scenario {
+        let mut setup = Setup {
             nodes,
             partitions: 1,
             buckets: vec![only],
             compares_late: true,
             hostile_us: EVER_US,
-            ..Scenario::draw(CALM_SEEDS_FROM + seed)
+            ..Setup::draw(CALM_SEEDS_FROM + seed)
         };
-        scenario.ring.iter_mut().for_each(|plan| plan.spares = 2);
-        scenario.network.delay_us = (50, 1_000);
-        (scenario.disk.sync_us, scenario.disk.read_us_max) = ((50, 1_000), 100);
+        setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
+        setup.network.delay_us = (50, 1_000);
+        (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
         let mut set = Self {
-            world: World::new(scenario, 0),
+            world: World::new(setup, 0),
             bucket,
             is_strict: true,
             watched: None,
@@ -123,7 +123,7 @@ impl Set {
         while !holds(self) {
             assert!(
                 self.world.now_us < give_up_us,
-                "the scene is stuck at {:?}",
+                "the scenario is stuck at {:?}",
                 self.part()
             );
             self.pass_ms(1);

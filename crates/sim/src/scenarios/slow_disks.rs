@@ -1,4 +1,4 @@
-//! Scenes in which clients write more than a disk takes, with values that grow. The checker of memory looks after every event.
+//! Scenarios in which clients write more than a disk takes, with values that grow. The checker of memory looks after every event.
 //! Bounds and values are a hundredth of real ones.
 
 use bytes::Bytes;
@@ -16,13 +16,13 @@ use torc_core::protocol::work::Work;
 use torc_redis::{Job, Reply};
 
 use crate::checkers::memory::{self, Bounds};
-use crate::scenes::set::{BUCKET, Set};
+use crate::scenarios::set::{BUCKET, Set};
 use crate::world::disk::SyncMode;
 
 const BACKLOG_BYTES: usize = 128 << 10;
 /// The last value of a flood has so many bytes.
 const VALUE_BYTES_MAX: usize = 10_000;
-/// No record of these scenes has more.
+/// No record of these scenarios has more.
 const RECORD_BYTES_MAX: usize = 64 << 10;
 /// Writes of other homes, half as much of its own, and one record more of each. The core counts them twice, beside what is being
 /// loaded or forwarded, and beside its hints.

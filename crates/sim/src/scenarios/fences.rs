@@ -1,10 +1,10 @@
-//! Scenes in which somebody acts on a ring that has changed.
+//! Scenarios in which somebody acts on a ring that has changed.
 
 use torc_core::cluster::{Command, Stage, Step};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 
-use crate::scenes::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
+use crate::scenarios::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
 /// The source acknowledges, leaves, and returns in the place of a home that the write has not reached yet.

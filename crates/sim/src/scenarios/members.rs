@@ -1,4 +1,4 @@
-//! Scenes in which members come and go.
+//! Scenarios in which members come and go.
 
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};
@@ -8,7 +8,7 @@ use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::protocol::effect::Input;
 
-use crate::scenes::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
+use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, VOTERS, goal, id};
 
 /// It stood still, so its connections are open, and its partition has not changed yet.
 pub fn a_removed_node_returns(seed: u64) {

@@ -13,7 +13,7 @@ use torc_core::model::quorum::QuorumSize;
 use crate::consistent;
 use crate::consistent::plan::GroupPlan;
 use crate::rng::Rng;
-use crate::scenario::changes::{GC_SEEDS, RingPlan};
+use crate::setup::changes::{GC_SEEDS, RingPlan};
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
@@ -145,7 +145,7 @@ pub struct GcPlan {
 
 /// See the module.
 #[derive(Clone, Debug)]
-pub struct Scenario {
+pub struct Setup {
     /// What it was drawn from.
     pub seed: u64,
     /// 1 to 7.
@@ -199,7 +199,7 @@ pub struct Scenario {
     pub contexts: ContextLimits,
 }
 
-impl Scenario {
+impl Setup {
     /// What this seed is about.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
@@ -234,7 +234,7 @@ impl Scenario {
         let network = draw_network(&mut rng, is_calm);
         let victim = rng.percent(35).then(|| rng.index(nodes));
         let hostile_us = rng.between(10, 60) * 1_000_000;
-        let mut scenario = Self {
+        let mut setup = Self {
             seed,
             nodes,
             dcs: draw_data_centres(seed, nodes),
@@ -291,18 +291,18 @@ impl Scenario {
             contexts,
         };
         if seed >= consistent::SEEDS_FROM {
-            scenario.make_consistent();
-            return scenario;
+            setup.make_consistent();
+            return setup;
         }
         if Rng::new(seed, 8).percent(RESTARTS_PERCENT) {
-            scenario.restart_quickly();
+            setup.restart_quickly();
         }
-        if scenario.load.clears > 0 && !is_calm && clears.percent(50) {
-            scenario.forget_clocks();
+        if setup.load.clears > 0 && !is_calm && clears.percent(50) {
+            setup.forget_clocks();
         }
-        scenario.change_ring();
-        scenario.delay_writes();
-        scenario
+        setup.change_ring();
+        setup.delay_writes();
+        setup
     }
 
     /// Clocks differ by as much as still counts as sound, and all nodes forget again and again what the others' had said: a

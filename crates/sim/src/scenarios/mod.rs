@@ -1,5 +1,5 @@
-//! Scenes: orders of events that random runs seldom or never make, staged step by step in the simulated world. The seed draws only
-//! the delays. Each scene asserts what was promised, and fails with its planted bug.
+//! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The seed draws only
+//! the delays. Each scenario asserts what was promised, and fails with its planted bug.
 
 mod copies;
 mod fences;
@@ -15,9 +15,9 @@ use torc_core::base::mutants::Mutant;
 use crate::checkers::Violation;
 
 /// Takes a seed, and panics if a promise is broken.
-pub type Scene = fn(u64);
+pub type Scenario = fn(u64);
 
-const SCENES: &[(Mutant, Scene)] = &[
+const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::OldAckCounts, fences::a_home_leaves_and_returns_within_a_put),
     (Mutant::OperationIdsRestart, fences::an_answer_outlasts_a_restart),
     (Mutant::LeaverNotTold, fences::a_late_reader_asks_the_source),
@@ -69,27 +69,30 @@ const SCENES: &[(Mutant, Scene)] = &[
     (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
 ];
 
-/// The scene that fails with this bug, if there is one.
+/// The scenario that fails with this bug, if there is one.
 #[must_use]
-pub fn catching(mutant: Mutant) -> Option<Scene> {
-    SCENES.iter().find(|scene| scene.0 == mutant).map(|scene| scene.1)
+pub fn catching(mutant: Mutant) -> Option<Scenario> {
+    SCENARIOS
+        .iter()
+        .find(|scenario| scenario.0 == mutant)
+        .map(|scenario| scenario.1)
 }
 
-/// Plays one scene.
-pub fn play(scene: Scene, seed: u64) -> Result<(), Violation> {
-    catch_unwind(|| scene(seed)).or_else(|panic| Violation::new("scene", Violation::of_panic(&*panic).what))
+/// Plays one scenario.
+pub fn play(scenario: Scenario, seed: u64) -> Result<(), Violation> {
+    catch_unwind(|| scenario(seed)).or_else(|panic| Violation::new("scene", Violation::of_panic(&*panic).what))
 }
 
-/// Plays all scenes with so many seeds; gives the first failure of each, in words.
+/// Plays all scenarios with so many seeds; gives the first failure of each, in words.
 #[must_use]
 pub fn failures(seeds: u64) -> Vec<String> {
-    let first = |&(bug, scene): &(Mutant, Scene)| {
+    let first = |&(bug, scenario): &(Mutant, Scenario)| {
         (0..seeds).find_map(|seed| {
             Some(format!(
                 "that of {bug:?}, seed {seed}: {}",
-                play(scene, seed).err()?.what
+                play(scenario, seed).err()?.what
             ))
         })
     };
-    SCENES.iter().filter_map(first).collect()
+    SCENARIOS.iter().filter_map(first).collect()
 }

@@ -1,4 +1,4 @@
-//! How the ring changes in a run: the part of the scenario that [`crate::workloads::operator`] carries out.
+//! How the ring changes in a run: the part of the setup that [`crate::workloads::operator`] carries out.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use torc_core::model::causality::ContextLimits;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::rng::Rng;
-use crate::scenario::{FaultKind, Scenario, draw_network};
+use crate::setup::{FaultKind, Setup, draw_network};
 
 /// In all runs from this seed on, partitions move beside all faults.
 pub const MOVING_SEEDS_FROM: u64 = 1_000_000_000;
@@ -62,7 +62,7 @@ pub struct RingPlan {
     pub spares: usize,
 }
 
-impl Scenario {
+impl Setup {
     /// In some runs the ring changes beside all else that happens, in some nothing else happens.
     pub(crate) fn change_ring(&mut self) {
         let (mut rng, mut moving) = (Rng::new(self.seed, RING_STREAM), Rng::new(self.seed, MOVING_STREAM));

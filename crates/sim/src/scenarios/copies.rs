@@ -1,4 +1,4 @@
-//! Scenes about what sources, targets and fallbacks hold.
+//! Scenarios about what sources, targets and fallbacks hold.
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
@@ -7,7 +7,7 @@ use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use torc_core::model::storage::DiskSpace;
 use torc_core::protocol::work::Work;
 
-use crate::scenes::set::{A, B, SOURCE, Set, TARGET, goal, id};
+use crate::scenarios::set::{A, B, SOURCE, Set, TARGET, goal, id};
 use crate::world::lifecycle::Death;
 
 pub fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {

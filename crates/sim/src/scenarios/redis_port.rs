@@ -11,7 +11,7 @@ use torc_core::protocol::effect::Input;
 use torc_redis::{Job, Reply};
 
 use crate::rng::Rng;
-use crate::scenes::set::{Set, id};
+use crate::scenarios::set::{Set, id};
 use crate::world::clients::Table;
 use crate::world::lifecycle::Death;
 
