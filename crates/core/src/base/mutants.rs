@@ -243,7 +243,7 @@ pub enum Mutant {
     /// A read is answered before what it shows is committed.
     UncommittedShown,
     /// A leader forgets what it has written before the store shows it.
-    LatestForgottenEarly,
+    OverlayForgottenEarly,
     /// A long wait ends with its first call.
     WaitEndsEarly,
     /// A follower never sets the group's time back.
@@ -419,7 +419,7 @@ impl Mutant {
         Self::ReadUnconfirmed,
         Self::EarlierHeartbeatConfirms,
         Self::UncommittedShown,
-        Self::LatestForgottenEarly,
+        Self::OverlayForgottenEarly,
         Self::WaitEndsEarly,
         Self::HighestClockWins,
         Self::LogTimeIgnored,

@@ -15,7 +15,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::journal::Journal;
-use crate::consistent::latest::Latest;
+use crate::consistent::overlay::Overlay;
 use crate::consistent::queue::{Queue, Task};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
@@ -81,7 +81,7 @@ pub struct Service {
     /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
     first: u64,
     database: Database,
-    latest: Latest,
+    overlay: Overlay,
     running: Option<Running>,
     steps_left: usize,
     has_tidied: bool,
@@ -105,7 +105,7 @@ impl Service {
             bucket: journal.bucket,
             first: journal.raft.last().index,
             database,
-            latest: Latest::default(),
+            overlay: Overlay::default(),
             running: None,
             steps_left: TURN_STEPS,
             has_tidied: false,
@@ -127,7 +127,7 @@ impl Service {
         let task = self.running.as_ref().and_then(|running| running.task.as_ref());
         let job_bytes = task.map_or(0, |task| task.job.as_bytes().len());
         Held {
-            undecided: (self.latest.open_bytes() + job_bytes) as u64,
+            undecided: (self.overlay.open_bytes() + job_bytes) as u64,
             ..self.queue.held()
         }
     }
@@ -192,12 +192,12 @@ impl Service {
     }
 
     fn may_begin(&self, journal: &Journal) -> bool {
-        let gathered = (self.latest.open_bytes() + self.gathering.bytes) as u64;
+        let gathered = (self.overlay.open_bytes() + self.gathering.bytes) as u64;
         (journal.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
     }
 
     fn begin(&mut self, journal: &Journal, site: &mut Site) -> Option<Running> {
-        self.latest.forget(if active(Mutant::LatestForgottenEarly) {
+        self.overlay.forget(if active(Mutant::OverlayForgottenEarly) {
             journal.applied()
         } else {
             journal.stored()
@@ -247,7 +247,7 @@ impl Service {
     }
 
     fn get(&self, name: &Bytes, site: &mut Site) -> State {
-        if let Some(record) = self.latest.get(name) {
+        if let Some(record) = self.overlay.get(name) {
             return State::Ready(Given::Record(record));
         }
         let key = records::key_of(self.bucket, name);
@@ -284,7 +284,7 @@ impl Service {
                 // Tidying sees damaged records as empty, so that it can delete them.
                 let page = records::checked_page_in(reply, site)
                     .filter(|page| page.damaged.is_empty() || running.task.is_none());
-                page.map(|page| Given::Page(self.latest.over(records::named(&page), range)))
+                page.map(|page| Given::Page(self.overlay.over(records::named(&page), range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
             (State::Getting(..) | State::Ready(_), _) => None,
@@ -301,7 +301,7 @@ impl Service {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && task.as_ref().is_some_and(|task| !task.job.may_write()));
         if !is_dropped {
-            self.latest.write(done.writes);
+            self.overlay.write(done.writes);
         }
         self.gathering.bytes += done
             .published
@@ -329,7 +329,7 @@ impl Service {
     }
 
     fn has_round(&self, journal: &Journal) -> bool {
-        let has_gathered = self.latest.open_bytes() > 0 || !self.gathering.answers.is_empty();
+        let has_gathered = self.overlay.open_bytes() > 0 || !self.gathering.answers.is_empty();
         has_gathered && self.rounds.len() < ROUNDS_MAX && journal.raft.may_propose()
     }
 
@@ -341,9 +341,9 @@ impl Service {
             return;
         }
         let mut round = std::mem::take(&mut self.gathering);
-        if self.latest.open_bytes() > 0 {
-            let proposed = journal.act(site, |raft, _, out| raft.propose(self.latest.entry(), out));
-            self.latest.on_logged(proposed.expect("it may propose"));
+        if self.overlay.open_bytes() > 0 {
+            let proposed = journal.act(site, |raft, _, out| raft.propose(self.overlay.entry(), out));
+            self.overlay.on_logged(proposed.expect("it may propose"));
             self.proposals += 1;
             if journal.share.is_long(journal.raft.unloaded_bytes()) {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);

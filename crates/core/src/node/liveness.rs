@@ -30,9 +30,9 @@ impl Node {
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
-            self.entropy.on_peer_up(self.site.now.time);
+            self.anti_entropy.on_peer_up(self.site.now.time);
         } else {
-            self.entropy.on_peer_down(node, &mut self.site);
+            self.anti_entropy.on_peer_down(node, &mut self.site);
             self.hints.on_peer_down(node, &mut self.site);
             self.rebuild.on_peer_down(node);
             self.tombstone_gc.on_peer_down(node);
@@ -155,7 +155,7 @@ impl Node {
                 Output::Reachable { node, is_reachable } => {
                     self.site.peers.set_reachable(node, is_reachable);
                     if is_reachable {
-                        self.entropy.on_peer_up(self.site.now.time);
+                        self.anti_entropy.on_peer_up(self.site.now.time);
                     }
                     self.site.notice(Notice::Reachable { node, is_reachable });
                 }

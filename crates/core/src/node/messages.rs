@@ -78,7 +78,7 @@ impl Node {
             Message::WriteReply(reply) => {
                 if !self.hints.on_reply(from, &reply, &mut self.site) {
                     if matches!(reply.result, WriteResult::DiskFull | WriteResult::Failed) {
-                        self.entropy.on_refused(from, reply.op, &mut self.site);
+                        self.anti_entropy.on_refused(from, reply.op, &mut self.site);
                     }
                     self.site
                         .notify(reply.op, Event::Wrote(from, reply.attempt, reply.result));
@@ -127,7 +127,7 @@ impl Node {
                 }
             }
             Message::Pulse => {}
-            Message::Entropy(message) => self.entropy.on_message(from, message, &mut self.site),
+            Message::AntiEntropy(message) => self.anti_entropy.on_message(from, message, &mut self.site),
             Message::TombstoneGc(message) => self.on_gc_message(from, message),
             Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
             Message::Raft(..) => {}
@@ -151,7 +151,7 @@ impl Node {
         if !self.hints.on_refused(from, op, &mut self.site) {
             self.site.circuits.on_refused(from, op, attempt, self.site.now.time);
             self.rebuild.on_refused(from, op, self.site.now.time);
-            self.entropy.on_refused(from, op, &mut self.site);
+            self.anti_entropy.on_refused(from, op, &mut self.site);
             self.site.notify(op, Event::Refused(from, attempt, reason));
         }
     }

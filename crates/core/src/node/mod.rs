@@ -17,7 +17,7 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::available::anti_entropy::Entropy;
+use crate::available::anti_entropy::AntiEntropy;
 use crate::available::cleanup::Cleanup;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::{Meta, Operation, Progress, validate};
@@ -79,7 +79,7 @@ pub struct Node {
     boots: Boots,
     rebuild: Rebuild,
     gossip: Gossip,
-    entropy: Entropy,
+    anti_entropy: AntiEntropy,
     hints: Hints,
     tombstone_gc: TombstoneGc,
     quarantine: Quarantine,
@@ -147,7 +147,7 @@ impl Node {
             boots,
             rebuild: Rebuild::default(),
             gossip,
-            entropy: Entropy::new(seed, now.time),
+            anti_entropy: AntiEntropy::new(seed, now.time),
             hints: Hints::new(boot.hints.clone(), seed, now.time),
             tombstone_gc: TombstoneGc::new(seed, now.time),
             quarantine: Quarantine::default(),
@@ -243,7 +243,7 @@ impl Node {
             .min(self.housekeeping_at)
             .min(self.gossip.next_deadline())
             .min(self.scrub.due())
-            .min(self.entropy.due(&self.site))
+            .min(self.anti_entropy.due(&self.site))
             .min(self.hints.next_deadline(&self.site))
             .min(self.tombstone_gc.due())
             .min(self.cleanup.due())
@@ -336,7 +336,7 @@ impl Node {
             }
             return;
         }
-        let Some(reply) = self.entropy.on_stored(token, reply, &mut self.site) else {
+        let Some(reply) = self.anti_entropy.on_stored(token, reply, &mut self.site) else {
             return;
         };
         let Some(reply) = self.replica.on_stored(token, reply, &mut self.site) else {
@@ -391,7 +391,7 @@ impl Node {
         }
         self.go_on_gossiping();
         self.scrub.go_on(&mut self.site);
-        self.entropy.go_on(&mut self.site);
+        self.anti_entropy.go_on(&mut self.site);
         self.hints.go_on(&mut self.site);
         self.go_on_with_gc();
         self.cleanup.go_on(|key| self.replica.is_busy_with(key), &mut self.site);
@@ -445,7 +445,7 @@ impl Node {
                 self.give_up(corrupt);
             }
             for (partition, bucket, home) in std::mem::take(&mut self.site.dirty) {
-                self.entropy.mark_dirty(partition, bucket, home, &self.site);
+                self.anti_entropy.mark_dirty(partition, bucket, home, &self.site);
             }
             let Some(local) = crate::base::map::pop_front(&mut self.site.local) else {
                 return;

@@ -41,7 +41,7 @@ impl Node {
         self.site.trees.follow(self.site.id, &ring);
         self.follow_places(&before);
         self.consistent.follow_ring(&mut self.site);
-        self.entropy.on_ring(&self.site);
+        self.anti_entropy.on_ring(&self.site);
         self.hints.on_ring(&self.site);
         self.site.damage.on_ring();
         self.quarantine.on_ring(&before, &self.site);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::available::anti_entropy::schedule::EntropyProgress;
+use crate::available::anti_entropy::schedule::AntiEntropyProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::tombstone_gc::GcProgress;
 use crate::base::id::{ActorEpoch, BucketId, NodeId};
@@ -154,7 +154,7 @@ impl Node {
     pub fn is_run_going(&self, work: Work) -> bool {
         match work {
             Work::Hints => self.hints.is_run_going(),
-            Work::AntiEntropy => self.entropy.is_run_going(),
+            Work::AntiEntropy => self.anti_entropy.is_run_going(),
             Work::Scrub => self.scrub.is_run_going(),
             Work::TombstoneGc => self.tombstone_gc.is_run_going(),
             Work::Transfers => false,
@@ -174,8 +174,8 @@ impl Node {
 
     /// Where anti-entropy is.
     #[must_use]
-    pub fn entropy(&self) -> EntropyProgress {
-        self.entropy.progress(&self.site)
+    pub fn anti_entropy(&self) -> AntiEntropyProgress {
+        self.anti_entropy.progress(&self.site)
     }
 
     /// True while this node, whose disk is older than what the others know of it, puts aside what was deleted since.

@@ -61,7 +61,7 @@ pub enum Message {
     /// Who is there.
     Gossip(GossipMessage),
     /// Comparing copies.
-    Entropy(crate::protocol::anti_entropy::AntiEntropyMessage),
+    AntiEntropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     /// Forgetting dead records.
     TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
     /// Members of a group agree on its log.
@@ -111,7 +111,7 @@ impl Message {
             | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Presence(_) => Urgency::Client,
-            Self::Pull(_) | Self::PullReply(_) | Self::Entropy(_) | Self::TombstoneGc(_) => Urgency::Background,
+            Self::Pull(_) | Self::PullReply(_) | Self::AntiEntropy(_) | Self::TombstoneGc(_) => Urgency::Background,
         }
     }
 
@@ -123,7 +123,7 @@ impl Message {
             Self::Read(_)
             | Self::Write(_)
             | Self::Pull(_)
-            | Self::Entropy(_)
+            | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Consistent(_) => true,
@@ -159,7 +159,7 @@ impl Message {
             | Self::PullReply(_)
             | Self::Pulse
             | Self::Gossip(_)
-            | Self::Entropy(_)
+            | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Cluster(_)
@@ -185,7 +185,7 @@ impl Message {
             | Self::PullReply(_)
             | Self::Pulse
             | Self::Gossip(_)
-            | Self::Entropy(_)
+            | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
             | Self::Raft(..)
             | Self::Cluster(_)

@@ -98,6 +98,6 @@ fn what_differs_on_disk_is_known_whatever_is_in_memory() {
     cluster.repair();
     for second in 0..30 {
         cluster.run_for_ms(1_000);
-        assert!(cluster.nodes[&a].entropy().dirty_ranges > 0, "after {second} s");
+        assert!(cluster.nodes[&a].anti_entropy().dirty_ranges > 0, "after {second} s");
     }
 }

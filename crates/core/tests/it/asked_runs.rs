@@ -68,7 +68,7 @@ fn a_paused_node_that_has_counted_nothing_counts_and_compares_when_a_run_is_aske
 fn a_run_asked_for_within_a_round_compares_everything() {
     let (mut cluster, c) = with_one_behind();
     cluster.control(c, Work::AntiEntropy, RUN);
-    cluster.run_until(|cluster| cluster.nodes[&c].entropy().trees_counted > 0);
+    cluster.run_until(|cluster| cluster.nodes[&c].anti_entropy().trees_counted > 0);
     cluster.control(c, Work::AntiEntropy, RUN);
     cluster.run_for_ms(60_000);
     assert_eq!(cluster.disks[&c].records.len(), KEYS);
@@ -109,7 +109,7 @@ fn a_run_that_has_repaired_everything_knows_of_no_difference() {
         cluster
             .names
             .iter()
-            .map(|node| cluster.nodes[node].entropy().dirty_ranges)
+            .map(|node| cluster.nodes[node].anti_entropy().dirty_ranges)
             .sum::<usize>()
     };
     assert!(dirty(&cluster) > 0, "who wrote knows that it was not taken everywhere");
@@ -187,7 +187,7 @@ fn a_run_on_a_disk_that_can_not_be_read_for_a_while_compares_everything() {
     cluster.loses_comparisons = true;
     cluster.control(c, Work::AntiEntropy, RESUME);
     cluster.run_until(|cluster| {
-        let progress = cluster.nodes[&c].entropy();
+        let progress = cluster.nodes[&c].anti_entropy();
         progress.trees_counted == progress.trees
     });
     pause(&mut cluster, Work::AntiEntropy);

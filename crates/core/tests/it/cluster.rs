@@ -544,7 +544,7 @@ impl Cluster {
             let Some((from, to, envelope)) = self.wire.pop_front() else {
                 break;
             };
-            if let Message::Entropy(message) = &envelope.message {
+            if let Message::AntiEntropy(message) = &envelope.message {
                 let is_unheard = matches!(message, AntiEntropyMessage::Digests { .. }) && self.unheard.contains(&from);
                 if self.loses_comparisons || is_unheard {
                     continue;

@@ -249,6 +249,6 @@ fn a_node_that_stamped_for_others_knows_of_nothing_that_differs_once_they_are_ba
     back_together(&mut cluster);
     cluster.run_for_ms(60_000);
     for node in cluster.nodes.values() {
-        assert_eq!(node.entropy().dirty_ranges, 0);
+        assert_eq!(node.anti_entropy().dirty_ranges, 0);
     }
 }

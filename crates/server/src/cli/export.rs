@@ -14,11 +14,11 @@ use serde_json::json;
 use torc_redis::Piece;
 
 use super::bucket::shown;
-use super::crew::Crew;
 use super::failure::{Failure, Intent};
 use super::lines::{Content, Line};
 use super::output::Output;
 use super::pieces::Pieces;
+use super::pool::Pool;
 use super::progress::Progress;
 use super::proof::{self, NO_RECORDS, Prover};
 use super::settings::Settings;
@@ -74,12 +74,12 @@ struct Part {
 type Lines = Vec<(Vec<u8>, u64)>;
 
 /// The threads that make lines. Their only failure of their own is a signal.
-type Scribes = Crew<Part, Result<Lines, Failure>>;
+type Scribes = Pool<Part, Result<Lines, Failure>>;
 
 /// Reads one bucket after another. One that can't be read does not keep the others from being exported.
 pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let (mut progress, mut missing) = (Progress::new("exported", None), Vec::new());
-    let mut scribes = Crew::start(session, |_, part| Ok(lines(&part)))?;
+    let mut scribes = Pool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
     let mut directory = args
         .all

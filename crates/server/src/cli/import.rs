@@ -6,10 +6,10 @@ use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::json;
 
-use super::crew::Crew;
 use super::failure::{Failure, Intent};
 use super::lines::Entry;
 use super::pieces::Pieces;
+use super::pool::Pool;
 use super::progress::Progress;
 use super::sources::{self, Doubts, Source};
 use super::terminal::note;
@@ -60,7 +60,7 @@ struct Merged {
 
 /// An import under way.
 struct Import {
-    crew: Crew<(Target, Vec<Entry>), Merged>,
+    pool: Pool<(Target, Vec<Entry>), Merged>,
     progress: Progress,
     doubts: Doubts,
     skipped: u64,
@@ -77,7 +77,7 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
     };
     doubts.tell();
     let mut import = Import {
-        crew: Crew::start(session, merge_all)?,
+        pool: Pool::start(session, merge_all)?,
         progress: Progress::new("merged", sources.iter().map(|source| source.records).sum()),
         doubts,
         skipped: 0,
@@ -122,7 +122,7 @@ impl Import {
             bytes += entry.record.len();
             entries.push(entry);
             if entries.len() == LINES_MAX || bytes >= BYTES_MAX {
-                let merged = self.crew.ask((target.clone(), std::mem::take(&mut entries)))?;
+                let merged = self.pool.ask((target.clone(), std::mem::take(&mut entries)))?;
                 self.count(merged);
                 bytes = 0;
             }
@@ -132,7 +132,7 @@ impl Import {
                 .judge(reader, &mut self.doubts)
                 .map_err(|flaw| self.broken_off(flaw))?;
         }
-        let merged = self.crew.ask((target.clone(), entries))?;
+        let merged = self.pool.ask((target.clone(), entries))?;
         self.count(merged);
         let unfinished = pieces.unfinished().map(|key| format!("{}/{key}", source.bucket));
         self.unfinished.extend(unfinished);
@@ -146,7 +146,7 @@ impl Import {
     }
 
     fn wait(&mut self) -> Result<(), Failure> {
-        while let merged @ Some(_) = self.crew.take()? {
+        while let merged @ Some(_) = self.pool.take()? {
             self.count(merged);
         }
         Ok(())

@@ -169,7 +169,7 @@ fn kind_of(message: &Message) -> u64 {
         Message::PullReply(reply) => 11 ^ (reply.op.0 << 4),
         Message::Pulse => 12,
         Message::Gossip(_) => 13,
-        Message::Entropy(_) => 14,
+        Message::AntiEntropy(_) => 14,
         Message::TombstoneGc(_) => 15,
         Message::Raft(group, _) => 16 ^ (group.0 << 8),
         Message::Cluster(_) => 17,

@@ -53,7 +53,7 @@ impl Answers {
             }
         }
         let reply = AntiEntropyMessage::Differing { op, numbers, uncounted };
-        site.send(&[from], Message::Entropy(reply));
+        site.send(&[from], Message::AntiEntropy(reply));
         equal
     }
 
@@ -101,7 +101,7 @@ impl Answers {
                 missing: Vec::new(),
                 failed: true,
             };
-            site.send(&[asked.node], Message::Entropy(reply));
+            site.send(&[asked.node], Message::AntiEntropy(reply));
             return;
         };
         for key in &page.damaged {
@@ -135,7 +135,7 @@ impl Answers {
             missing,
             failed: false,
         };
-        site.send(&[asked.node], Message::Entropy(reply));
+        site.send(&[asked.node], Message::AntiEntropy(reply));
     }
 }
 

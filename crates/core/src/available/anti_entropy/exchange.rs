@@ -226,7 +226,7 @@ impl Exchange {
             level,
             digests,
         };
-        site.send(&[self.peer], Message::Entropy(message));
+        site.send(&[self.peer], Message::AntiEntropy(message));
         true
     }
 
@@ -308,7 +308,7 @@ impl Exchange {
         for leaf in listing.run {
             site.trees.recount(TreeId { partition, group }, leaf);
             let message = AntiEntropyMessage::Recount { group, partition, leaf };
-            site.send(&[self.peer], Message::Entropy(message));
+            site.send(&[self.peer], Message::AntiEntropy(message));
         }
     }
 
@@ -350,7 +350,7 @@ impl Exchange {
             range: asked,
             entries,
         };
-        site.send(&[self.peer], Message::Entropy(message));
+        site.send(&[self.peer], Message::AntiEntropy(message));
     }
 
     /// What comes behind the page that ends at `next`. Equal leaves are listed where they cost no page: what is left of one

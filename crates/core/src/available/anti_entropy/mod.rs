@@ -5,4 +5,4 @@ mod answer;
 mod exchange;
 pub mod schedule;
 
-pub use schedule::Entropy;
+pub use schedule::AntiEntropy;

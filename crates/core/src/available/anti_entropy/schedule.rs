@@ -36,7 +36,7 @@ const SEED: u64 = 0x656e_7472_6f70_7921;
 
 /// What an operator may know of anti-entropy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct EntropyProgress {
+pub struct AntiEntropyProgress {
     /// Trees that are counted.
     pub trees_counted: usize,
     /// All trees of this node.
@@ -49,7 +49,7 @@ pub struct EntropyProgress {
 
 /// See the module.
 #[derive(Debug)]
-pub struct Entropy {
+pub struct AntiEntropy {
     op: u64,
     counting: Option<Token>,
     count_due: Time,
@@ -70,7 +70,7 @@ pub struct Entropy {
     vain_passes: u8,
 }
 
-impl Entropy {
+impl AntiEntropy {
     /// Nothing is known yet.
     #[must_use]
     pub fn new(seed: u64, now: Time) -> Self {
@@ -103,9 +103,9 @@ impl Entropy {
 
     /// Where anti-entropy is.
     #[must_use]
-    pub fn progress(&self, site: &Site) -> EntropyProgress {
+    pub fn progress(&self, site: &Site) -> AntiEntropyProgress {
         let (trees_counted, trees) = site.trees.progress();
-        EntropyProgress {
+        AntiEntropyProgress {
             trees_counted,
             trees,
             dirty_ranges: self.dirty.len(),

@@ -1,18 +1,18 @@
 //! The first words on a connection between nodes. The caller says a [`Hello`], and the other node gives one [`Reply`].
 //! Only after [`Reply::Linked`] does the connection stay open for messages.
 //!
-//! `door.rs` decides what a member replies, and what a member believes of a reply. `entrance.rs` decides for a node that has no
+//! `join_gate.rs` decides what a member replies, and what a member believes of a reply. `bootstrap.rs` decides for a node that has no
 //! cluster yet. A caller never brings a snapshot, so a node learns of its own removal only from a node that it has called.
 
-mod door;
-mod entrance;
+mod bootstrap;
+mod join_gate;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::net::IpAddr;
 
-pub use self::door::{Door, DoorDecision, Lesson};
-pub use self::entrance::{Entrance, Next};
+pub use self::bootstrap::{Bootstrap, Next};
+pub use self::join_gate::{JoinDecision, JoinGate, Lesson};
 use crate::base::id::NodeId;
 use crate::cluster::{Member, Snapshot};
 use crate::model::seal::Seals;

@@ -45,8 +45,8 @@ pub(crate) fn snapshot(id: u64, removed: &[u32]) -> Snapshot {
 }
 
 /// Asks n2, which knows that n4 was removed.
-fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
-    ask(Door {
+fn at_n2<T>(ask: impl FnOnce(JoinGate<'_>) -> T) -> T {
+    ask(JoinGate {
         id: NodeId(2),
         own: &joiner(2),
         cluster: &snapshot(CLUSTER_ID, &[4]).cluster,
@@ -54,14 +54,14 @@ fn at_n2<T>(ask: impl FnOnce(Door<'_>) -> T) -> T {
     })
 }
 
-fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<DoorDecision, Rejection> {
+fn judge(mut caller: Hello, change: impl FnOnce(&mut Hello)) -> Result<JoinDecision, Rejection> {
     change(&mut caller);
-    at_n2(|door| door.judge(&caller, Origin::Network))
+    at_n2(|join_gate| join_gate.judge(&caller, Origin::Network))
 }
 
 /// One round of the node at `at`. Places beyond `nodes` don't answer.
-fn round(nodes: &mut [Entrance], at: usize, list: &[usize]) -> Next {
-    let reply = |node: &mut Entrance| node.reply(&joiner(9), &Seals::public(), Origin::Network);
+fn round(nodes: &mut [Bootstrap], at: usize, list: &[usize]) -> Next {
+    let reply = |node: &mut Bootstrap| node.reply(&joiner(9), &Seals::public(), Origin::Network);
     let ask = |&to: &usize| {
         (
             format!("place {to}"),
@@ -78,7 +78,7 @@ fn waits_for(next: &Next, words: &str) -> bool {
 
 #[test]
 fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
-    let mut nodes = [1, 2, 3].map(joiner).map(Entrance::new);
+    let mut nodes = [1, 2, 3].map(joiner).map(Bootstrap::new);
     let list = [0, 1, 2, 1];
     assert!(waits_for(&round(&mut nodes, 1, &list), "no cluster yet"));
     assert!(waits_for(&round(&mut nodes, 0, &list), "place 2"));
@@ -87,7 +87,7 @@ fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
     let all = [1, 2, 3].map(|number| joiner(number).member).to_vec();
     assert_eq!(round(&mut nodes, 0, &list), Next::Found(all));
     // The snapshot of its last process may still be on its way to the others.
-    nodes[0] = Entrance::new(Hello {
+    nodes[0] = Bootstrap::new(Hello {
         process: 11,
         ..joiner(1)
     });
@@ -96,7 +96,7 @@ fn the_first_of_a_list_founds_with_all_others_once_they_follow_it() {
 
 #[test]
 fn a_node_founds_alone_only_if_it_lists_nobody_else() {
-    let mut nodes = [Entrance::new(joiner(1))];
+    let mut nodes = [Bootstrap::new(joiner(1))];
     for list in [&[][..], &[0]] {
         assert_eq!(round(&mut nodes, 0, list), Next::Found(vec![joiner(1).member]));
     }
@@ -105,11 +105,11 @@ fn a_node_founds_alone_only_if_it_lists_nobody_else() {
 
 #[test]
 fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
-    let (mut entrance, caller) = (Entrance::new(joiner(1)), member(2, 1, Some(1)));
-    entrance.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
-    assert!(matches!(entrance.on_round(&[]), Next::Found(_)));
-    entrance.reply(&caller, &Seals::public(), Origin::Network);
-    assert!(waits_for(&entrance.on_round(&[]), "'n2'"));
+    let (mut bootstrap, caller) = (Bootstrap::new(joiner(1)), member(2, 1, Some(1)));
+    bootstrap.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
+    assert!(matches!(bootstrap.on_round(&[]), Next::Found(_)));
+    bootstrap.reply(&caller, &Seals::public(), Origin::Network);
+    assert!(waits_for(&bootstrap.on_round(&[]), "'n2'"));
 }
 
 /// A leaver that was removed by force said that it had left, and its directory was taken for worthless.
@@ -130,7 +130,12 @@ fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
             .expect("a member");
         let cluster = &cluster;
         assert_eq!(
-            at_n2(|door| Door { id, cluster, ..door }.has_handed_over()),
+            at_n2(|join_gate| JoinGate {
+                id,
+                cluster,
+                ..join_gate
+            }
+            .has_handed_over()),
             has_handed_over
         );
     }
@@ -138,12 +143,12 @@ fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
 
 #[test]
 fn lists_in_different_orders_and_nodes_of_one_name_found_nothing() {
-    let mut nodes = [1, 2].map(joiner).map(Entrance::new);
+    let mut nodes = [1, 2].map(joiner).map(Bootstrap::new);
     for _ in 0..2 {
         assert!(waits_for(&round(&mut nodes, 0, &[0, 1]), "the same list"));
         assert!(waits_for(&round(&mut nodes, 1, &[1, 0]), "the same list"));
     }
-    nodes[1] = Entrance::new(Hello {
+    nodes[1] = Bootstrap::new(Hello {
         process: 2,
         ..joiner(1)
     });
@@ -160,17 +165,17 @@ fn a_snapshot_admits_only_a_node_that_it_names_and_beats_a_refusal() {
     ];
     let replies = replies.map(|reply| (String::new(), Ok(reply)));
     assert_eq!(
-        Entrance::new(joiner(3)).on_round(&replies),
+        Bootstrap::new(joiner(3)).on_round(&replies),
         Next::Join(NodeId(3), snapshot)
     );
-    assert!(matches!(Entrance::new(joiner(5)).on_round(&replies), Next::GiveUp(_)));
+    assert!(matches!(Bootstrap::new(joiner(5)).on_round(&replies), Next::GiveUp(_)));
 }
 
 #[test]
 fn a_joiner_is_proposed_unless_something_about_it_is_wrong() {
     let changed = |change: fn(&mut Hello)| judge(joiner(5), change);
-    assert!(matches!(changed(|_| {}), Ok(DoorDecision::Propose(_))));
-    assert_eq!(changed(|it| *it = joiner(3)), Ok(DoorDecision::Admit));
+    assert!(matches!(changed(|_| {}), Ok(JoinDecision::Propose(_))));
+    assert_eq!(changed(|it| *it = joiner(3)), Ok(JoinDecision::Admit));
     assert!(matches!(changed(|it| *it = joiner(2)), Err(Rejection::NameTaken(..))));
     assert!(matches!(
         changed(|it| it.member.name = "n3".into()),
@@ -208,15 +213,15 @@ fn a_loopback_address_at_either_end_does_only_on_one_machine() {
 
 #[test]
 fn only_a_member_with_a_smaller_id_gets_a_link() {
-    let ring = at_n2(|door| door.cluster.epoch());
+    let ring = at_n2(|join_gate| join_gate.cluster.epoch());
     for (caller, verdict) in [
-        (member(1, ring, Some(2)), Ok(DoorDecision::Link(NodeId(1)))),
-        (member(1, ring, Some(3)), Ok(DoorDecision::Note)),
-        (member(3, ring, Some(2)), Ok(DoorDecision::Note)),
-        (member(3, ring, None), Ok(DoorDecision::Note)),
-        (member(3, ring - 1, None), Ok(DoorDecision::Tell)),
-        (member(4, ring, Some(2)), Ok(DoorDecision::Tell)),
-        (member(5, ring + 1, Some(2)), Ok(DoorDecision::Ahead)),
+        (member(1, ring, Some(2)), Ok(JoinDecision::Link(NodeId(1)))),
+        (member(1, ring, Some(3)), Ok(JoinDecision::Note)),
+        (member(3, ring, Some(2)), Ok(JoinDecision::Note)),
+        (member(3, ring, None), Ok(JoinDecision::Note)),
+        (member(3, ring - 1, None), Ok(JoinDecision::Tell)),
+        (member(4, ring, Some(2)), Ok(JoinDecision::Tell)),
+        (member(5, ring + 1, Some(2)), Ok(JoinDecision::Ahead)),
         (member(5, ring, Some(2)), Err(Rejection::OtherMember)),
     ] {
         assert_eq!(judge(caller.clone(), |_| {}), verdict, "{caller:?}");
@@ -231,7 +236,7 @@ fn only_a_member_with_a_smaller_id_gets_a_link() {
 
 #[test]
 fn a_removal_is_believed_only_of_the_own_cluster_and_not_from_a_removed_node() {
-    let learn = |teller, snapshot: Snapshot| at_n2(|door| door.learn(&member(teller, 9, None), &snapshot));
+    let learn = |teller, snapshot: Snapshot| at_n2(|join_gate| join_gate.learn(&member(teller, 9, None), &snapshot));
     assert_eq!(learn(1, snapshot(CLUSTER_ID, &[4, 2])), Lesson::Removed);
     assert_eq!(learn(1, snapshot(CLUSTER_ID + 1, &[4, 2])), Lesson::Nothing);
     assert_eq!(learn(4, snapshot(CLUSTER_ID, &[3, 2])), Lesson::Nothing);
@@ -243,9 +248,13 @@ fn a_removal_is_believed_only_of_the_own_cluster_and_not_from_a_removed_node() {
 fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
     let mut own = joiner(2);
     own.member.capacity = 9;
-    assert_eq!(at_n2(|door| Door { own: &own, ..door }.description()), None);
+    assert_eq!(
+        at_n2(|join_gate| JoinGate { own: &own, ..join_gate }.description()),
+        None
+    );
     own.member.features = 3;
-    let Some(Command::Describe { member, .. }) = at_n2(|door| Door { own: &own, ..door }.description()) else {
+    let Some(Command::Describe { member, .. }) = at_n2(|join_gate| JoinGate { own: &own, ..join_gate }.description())
+    else {
         panic!("nothing is proposed");
     };
     assert_eq!((member.features, member.capacity), (3, 1));

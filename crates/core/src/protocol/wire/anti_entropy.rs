@@ -28,8 +28,8 @@ const ON_DISK: u32 = 1;
 const IN_MEMORY: u32 = 2;
 
 /// The prost form.
-pub(super) fn pack(message: &AntiEntropyMessage) -> v1::Entropy {
-    let mut packed = v1::Entropy::default();
+pub(super) fn pack(message: &AntiEntropyMessage) -> v1::AntiEntropy {
+    let mut packed = v1::AntiEntropy::default();
     match message {
         AntiEntropyMessage::Digests {
             op,
@@ -92,7 +92,7 @@ pub(super) fn pack(message: &AntiEntropyMessage) -> v1::Entropy {
 }
 
 /// Reads the prost form.
-pub(super) fn unpack(packed: v1::Entropy) -> Result<AntiEntropyMessage, WireError> {
+pub(super) fn unpack(packed: v1::AntiEntropy) -> Result<AntiEntropyMessage, WireError> {
     let op = OpId(packed.op);
     Ok(match packed.kind {
         DIGESTS => {
@@ -152,7 +152,7 @@ pub(super) fn unpack(packed: v1::Entropy) -> Result<AntiEntropyMessage, WireErro
     })
 }
 
-fn push_group(group: TreeSet, packed: &mut v1::Entropy) {
+fn push_group(group: TreeSet, packed: &mut v1::AntiEntropy) {
     packed.placement = group.placement.0;
     packed.class_code = match group.class {
         StorageClass::Disk => ON_DISK,
@@ -160,7 +160,7 @@ fn push_group(group: TreeSet, packed: &mut v1::Entropy) {
     };
 }
 
-fn group(packed: &v1::Entropy) -> Result<TreeSet, WireError> {
+fn group(packed: &v1::AntiEntropy) -> Result<TreeSet, WireError> {
     let class = match packed.class_code {
         ON_DISK => StorageClass::Disk,
         IN_MEMORY => StorageClass::Memory,

@@ -115,7 +115,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
         }),
         v1::Body::Pulse(_) => Message::Pulse,
         v1::Body::Gossip(packed) => Message::Gossip(gossip::unpack(&packed)?),
-        v1::Body::Entropy(packed) => Message::Entropy(anti_entropy::unpack(*packed)?),
+        v1::Body::AntiEntropy(packed) => Message::AntiEntropy(anti_entropy::unpack(*packed)?),
         v1::Body::TombstoneGc(packed) => Message::TombstoneGc(tombstone_gc::unpack(&packed)?),
         v1::Body::Raft(packed) => {
             let (group, message) = raft::unpack(&packed)?;
@@ -200,7 +200,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
         }),
         Message::Pulse => v1::Body::Pulse(v1::Pulse {}),
         Message::Gossip(message) => v1::Body::Gossip(gossip::pack(message)),
-        Message::Entropy(message) => v1::Body::Entropy(Box::new(anti_entropy::pack(message))),
+        Message::AntiEntropy(message) => v1::Body::AntiEntropy(Box::new(anti_entropy::pack(message))),
         Message::TombstoneGc(message) => v1::Body::TombstoneGc(Box::new(tombstone_gc::pack(message))),
         Message::Raft(group, message) => v1::Body::Raft(Box::new(raft::pack(*group, message))),
         Message::Cluster(message) => v1::Body::Cluster(Box::new(cluster::pack(message))),

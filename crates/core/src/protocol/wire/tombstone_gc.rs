@@ -1,4 +1,4 @@
-//! Tombstone GC to its prost form and back; lists as in `entropy`.
+//! Tombstone GC to its prost form and back; lists as in `anti_entropy`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

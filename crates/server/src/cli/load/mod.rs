@@ -17,8 +17,8 @@ use serde_json::json;
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
 
 use super::address::is_served;
-use super::crew::Crew;
 use super::failure::{Failure, UNKNOWN};
+use super::pool::Pool;
 use super::progress::Progress;
 use super::sources::{self, unreadable};
 use super::terminal::note;
@@ -324,7 +324,7 @@ impl<'a> Input<'a> {
             bucket.clone(),
             if self.args.hash { hashes::write } else { values::write },
         );
-        let mut crew = Crew::start(session, move |session, mut rows: Vec<Row>| {
+        let mut pool = Pool::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
             session.patiently(|session| match write(&mut rows, &bucket, session) {
                 // A node that only stands still writes these rows when it wakes, perhaps over newer ones.
@@ -343,7 +343,7 @@ impl<'a> Input<'a> {
             bytes += weight(&row);
             batch.push(row);
             if batch.len() == BATCH_ROWS || bytes >= BATCH_BYTES {
-                let done = crew.ask(std::mem::take(&mut batch))?.unwrap_or(0);
+                let done = pool.ask(std::mem::take(&mut batch))?.unwrap_or(0);
                 progress.add(done, done);
                 bytes = 0;
             }
@@ -352,10 +352,10 @@ impl<'a> Input<'a> {
         let done = if batch.is_empty() {
             0
         } else {
-            crew.ask(batch)?.unwrap_or(0)
+            pool.ask(batch)?.unwrap_or(0)
         };
         progress.add(done, done);
-        crew.take_all(|done| {
+        pool.take_all(|done| {
             progress.add(done, done);
             Ok(())
         })

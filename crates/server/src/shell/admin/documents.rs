@@ -112,7 +112,7 @@ fn hints(shell: &Shell, engine: &Engine) -> HintsView {
 
 fn anti_entropy(engine: &Engine) -> AntiEntropyView {
     let node = engine.node();
-    let (progress, stats) = (node.entropy(), node.stats());
+    let (progress, stats) = (node.anti_entropy(), node.stats());
     AntiEntropyView {
         running: progress.is_comparing,
         run_going: node.is_run_going(Work::AntiEntropy),
@@ -229,7 +229,7 @@ fn status(shell: &Shell) -> StatusView {
     StatusView {
         name: shell.common.config.name.clone(),
         hints: hints(shell, &engine),
-        dirty_ranges: engine.node().entropy().dirty_ranges as u64,
+        dirty_ranges: engine.node().anti_entropy().dirty_ranges as u64,
         anti_entropy: anti_entropy(&engine),
         scrub: scrub(&engine),
         tombstone_gc: tombstone_gc(shell, &engine),

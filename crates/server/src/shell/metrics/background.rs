@@ -65,7 +65,7 @@ fn hints(node: &Node, exposition: &mut Exposition) {
 
 fn anti_entropy(node: &Node, exposition: &mut Exposition) {
     let stats = node.stats();
-    let entropy = node.entropy();
+    let anti_entropy = node.anti_entropy();
     for (name, help, value) in [
         (
             "torc_anti_entropy_exchanges",
@@ -94,12 +94,12 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
         (
             "torc_anti_entropy_dirty_ranges",
             "Partitions known to differ from another home's",
-            entropy.dirty_ranges as f64,
+            anti_entropy.dirty_ranges as f64,
         ),
         (
             "torc_anti_entropy_trees_uncounted",
             "Trees that are being counted and not compared meanwhile",
-            (entropy.trees - entropy.trees_counted) as f64,
+            (anti_entropy.trees - anti_entropy.trees_counted) as f64,
         ),
     ] {
         exposition.gauge(name, help, value);

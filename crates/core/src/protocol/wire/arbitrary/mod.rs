@@ -439,7 +439,7 @@ fn message() -> impl Strategy<Value = Message> {
             }),
         Just(Message::Pulse),
         gossip_message().prop_map(Message::Gossip),
-        entropy().prop_map(Message::Entropy),
+        anti_entropy().prop_map(Message::AntiEntropy),
         tombstone_gc().prop_map(Message::TombstoneGc),
         (any::<u64>(), raft::message()).prop_map(|(group, message)| Message::Raft(GroupId(group), Box::new(message))),
         raft::cluster_message().prop_map(Message::Cluster),
@@ -471,7 +471,7 @@ fn group() -> impl Strategy<Value = TreeSet> {
     (placement, class).prop_map(|(placement, class)| TreeSet { placement, class })
 }
 
-fn entropy() -> impl Strategy<Value = AntiEntropyMessage> {
+fn anti_entropy() -> impl Strategy<Value = AntiEntropyMessage> {
     let partition = || any::<u16>().prop_map(PartitionId);
     let numbers = || prop::collection::vec(any::<u16>(), 0..5);
     let level = prop_oneof![

@@ -62,7 +62,7 @@ pub(super) enum Body {
     #[prost(message, tag = "22")]
     Gossip(Gossip),
     #[prost(message, tag = "23")]
-    Entropy(Box<Entropy>),
+    AntiEntropy(Box<AntiEntropy>),
     #[prost(message, tag = "24")]
     TombstoneGc(Box<TombstoneGc>),
     #[prost(message, tag = "25")]
@@ -443,7 +443,7 @@ pub(super) struct Gossip {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Entropy {
+pub(super) struct AntiEntropy {
     #[prost(uint32, tag = "1")]
     pub(super) kind: u32,
     #[prost(fixed64, tag = "2")]

@@ -382,7 +382,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::PullReply(_)
         | Message::Pulse
         | Message::Gossip(_)
-        | Message::Entropy(_)
+        | Message::AntiEntropy(_)
         | Message::TombstoneGc(_)
         | Message::Raft(..)
         | Message::Cluster(_) => None,

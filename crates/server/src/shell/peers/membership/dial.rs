@@ -146,7 +146,7 @@ fn learn(membership: &Membership, teller: &Hello, snapshot: Box<Snapshot>, sourc
     if teller.standing.is_some_and(|its| engine.links.is_deaf_to(its.node)) {
         return;
     }
-    match membership.door(&shell.common.ring()).learn(teller, &snapshot) {
+    match membership.join_gate(&shell.common.ring()).learn(teller, &snapshot) {
         Lesson::News => engine.snapshot(snapshot),
         Lesson::Removed if source == Source::Trusted => membership.depart(),
         Lesson::Removed | Lesson::Nothing => {}

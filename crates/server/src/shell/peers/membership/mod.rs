@@ -1,10 +1,10 @@
 //! This node as a member: how it gets into a cluster, finds the others, and learns that it is out. `torc_core::cluster::handshake`
 //! decides; here are the sockets, the timers and two small files.
 
+mod bootstrap;
 mod call;
 mod departure;
 mod dial;
-mod entrance;
 mod remembered;
 mod startup;
 mod welcome;
@@ -19,16 +19,16 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::Member;
-use torc_core::cluster::handshake::{Door, Hello, Standing};
+use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
 use torc_core::cluster::ring::Ring;
 
 use crate::config::peer_address;
 use crate::shell::net::clients;
 use crate::shell::{Shell, seed};
 
+pub use bootstrap::{enter, resume};
 pub use call::STRANGERS_MAX;
 pub use departure::Departure;
-pub use entrance::{enter, resume};
 pub use remembered::{knows_others, replace_file};
 
 /// How often a node proposes its new address or release until the cluster shows it.
@@ -95,7 +95,7 @@ impl Membership {
             if ring.member(common.id).is_none() {
                 return self.depart();
             }
-            self.has_handed_over.set(self.door(&ring).has_handed_over());
+            self.has_handed_over.set(self.join_gate(&ring).has_handed_over());
             let members: BTreeSet<NodeId> = ring.members().iter().map(|member| member.id).collect();
             for &peer in members.difference(&known).filter(|id| **id != common.id) {
                 spawn_local(dial::keep_link(Rc::clone(&self), peer));
@@ -117,7 +117,7 @@ impl Membership {
     async fn describe(self: Rc<Self>) {
         let mut rings = self.shell.common.rings();
         loop {
-            let description = self.door(&self.shell.common.ring()).description();
+            let description = self.join_gate(&self.shell.common.ring()).description();
             if let Some(command) = description.filter(|_| !self.shell.common.is_draining()) {
                 self.shell.engine.borrow_mut().propose(command);
                 tokio::time::sleep(DESCRIBE_EVERY).await;
@@ -137,8 +137,8 @@ impl Membership {
         self.departed.notify_one();
     }
 
-    fn door<'a>(&'a self, ring: &'a Ring) -> Door<'a> {
-        Door {
+    fn join_gate<'a>(&'a self, ring: &'a Ring) -> JoinGate<'a> {
+        JoinGate {
             id: self.shell.common.id,
             own: &self.own,
             cluster: ring.cluster(),
@@ -163,7 +163,7 @@ impl Membership {
     /// Notes where a peer says that it is. Gives its id, or `None` if it is no peer.
     fn meet(&self, hello: &Hello) -> Option<NodeId> {
         let ring = self.shell.common.ring();
-        let peer = self.door(&ring).peer(hello)?;
+        let peer = self.join_gate(&ring).peer(hello)?;
         let mut moved = self.moved.borrow_mut();
         if ring.cluster().member(peer)?.address == hello.member.address {
             moved.remove(&peer);

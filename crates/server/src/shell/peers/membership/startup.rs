@@ -18,12 +18,12 @@ use crate::shell::peers::membership::call::{Call, Strangers};
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Lobby {
+pub struct Startup {
     /// What the last round of calls has left open.
     pub waits_for: RefCell<String>,
 }
 
-impl Lobby {
+impl Startup {
     /// Gives each client one answer. Clients that come within `quiet` wait: the node may serve by then.
     pub async fn answer_clients(&self, ports: &Ports, quiet: Duration) -> Infallible {
         tokio::time::sleep(quiet).await;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpListener;
 use tokio::time::timeout;
-use torc_core::cluster::handshake::{DoorDecision, Hello, Reply};
+use torc_core::cluster::handshake::{Hello, JoinDecision, Reply};
 use torc_core::cluster::{Arrival, Command};
 
 use crate::config::peer_address;
@@ -41,8 +41,8 @@ pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
 async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Result<()> {
     let caller = stranger.hello().await?;
     let (shell, origin) = (&membership.shell, stranger.origin());
-    let judge = || membership.door(&shell.common.ring()).judge(&caller, origin);
-    if let Ok(DoorDecision::Propose(command)) = judge() {
+    let judge = || membership.join_gate(&shell.common.ring()).judge(&caller, origin);
+    if let Ok(JoinDecision::Propose(command)) = judge() {
         propose(membership, *command, &caller).await;
     }
     let verdict = match judge() {
@@ -55,18 +55,18 @@ async fn welcome(membership: &Membership, mut stranger: Stranger) -> anyhow::Res
     // A removed node must still hear of that, even if a new member has its name.
     if let Some(why) = membership
         .second_process(&caller)
-        .filter(|_| verdict != DoorDecision::Tell)
+        .filter(|_| verdict != JoinDecision::Tell)
     {
         stranger.reply(&Reply::Wait(why.clone())).await?;
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
     }
     membership.meet(&caller);
-    if verdict == DoorDecision::Ahead {
+    if verdict == JoinDecision::Ahead {
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
     }
     let call = stranger.reply(&reply(membership, &verdict, &caller)).await?;
-    if let DoorDecision::Link(peer) = verdict {
+    if let JoinDecision::Link(peer) = verdict {
         membership.link(peer, &caller, call).await;
     }
     Ok(())
@@ -86,16 +86,16 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
-fn reply(membership: &Membership, verdict: &DoorDecision, caller: &Hello) -> Reply {
+fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello) -> Reply {
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
     match verdict {
-        DoorDecision::Link(_) => Reply::Linked(own),
-        DoorDecision::Note | DoorDecision::Ahead => Reply::Noted(own),
-        DoorDecision::Tell if is_cut => Reply::Noted(own),
-        DoorDecision::Tell | DoorDecision::Admit => Reply::Snapshot(own, Box::new(node.snapshot())),
-        DoorDecision::Propose(_) => {
+        JoinDecision::Link(_) => Reply::Linked(own),
+        JoinDecision::Note | JoinDecision::Ahead => Reply::Noted(own),
+        JoinDecision::Tell if is_cut => Reply::Noted(own),
+        JoinDecision::Tell | JoinDecision::Admit => Reply::Snapshot(own, Box::new(node.snapshot())),
+        JoinDecision::Propose(_) => {
             let mut why =
                 "the cluster has not decided on this node yet, which takes a majority of its voters".to_owned();
             for voter in node.group().voters() {

@@ -8,7 +8,7 @@ use crate::model::seal::Seals;
 
 /// What a member judges by.
 #[derive(Clone, Copy, Debug)]
-pub struct Door<'a> {
+pub struct JoinGate<'a> {
     /// Its id.
     pub id: NodeId,
     /// What it says of itself.
@@ -21,7 +21,7 @@ pub struct Door<'a> {
 
 /// What to do with a caller.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum DoorDecision {
+pub enum JoinDecision {
     /// The connection becomes the link to this member.
     Link(NodeId),
     /// Say who answers here, and no more.
@@ -47,12 +47,12 @@ pub enum Lesson {
     Removed,
 }
 
-impl Door<'_> {
+impl JoinGate<'_> {
     /// Judges a caller.
     ///
     /// # Errors
     /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
-    pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<DoorDecision, Rejection> {
+    pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<JoinDecision, Rejection> {
         check(self.own, caller, self.seals, origin)?;
         match caller.standing {
             Some(standing) => self.judge_member(caller, standing),
@@ -60,35 +60,35 @@ impl Door<'_> {
         }
     }
 
-    fn judge_member(&self, caller: &Hello, standing: Standing) -> Result<DoorDecision, Rejection> {
+    fn judge_member(&self, caller: &Hello, standing: Standing) -> Result<JoinDecision, Rejection> {
         if standing.cluster != self.cluster.id() {
             return Err(Rejection::OtherCluster);
         }
         if self.cluster.was_removed(standing.node) {
-            return Ok(DoorDecision::Tell);
+            return Ok(JoinDecision::Tell);
         }
         if self.cluster.features() & !caller.member.features != 0 {
             return Err(Rejection::TooOld);
         }
         if caller.process == self.own.process {
-            return Ok(DoorDecision::Note);
+            return Ok(JoinDecision::Note);
         }
         if self.cluster.member(standing.node).is_none() && standing.ring > self.cluster.epoch() {
             let has_secret = self.seals.takes(caller.seals);
-            return has_secret.then_some(DoorDecision::Ahead).ok_or(Rejection::OtherSecret);
+            return has_secret.then_some(JoinDecision::Ahead).ok_or(Rejection::OtherSecret);
         }
         let peer = self.peer(caller).ok_or(Rejection::OtherMember)?;
         Ok(match caller.to {
-            Some(to) if to == self.id && peer < self.id => DoorDecision::Link(peer),
-            None if standing.ring < self.cluster.epoch() => DoorDecision::Tell,
-            Some(_) | None => DoorDecision::Note,
+            Some(to) if to == self.id && peer < self.id => JoinDecision::Link(peer),
+            None if standing.ring < self.cluster.epoch() => JoinDecision::Tell,
+            Some(_) | None => JoinDecision::Note,
         })
     }
 
-    fn judge_joiner(&self, member: &Member) -> Result<DoorDecision, Rejection> {
+    fn judge_joiner(&self, member: &Member) -> Result<JoinDecision, Rejection> {
         match self.cluster.admit(member) {
-            Arrival::Known(id) if id != self.id => Ok(DoorDecision::Admit),
-            Arrival::New(command) => Ok(DoorDecision::Propose(Box::new(command))),
+            Arrival::Known(id) if id != self.id => Ok(JoinDecision::Admit),
+            Arrival::New(command) => Ok(JoinDecision::Propose(Box::new(command))),
             Arrival::Known(_) | Arrival::Refused(Refusal::NameTaken) => {
                 let holder = self.cluster.members().find(|(_, other)| other.name == member.name);
                 let address = holder.map_or("", |(_, holder)| &holder.address);

@@ -13,14 +13,14 @@ const HANDS: usize = 8;
 const JOBS_MAX: usize = 2 * HANDS;
 
 /// See the module. Its threads end with the program, or when nobody waits for what they do.
-pub struct Crew<J, R> {
+pub struct Pool<J, R> {
     jobs: Sender<J>,
     results: Receiver<Result<R, Failure>>,
     sender: SyncSender<Result<R, Failure>>,
     under_way: usize,
 }
 
-impl<J: Send + 'static, R: Send + 'static> Crew<J, R> {
+impl<J: Send + 'static, R: Send + 'static> Pool<J, R> {
     /// Connections like `session`; `work` does one job.
     pub fn start<W>(session: &Session, work: W) -> Result<Self, Failure>
     where

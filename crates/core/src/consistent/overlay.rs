@@ -9,7 +9,7 @@ use crate::consistent::records::{self, Changes};
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Latest {
+pub struct Overlay {
     /// What the next entry will hold.
     open: Changes,
     open_bytes: usize,
@@ -19,7 +19,7 @@ pub struct Latest {
     forgotten: u64,
 }
 
-impl Latest {
+impl Overlay {
     /// A record, or that there is none; `None`: the store knows.
     pub fn get(&self, name: &Name) -> Option<Option<Bytes>> {
         let logged = || self.logged.get(name).map(|record| &record.1);

@@ -13,7 +13,7 @@ use crate::model::seal::Seals;
 
 /// See the module.
 #[derive(Debug)]
-pub struct Entrance {
+pub struct Bootstrap {
     own: Hello,
     follows: Option<u64>,
     seeker: Option<Member>,
@@ -32,7 +32,7 @@ pub enum Next {
     GiveUp(String),
 }
 
-impl Entrance {
+impl Bootstrap {
     /// Of a node that says this of itself.
     #[must_use]
     pub fn new(own: Hello) -> Self {

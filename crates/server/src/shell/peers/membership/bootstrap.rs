@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
-use torc_core::cluster::handshake::{Entrance, Hello, Next, Reply};
+use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
 use torc_core::cluster::{Cluster, Snapshot};
 use torc_core::metadata::group::known;
 use torc_core::model::seal::Seals;
@@ -22,7 +22,7 @@ use crate::shell::admin::begin_bucket_history;
 use crate::shell::engine::completions::Completions;
 use crate::shell::peers::membership::call::{Call, Strangers};
 use crate::shell::peers::membership::dial::RETRY_TIME_MAX;
-use crate::shell::peers::membership::startup::Lobby;
+use crate::shell::peers::membership::startup::Startup;
 use crate::shell::peers::membership::{Departure, remembered};
 use crate::shell::stop::Stop;
 use crate::shell::{Ports, seed};
@@ -54,16 +54,16 @@ pub async fn enter(
     );
     Departure::forget(&config.dir).with_context(|| format!("cannot write to {dir}"))?;
     let hello = config.hello(seed());
-    let entrance = Rc::new(RefCell::new(Entrance::new(hello.clone())));
-    let lobby = Lobby::default();
+    let bootstrap = Rc::new(RefCell::new(Bootstrap::new(hello.clone())));
+    let startup = Startup::default();
     let found = tokio::select! {
-        change = find_cluster(config, &hello, &entrance, &lobby) => change.map(Some),
+        change = find_cluster(config, &hello, &bootstrap, &startup) => change.map(Some),
         (reason, _) = stop.asked() => {
             tracing::info!(reason, "the node stops before it has a cluster");
             Ok(None)
         }
-        never = answer_nodes(&ports.peers, &entrance, config.seals()) => match never {},
-        never = lobby.answer_clients(ports, QUIET_TIME) => match never {},
+        never = answer_nodes(&ports.peers, &bootstrap, config.seals()) => match never {},
+        never = startup.answer_clients(ports, QUIET_TIME) => match never {},
     };
     let Ok(Some(change)) = found else {
         // The operator may have to correct the name of the node or of the cluster.
@@ -121,18 +121,18 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
 async fn find_cluster(
     config: &Config,
     hello: &Hello,
-    entrance: &RefCell<Entrance>,
-    lobby: &Lobby,
+    bootstrap: &RefCell<Bootstrap>,
+    startup: &Startup,
 ) -> anyhow::Result<LogChange> {
     let listed = addresses(config)?;
     let (began, mut told, mut told_at) = (Instant::now(), String::new(), Instant::now());
     let mut pause = ROUND_PAUSE_MIN;
     loop {
-        let seeker = entrance.borrow().seeker().and_then(peer_address);
+        let seeker = bootstrap.borrow().seeker().and_then(peer_address);
         let mut addresses = listed.clone();
         addresses.extend(seeker.filter(|address| !listed.contains(address)));
-        let round = ask_all(&addresses, hello, entrance).await;
-        let next = entrance.borrow_mut().on_round(&round);
+        let round = ask_all(&addresses, hello, bootstrap).await;
+        let next = bootstrap.borrow_mut().on_round(&round);
         match next {
             Next::Join(id, snapshot) => {
                 tracing::info!(cluster = config.cluster, id = id.0, "this node has joined its cluster");
@@ -152,7 +152,7 @@ async fn find_cluster(
             }
             Next::GiveUp(why) => bail!("cannot join: {why}"),
             Next::Wait(waits_for) => {
-                lobby.waits_for.replace(waits_for.clone());
+                startup.waits_for.replace(waits_for.clone());
                 let is_due = waits_for != told || told_at.elapsed() > TELL_AGAIN_AFTER;
                 if is_due && began.elapsed() >= QUIET_TIME {
                     tracing::warn!(waits_for, "this node has no cluster yet, and keeps trying");
@@ -180,7 +180,7 @@ fn addresses(config: &Config) -> anyhow::Result<Vec<String>> {
 async fn ask_all(
     addresses: &[String],
     hello: &Hello,
-    entrance: &RefCell<Entrance>,
+    bootstrap: &RefCell<Bootstrap>,
 ) -> Vec<(String, Result<Reply, String>)> {
     let mut round = Vec::new();
     let mut calls = JoinSet::new();
@@ -193,7 +193,7 @@ async fn ask_all(
         let reply = called.map(|(reply, _)| reply).map_err(|error| format!("{error:#}"));
         let is_admitted = reply
             .as_ref()
-            .is_ok_and(|reply| entrance.borrow().admission(reply).is_some());
+            .is_ok_and(|reply| bootstrap.borrow().admission(reply).is_some());
         round[at].1 = reply;
         if is_admitted {
             break;
@@ -203,16 +203,16 @@ async fn ask_all(
 }
 
 /// Tells callers that there is no cluster here. Once this is dropped, nobody is told so any more.
-async fn answer_nodes(listener: &TcpListener, entrance: &Rc<RefCell<Entrance>>, seals: Seals) -> Infallible {
+async fn answer_nodes(listener: &TcpListener, bootstrap: &Rc<RefCell<Bootstrap>>, seals: Seals) -> Infallible {
     let strangers = Strangers::default();
     let mut callers = JoinSet::new();
     loop {
         let mut stranger = strangers.accept(listener).await;
         while callers.try_join_next().is_some() {}
-        let entrance = Rc::clone(entrance);
+        let bootstrap = Rc::clone(bootstrap);
         callers.spawn_local(async move {
             let caller = stranger.hello().await?;
-            let reply = entrance.borrow_mut().reply(&caller, &seals, stranger.origin());
+            let reply = bootstrap.borrow_mut().reply(&caller, &seals, stranger.origin());
             stranger.reply(&reply).await.map(drop)
         });
     }
