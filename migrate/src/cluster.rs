@@ -46,7 +46,7 @@ impl Derived {
             let renamed = |ids: &[u32]| ids.iter().map(|id| nodes[id]).collect();
             let lists = old::preference_lists(&layout.members, layout.partitions, wanted.copies());
             let copies = lists.iter().map(|list| Copies {
-                homes: renamed(&list.homes),
+                replicas: renamed(&list.replicas),
                 fallbacks: renamed(&list.fallbacks),
             });
             copies.collect()

@@ -113,7 +113,7 @@ impl Conversion {
             Fact::Stopped(hlc) => past.stopped_at = Some(hlc),
             Fact::KnowsCopies => past.knows_copies = true,
             Fact::Rebuilding(bucket) => drop(past.rebuilding.insert(self.bucket_of(bucket)?)),
-            // By these the homes recognise a disk that was put back from before they forgot a tombstone.
+            // By these the replicas recognise a disk that was put back from before they forgot a tombstone.
             Fact::Collected(partition, bucket, generation) => {
                 self.put(
                     Meta::Collected(PartitionId(partition), self.bucket_of(bucket)?, generation),
@@ -121,14 +121,14 @@ impl Conversion {
                 )?;
             }
             Fact::Hint(hint) => {
-                let home = self.derived.nodes.get(&hint.home);
-                let home = *home.with_context(|| old::damaged("a hint is for a node that is no member"))?;
+                let replica = self.derived.nodes.get(&hint.replica);
+                let replica = *replica.with_context(|| old::damaged("a hint is for a node that is no member"))?;
                 let (key, bytes) = (self.key_of(&hint.name)?, hint.record.weight());
                 let (record, since) = (Arc::new(hint.record), hint.since);
                 self.hints += 1;
                 self.put(
                     Meta::Hint(Box::new(HintMemory {
-                        home,
+                        replica,
                         key,
                         record,
                         since,
@@ -143,7 +143,7 @@ impl Conversion {
     /// The old release said which copies it can't rely on; this one says which it can.
     fn write_replica_states(&mut self, past: &Past) -> anyhow::Result<()> {
         let own = self.derived.own;
-        let places = Vec::from_iter(self.ring.places().filter(|place| self.ring.is_home(own, *place)));
+        let places = Vec::from_iter(self.ring.places().filter(|place| self.ring.is_replica(own, *place)));
         for (partition, bucket) in places {
             let is_complete = past.knows_copies && !past.rebuilding.contains(&bucket);
             let replica_state = if is_complete {

@@ -145,7 +145,7 @@ fn hunt_one(mutant: Bug, seeds: impl Iterator<Item = u64>) -> Option<(u64, &'sta
 
 /// A bug of gossip that ends with the faults is looked for in gossip alone: in the whole world a wrong belief costs time
 /// and breaks no promise. In the whole world clients also send back only what they were given. Where faults end updates as
-/// `unknown`, little can be said of what two first homes make of them.
+/// `unknown`, little can be said of what two primary replicas make of them.
 fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
     if let Some(scenario) = scenarios::catching(mutant) {
         return scenarios::play(scenario, seed).err();
@@ -170,7 +170,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::ShrinkUnread
         | Mutant::LostLeaderNamed
         | Mutant::FormerTakesWrites => run(MOVING_SEEDS_FROM + seed, 0).violation,
-        Mutant::GcUnderGoal | Mutant::NewHomeIsOld => run(GC_SEEDS.start + seed, 0).violation,
+        Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(GC_SEEDS.start + seed, 0).violation,
         _ => run(seed, 0).violation,
     }
 }

@@ -1,5 +1,5 @@
 //! One seed from beginning to end: clients and faults go on for a while, faults stop, the cluster comes to rest, every
-//! key is read at all homes, the checkers judge.
+//! key is read at all replicas, the checkers judge.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -196,7 +196,7 @@ impl Run {
         self.heal_unread()
     }
 
-    /// New homes and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their promises.
+    /// New replicas and fallbacks have promised nothing to tombstone GC. All nodes meet anew, and compare their promises.
     fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.go_on_for(ROUND_US)?;
@@ -330,7 +330,7 @@ impl Run {
                 hints::check_delivered(&self.history, host, &hint, &self.world)?;
                 self.history.on_hint_gone(&hint.key, &self.world);
                 if let Some(key) = self.history.key_of(&hint.key)
-                    && self.world.is_removed(self.world.index_of(hint.home))
+                    && self.world.is_removed(self.world.index_of(hint.replica))
                 {
                     self.history.keys[key].handed_over.push((host, hint.record));
                 }
@@ -382,7 +382,14 @@ impl Run {
             return Ok(());
         }
         // A node that reads don't ask may clear out: it has left, or begins its copy anew.
-        if is_clearing && self.world.ring.homes(place).iter().all(|home| home.node != this.id) {
+        if is_clearing
+            && self
+                .world
+                .ring
+                .replicas(place)
+                .iter()
+                .all(|replica| replica.node != this.id)
+        {
             if let Some(key) = self.history.key_of(&name) {
                 self.history.keys[key].cleared_out.push((self.world.now_us, record));
             }
@@ -440,7 +447,7 @@ impl Run {
         self.go_on_until(self.world.now_us + us)
     }
 
-    /// All homes come to hold the same without anybody reading a key: anti-entropy alone must see to that.
+    /// All replicas come to hold the same without anybody reading a key: anti-entropy alone must see to that.
     fn heal_unread(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + HEAL_US_MAX;
         loop {

@@ -37,7 +37,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// h  a partition's head     its name                    cleared at
 /// g  a GC generation      partition u16, bucket u32   pinned, collected, epoch
 /// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
-/// k  kept for a home        node u32, a name            since                            the stored form of the record
+/// k  kept for a replica        node u32, a name            since                            the stored form of the record
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Stored {
@@ -101,9 +101,9 @@ pub(crate) fn stored(meta: &Meta) -> Stored {
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
-            Stored::new(b'k', &of_hint(hint.home, &hint.key), &[hint.since.0], &record)
+            Stored::new(b'k', &of_hint(hint.replica, &hint.key), &[hint.since.0], &record)
         }
-        Meta::Delivered(home, key) => Stored::removed(b'k', &of_hint(*home, key)),
+        Meta::Delivered(replica, key) => Stored::removed(b'k', &of_hint(*replica, key)),
         Meta::Collected(partition, bucket, generation) => {
             let words = [generation.pinned, generation.collected, generation.epoch.0];
             Stored::new(b'g', &of_place(*partition, *bucket), &words, &[])
@@ -140,8 +140,8 @@ fn place(of_what: &[u8]) -> Option<id::Place> {
     Some((PartitionId(u16::from_be_bytes(*partition)), bucket))
 }
 
-fn of_hint(home: NodeId, name: &RecordKey) -> Vec<u8> {
-    [&home.0.to_be_bytes(), name.as_bytes()].concat()
+fn of_hint(replica: NodeId, name: &RecordKey) -> Vec<u8> {
+    [&replica.0.to_be_bytes(), name.as_bytes()].concat()
 }
 
 /// All facts, as they are read.
@@ -217,7 +217,7 @@ impl Facts {
                 };
             }
             (b'k', &[since]) => state.hints.push(HintMemory {
-                home: NodeId(number()?),
+                replica: NodeId(number()?),
                 key: RecordKey::from_bytes(&of_what[4..])?,
                 record: Arc::new(codec::read(&Bytes::copy_from_slice(rest)).ok()?),
                 since: Wall(since),

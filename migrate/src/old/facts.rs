@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! value: | 01 | words u64 LE | rest | CRC32C u32 LE of all before |
-//! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k home u32, name: a hint
+//! key, numbers BE:  m: a clean stop       r bucket u32: rebuilding    g partition u16, bucket u32    k replica u32, name: a hint
 //! words and rest:   life key epoch clock boot                             pinned collected                  since, 01, the record
 //! ```
 
@@ -27,10 +27,10 @@ pub enum Fact {
     Hint(Box<Hint>),
 }
 
-/// A record that is kept for a home.
+/// A record that is kept for a replica.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Hint {
-    pub home: u32,
+    pub replica: u32,
     pub name: Name,
     pub record: Record,
     pub since: Wall,
@@ -68,7 +68,7 @@ pub fn read(key: &[u8], value: &[u8]) -> Option<Fact> {
         [b'k', a, b, c, d, ref name @ ..] => {
             let (since, rest) = body.split_first_chunk()?;
             Fact::Hint(Box::new(Hint {
-                home: u32::from_be_bytes([a, b, c, d]),
+                replica: u32::from_be_bytes([a, b, c, d]),
                 name: Name::read(name)?,
                 record: codec::read(&Bytes::copy_from_slice(rest.strip_prefix(&[1])?)).ok()?,
                 since: Wall(u64::from_le_bytes(*since)),

@@ -81,7 +81,7 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
         );
         for hint in &boot.hints {
             let place = ring.partitions().place_of(&hint.key);
-            assert!(hint.home == away && ring.is_home(away, place), "{hint:?}");
+            assert!(hint.replica == away && ring.is_replica(away, place), "{hint:?}");
             assert!(ring.part(place).expect("placed").names(own), "{hint:?}");
             hinted_heads += usize::from(hint.key == ring.partitions().head(place));
         }

@@ -168,7 +168,7 @@ impl<'a> Nodes<'a> {
         nodes.try_for_each(|node| self.post(node, "/v1/admin/anti_entropy", body))
     }
 
-    /// Writes keys while the third node is cut off: nobody keeps hints for it, since all others are homes themselves.
+    /// Writes keys while the third node is cut off: nobody keeps hints for it, since all others are replicas themselves.
     fn make_differ(&self, generator: &Generator, keys: u64, prefix: &str) -> anyhow::Result<()> {
         let third = self.server.http.get(2).context("three nodes")?;
         self.post(third, "/v1/faults", &json!({"cut": ["n1", "n2"]}))?;

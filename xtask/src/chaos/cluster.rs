@@ -17,7 +17,7 @@ use crate::server;
 const NODES: u16 = 9;
 /// How long a node may take to start, and the cluster to take an order.
 const ORDER_TIME_MAX: Duration = Duration::from_secs(60);
-/// How long the ring may take to come to rest, and anti-entropy to make all homes equal.
+/// How long the ring may take to come to rest, and anti-entropy to make all replicas equal.
 pub const REST_TIME_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// `GET /v1/cluster`.
@@ -208,25 +208,25 @@ impl Cluster {
         leaving.into_iter().try_for_each(Node::await_end)
     }
 
-    /// What each home holds of a key. Asking repairs nothing.
-    pub fn homes(&self, client: &Client, key: &str) -> anyhow::Result<Vec<Value>> {
+    /// What each replica holds of a key. Asking repairs nothing.
+    pub fn replicas(&self, client: &Client, key: &str) -> anyhow::Result<Vec<Value>> {
         let url = self.contact().url(&format!("/v1/inspect/default/{key}"));
         Ok(serde_json::from_value(client.json("GET", &url, None)?["homes"].take())?)
     }
 
-    /// Waits until the homes of these keys hold the same, without anybody reading them. Says how many do not in the end.
+    /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the end.
     pub fn await_equal(&self, mut keys: Vec<String>) -> anyhow::Result<u64> {
         let (client, copies) = (Client::new(), self.copies()?);
-        let are_equal = |homes: Vec<Value>| {
-            let is_as_first = |home: &Value| {
-                (home["state"] == "record" || home["state"] == "absent")
-                    && home["record"]["checksum"] == homes[0]["record"]["checksum"]
+        let are_equal = |replicas: Vec<Value>| {
+            let is_as_first = |replica: &Value| {
+                (replica["state"] == "record" || replica["state"] == "absent")
+                    && replica["record"]["checksum"] == replicas[0]["record"]["checksum"]
             };
-            homes.len() as u64 == copies && homes.iter().all(is_as_first)
+            replicas.len() as u64 == copies && replicas.iter().all(is_as_first)
         };
         let equal = patiently(REST_TIME_MAX, || {
-            keys.retain(|key| !self.homes(&client, key).is_ok_and(are_equal));
-            ensure!(keys.is_empty(), "the homes of {} differ", keys[0]);
+            keys.retain(|key| !self.replicas(&client, key).is_ok_and(are_equal));
+            ensure!(keys.is_empty(), "the replicas of {} differ", keys[0]);
             Ok(())
         });
         if let Err(error) = equal {

@@ -237,9 +237,9 @@ fn copied(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 fn census(cluster: &Cluster, keys: &[String]) -> anyhow::Result<BTreeMap<String, u64>> {
     let (client, mut held) = (Client::new(), BTreeMap::new());
     for key in keys {
-        for home in cluster.homes(&client, key)? {
-            let node = home["node"].as_str().context("a home has a name")?;
-            let bytes = home["record"]["stored_bytes"]
+        for replica in cluster.replicas(&client, key)? {
+            let node = replica["node"].as_str().context("a replica has a name")?;
+            let bytes = replica["record"]["stored_bytes"]
                 .as_u64()
                 .map_or(0, |bytes| bytes + key.len() as u64);
             *held.entry(node.to_owned()).or_default() += bytes;

@@ -1,6 +1,6 @@
 //! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one machine.
 //! Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back. After each fault the
-//! ring must come to rest by itself, and at the end all homes must hold the same. What clients of the consistent bucket
+//! ring must come to rest by itself, and at the end all replicas must hold the same. What clients of the consistent bucket
 //! were answered must be linearizable.
 
 mod calm;

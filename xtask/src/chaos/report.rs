@@ -30,7 +30,7 @@ pub struct Report {
     pub errors: BTreeMap<String, u64>,
     pub broken_promises: u64,
     pub broken: Vec<String>,
-    /// Keys whose homes differed at the end; none were compared if the nodes did not become whole.
+    /// Keys whose replicas differed at the end; none were compared if the nodes did not become whole.
     pub unequal_keys: Option<u64>,
     pub memory_bytes_max_of_a_node: u64,
     pub strong: Notes,
@@ -109,7 +109,7 @@ impl Report {
             text.push_str(&format!("chaos:   {count:>7} {kind}\n"));
         }
         text.push_str(&format!(
-            "chaos: {} broken promises; keys that differ between homes: {}\n",
+            "chaos: {} broken promises; keys that differ between replicas: {}\n",
             self.broken_promises,
             self.unequal_keys
                 .map_or("not compared".to_owned(), |count| count.to_string())

@@ -208,7 +208,7 @@ impl Writer {
         answer
     }
 
-    /// Tells a broken promise: the key's last requests among the faults of that time, and what its homes hold now.
+    /// Tells a broken promise: the key's last requests among the faults of that time, and what its replicas hold now.
     fn breaks(&self, key: usize, what: &str) {
         let mut tally = self.tally.lock().expect("no holder panics");
         tally.broken_count += 1;
@@ -221,9 +221,9 @@ impl Writer {
         lines.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut words = format!("{name}: {what}\n");
         words.extend(lines.iter().map(|(at_s, line)| format!("{at_s:>10.3} s  {line}\n")));
-        for home in self.cluster.homes(&self.client, &name).unwrap_or_default() {
-            let home: String = home.to_string().chars().take(400).collect();
-            words.push_str(&format!("         now  {home}\n"));
+        for replica in self.cluster.replicas(&self.client, &name).unwrap_or_default() {
+            let replica: String = replica.to_string().chars().take(400).collect();
+            words.push_str(&format!("         now  {replica}\n"));
         }
         eprint!("chaos: BROKEN: {words}");
         tally.broken.push(words);

@@ -155,7 +155,7 @@ fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&A
     }
 }
 
-/// Stamps a put on the current record, or on what is kept of it for a home.
+/// Stamps a put on the current record, or on what is kept of it for a replica.
 pub fn stamped(
     key: &RecordKey,
     put: PutToStamp,
@@ -216,7 +216,7 @@ fn put_sibling(
     {
         let sent = sent.unwrap_or(context);
         let answer = match earlier {
-            // Whichever stamping was answered: a home that holds one of them may not know of the others.
+            // Whichever stamping was answered: a replica that holds one of them may not know of the others.
             Earlier::Answered(mark) => record
                 .marks
                 .stampings_of(mark.dot)
@@ -262,12 +262,12 @@ fn put_sibling(
         if entries > limits.timed_from || !record.growth.is_empty() {
             let at = written_at.wall();
             record.note_growth(&before, at);
-            // Until other homes hear of this put they hold what it replaces: what says so must not be the next to go.
+            // Until other replicas hear of this put they hold what it replaces: what says so must not be the next to go.
             replaced.iter().for_each(|&actor| record.growth.note(actor, at));
         }
         if entries > limits.entries_max {
             let fresh = [record.grown_since(&before), replaced].concat();
-            // A fallback does not know which siblings the homes hold: they prune what it stamped.
+            // A fallback does not know which siblings the replicas hold: they prune what it stamped.
             let dropped = match lineage {
                 Lineage::Record => record.prune(&limits, &fresh),
                 Lineage::Kept(_) => Vec::new(),
@@ -377,7 +377,7 @@ fn put_lww(
     }
 }
 
-/// A request that was answered before. Where only the other homes know of it, this one takes it over from them: it must
+/// A request that was answered before. Where only the other replicas know of it, this one takes it over from them: it must
 /// not count as a holder of what it does not hold.
 fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, stamped: Stamped) -> Changed {
     match start {

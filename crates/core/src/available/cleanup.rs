@@ -33,7 +33,7 @@ const RETRY_MS: u64 = 1_000;
 pub enum Extent {
     /// All records, but for what cleared the partition: that rises only, and without it what it covers would show.
     Records,
-    /// All there is: this node is no home any more.
+    /// All there is: this node is no replica any more.
     Everything,
 }
 

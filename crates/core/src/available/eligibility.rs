@@ -3,7 +3,7 @@
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::model::command::{Command, PutAction};
-use crate::model::quorum::Home;
+use crate::model::quorum::Replica;
 use crate::model::storage::Space;
 use crate::protocol::message::Refusal;
 use crate::site::Site;
@@ -42,20 +42,22 @@ pub fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
     !site.health.slow && is_able_to_stamp(command, site)
 }
 
-/// The same at one of these homes of the key. A node whose syncs are slow stamps if no other home is known to be better:
+/// The same at one of these replicas of the key. A node whose syncs are slow stamps if no other replica is known to be better:
 /// a write is refused only if too few can take it.
 #[must_use]
-pub fn can_stamp(command: &Command, homes: &[Home], site: &Site) -> bool {
-    is_able_to_stamp(command, site) && is_fast_enough(homes, site)
+pub fn can_stamp(command: &Command, replicas: &[Replica], site: &Site) -> bool {
+    is_able_to_stamp(command, site) && is_fast_enough(replicas, site)
 }
 
-/// True unless this node's syncs are slow, and another of these homes is known to be better.
+/// True unless this node's syncs are slow, and another of these replicas is known to be better.
 #[must_use]
-pub fn is_fast_enough(homes: &[Home], site: &Site) -> bool {
-    let is_better = |home: &Home| {
-        home.node != site.id && site.peers.is_up(home.node) && drawback_of(home.node, site) == Drawback::Nothing
+pub fn is_fast_enough(replicas: &[Replica], site: &Site) -> bool {
+    let is_better = |replica: &Replica| {
+        replica.node != site.id
+            && site.peers.is_up(replica.node)
+            && drawback_of(replica.node, site) == Drawback::Nothing
     };
-    !site.health.slow || !homes.iter().any(is_better)
+    !site.health.slow || !replicas.iter().any(is_better)
 }
 
 /// True if nothing but slow syncs keeps this node from stamping.
@@ -75,7 +77,7 @@ pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
         && !is_unreadable_here(command, site)
 }
 
-/// True if what the command changes is known to be damaged on this node, and other homes have copies.
+/// True if what the command changes is known to be damaged on this node, and other replicas have copies.
 #[must_use]
 pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
     if site.damage.is_empty() {
@@ -102,7 +104,7 @@ pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
     }
 }
 
-/// A command of which nothing was done here goes to another home. False if none is known to be better.
+/// A command of which nothing was done here goes to another replica. False if none is known to be better.
 pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
     let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
     if is_better_elsewhere {

@@ -1,9 +1,9 @@
 //! Every bound of the system, with its reason. A request that meets one is told its name and value.
 
-/// Bytes of records that a node keeps for homes that are away; with more it refuses to stand in.
+/// Bytes of records that a node keeps for replicas that are away; with more it refuses to stand in.
 pub const HINTS_BYTES_MAX: usize = 64 << 20;
-/// How long a hint waits for a home that is away, in milliseconds, before it goes as soon as w other homes hold it: three
-/// hours. From then on comparing the homes costs less than what is kept.
+/// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas hold it: three
+/// hours. From then on comparing the replicas costs less than what is kept.
 pub const HINT_AGE_MS_MAX: u64 = 3 * 60 * 60 * 1_000;
 
 /// Bytes of other nodes' writes that wait for the store, if the driver says nothing else: what a fast disk takes in eight syncs.
@@ -32,7 +32,7 @@ pub const CAPACITY_MAX: u32 = 1_000_000;
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
 pub const SIBLINGS_MAX: u32 = 100;
-/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Homes that stamp at the same time each
+/// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Replicas that stamp at the same time each
 /// allow so many, and what they merge must still fit into a frame.
 pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 /// Context entries past which a key is reported and, on client puts only, pruned.
@@ -75,12 +75,12 @@ pub const BATCH_ITEMS_MAX: usize = 1_000;
 pub const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Most bytes of one imported record: with room to spare in one frame between nodes.
 pub const IMPORT_BYTES_MAX: usize = 24 << 20;
-/// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their homes. What is
+/// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas. What is
 /// larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
 /// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
 pub const FIELDS_BYTES_MAX: usize = 4 << 20;
-/// Bytes that a home answers to a read for which no room was taken: as many as a client's connection may hold whatever the others
+/// Bytes that a replica answers to a read for which no room was taken: as many as a client's connection may hold whatever the others
 /// do.
 pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
 /// Bytes of an usual record, for reads of many: a guess at how long their answers are.
@@ -97,7 +97,7 @@ pub const CLOCK_SKEW_MS_MAX: u64 = 10_000;
 pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
 /// How often one put may stamp anew above a winning timestamp that it had not seen: with more others write faster than it can pass them.
 pub const RESTAMPS_MAX: u16 = 8;
-/// How soon a home is asked again that does not know a change of the ring yet, or knows one that the asker does not, in
+/// How soon a replica is asked again that does not know a change of the ring yet, or knows one that the asker does not, in
 /// milliseconds.
 pub const RING_WAIT_MS: u64 = 20;
 /// Operations in flight that one node coordinates; one more is answered `busy`.
@@ -126,7 +126,7 @@ pub const PEER_READS_MAX: f64 = 16_384.0;
 /// person.
 pub const PEER_STALL_MS: u64 = 250;
 /// A read that still has too few answers after this long asks whom it held back, in milliseconds: as long as a stall, so
-/// that homes which are merely busy don't make every read ask a home that answers none.
+/// that replicas which are merely busy don't make every read ask a replica that answers none.
 pub const HOLD_BACK_MS_MAX: u64 = 250;
 /// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost or is
 /// late. With more the lowest is closed, and what was missing there is not run any more.
@@ -139,7 +139,7 @@ pub const FRAME_BYTES_MAX: usize = 32 << 20;
 /// The same for consistent buckets: the largest job, entry or reply fits. None is that long before all members have
 /// [`crate::base::features::LARGE_JOBS`].
 pub const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
-/// Records of a page that one home pulls from another: the node's thread merges so many in about a millisecond.
+/// Records of a page that one replica pulls from another: the node's thread merges so many in about a millisecond.
 pub const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
@@ -187,7 +187,7 @@ pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
 /// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 
-/// How long all homes must have held a record before it may be forgotten, in milliseconds: an operation that has read
+/// How long all replicas must have held a record before it may be forgotten, in milliseconds: an operation that has read
 /// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
 /// by now. Clocks that run at different speeds are given some seconds.
 pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;

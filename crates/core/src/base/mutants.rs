@@ -6,7 +6,7 @@
 pub enum Mutant {
     /// Merging drops concurrent siblings.
     MergeDropsSiblings,
-    /// What replaces a request that two homes have stamped replaces it under one of its names alone.
+    /// What replaces a request that two replicas have stamped replaces it under one of its names alone.
     ReplacedUnderOneName,
     /// A context covers one counter more than it has seen.
     CoversOffByOne,
@@ -14,7 +14,7 @@ pub enum Mutant {
     QuorumOfOne,
     /// Operation ids start at the same number at every boot.
     OperationIdsRestart,
-    /// A local quorum is formed wherever the home stands that stamps.
+    /// A local quorum is formed wherever the replica stands that stamps.
     LocalQuorumElsewhere,
     /// A repeated acknowledgement counts again.
     DuplicateAcksCount,
@@ -32,19 +32,19 @@ pub enum Mutant {
     PutAnswersRecordContext,
     /// A dot that is handed out is rounded up to a vector.
     ContextRoundedUp,
-    /// Only the new version is sent to the other homes.
+    /// Only the new version is sent to the other replicas.
     OnlyNewVersionSent,
     /// Each node breaks ties between equal clocks its own way.
     TieBreakDiffers,
     /// Read repair writes an expired value back as a live one.
     ExpiredResurrected,
-    /// A put that reads first replaces what its home holds, read or not.
+    /// A put that reads first replaces what its replica holds, read or not.
     UnreadReplaced,
     /// A message of another ring epoch is taken.
     StaleEpochAccepted,
     /// A rebuilding replica's answer counts for r.
     RebuildingCounts,
-    /// A forwarded put is tried at another home although the first may have run it.
+    /// A forwarded put is tried at another replica although the first may have run it.
     ForwardStampedTwice,
     /// A member is called dead when this node alone fails to reach it.
     DeadOnOneSource,
@@ -62,19 +62,19 @@ pub enum Mutant {
     LeafForgetsDeletes,
     /// Anti-entropy does not send what one side lacks altogether.
     AbsentIsNotSent,
-    /// A hint is forgotten when it is sent, not when its home holds it.
+    /// A hint is forgotten when it is sent, not when its replica holds it.
     HintDroppedWhenSent,
     /// A hint that a newer write has changed is forgotten when the older one is delivered.
     NewerHintDropped,
     /// Dead records are forgotten although what was read before they died may still be under way.
     GcEarly,
-    /// Dead records are forgotten although a node keeps something older for a home.
+    /// Dead records are forgotten although a node keeps something older for a replica.
     GcWithHint,
-    /// Dead records are forgotten although a home is away.
-    GcWithoutAHome,
+    /// Dead records are forgotten although a replica is away.
+    GcWithoutAReplica,
     /// A node forgets what has expired by its own clock alone.
     ExpiryDecidedLocally,
-    /// A node on an older disk keeps what the other homes have forgotten.
+    /// A node on an older disk keeps what the other replicas have forgotten.
     NoQuarantine,
     /// What a fallback has stamped counts before it is durable there.
     FallbackCountsUndurable,
@@ -82,11 +82,11 @@ pub enum Mutant {
     PruneLiveActor,
     /// Whatever merges prunes.
     PruneInMerge,
-    /// The entries of dead actors go before the other homes were asked.
+    /// The entries of dead actors go before the other replicas were asked.
     FoldAlone,
     /// A node's clock follows whatever clients say that they have seen.
     ClockFollowsClients,
-    /// A home takes what was planned before the ring changed.
+    /// A replica takes what was planned before the ring changed.
     StalePlanTaken,
     /// What is asked names the newest epoch that the node knows, not that with which it was planned.
     EpochOfNode,
@@ -98,15 +98,15 @@ pub enum Mutant {
     ServesWhileChanging,
     /// A node that alone holds a key answers alone while another takes its place.
     AloneWhileMoving,
-    /// While a home changes, a write asks only those homes that reads ask.
+    /// While a replica changes, a write asks only those replicas that reads ask.
     OldSideAlone,
-    /// While a home changes, w of the homes before and after it together are taken for a quorum.
+    /// While a replica changes, w of the replicas before and after it together are taken for a quorum.
     UnionCounts,
-    /// While a home changes, what a strict read returns is written back to those homes alone that reads ask.
+    /// While a replica changes, what a strict read returns is written back to those replicas alone that reads ask.
     WriteBackOneSide,
-    /// Who takes a home's place reads that home's copy before the home knows of the change.
+    /// Who takes a replica's place reads that replica's copy before the replica knows of the change.
     ComparedEarly,
-    /// Somebody else says for a home that leaves that it knows it.
+    /// Somebody else says for a replica that leaves that it knows it.
     LeaverNotTold,
     /// A node acts on a decision before its disk says that it was taken.
     DecisionForgotten,
@@ -116,21 +116,21 @@ pub enum Mutant {
     CopyKept,
     /// Dead records are forgotten while a target copies their partition.
     GcUnderGoal,
-    /// Dead records are forgotten before a former home or fallback has cleared out.
+    /// Dead records are forgotten before a former replica or fallback has cleared out.
     GcBesideFormer,
     /// A former fallback says that it has cleared out while it keeps a hint.
     HintsStray,
-    /// A new home does not take over what was promised to tombstone GC.
-    NewHomeIsOld,
+    /// A new replica does not take over what was promised to tombstone GC.
+    NewReplicaIsOld,
     /// A second change of a partition begins before the first has ended.
     TwoAtOnce,
     /// A page without records does not count for a first copy.
     EmptyNeverArrives,
     /// A source that is merely away is taken for gone.
     GoneUnsaid,
-    /// Without a complete source, a target reads only one home.
+    /// Without a complete source, a target reads only one replica.
     LostSourceUnread,
-    /// Homes that stay do not read the one that goes without a successor.
+    /// Replicas that stay do not read the one that goes without a successor.
     ShrinkUnread,
     /// A node without a vote names its last leader for ever.
     LostLeaderNamed,
@@ -138,13 +138,13 @@ pub enum Mutant {
     FormerTakesWrites,
     /// A write that is planned anew counts the acknowledgements from before the change.
     OldAckCounts,
-    /// A former home returns before it has cleared out, and takes its old copy for the new one.
+    /// A former replica returns before it has cleared out, and takes its old copy for the new one.
     FormerJoins,
     /// A removed node stays a peer.
     BannedAccepted,
-    /// A change whose source was removed ends before the homes that stay know of it.
+    /// A change whose source was removed ends before the replicas that stay know of it.
     StayersNotTold,
-    /// A new home goes on counting with the actor under which it stamped as a fallback.
+    /// A new replica goes on counting with the actor under which it stamped as a fallback.
     OwnDotAgain,
     /// A step that is repeated late counts for the partition's next change.
     ArrivedTwice,
@@ -160,7 +160,7 @@ pub enum Mutant {
     NameTaken,
     /// The autoscaler lets nodes go as quickly as it calls them.
     NoRest,
-    /// A replica takes other homes' writes however much waits for its disk.
+    /// A replica takes other replicas' writes however much waits for its disk.
     MergesUnbounded,
     /// A node stamps writes however much waits for its disk.
     StampsUnbounded,
@@ -168,19 +168,19 @@ pub enum Mutant {
     GrowthUncharged,
     /// A fallback takes hints however much waits for its disk.
     HintsUnbounded,
-    /// A write gives up a home that was busy for a moment.
-    BusyHomeLost,
-    /// A move is called off although all homes were removed.
+    /// A write gives up a replica that was busy for a moment.
+    BusyReplicaLost,
+    /// A move is called off although all replicas were removed.
     LastCopyCalledOff,
-    /// A former fallback drops a hint for removed homes before they have a successor.
+    /// A former fallback drops a hint for removed replicas before they have a successor.
     LastHintDropped,
-    /// A partition has no living home. The removal of one target dismisses the others.
+    /// A partition has no living replica. The removal of one target dismisses the others.
     HeirsGoTogether,
     /// The source switches on the word of a target that has lost its disk since.
     OldReadyCounts,
     /// A node that has just started acknowledges writes alone before it has heard a peer.
     WritesOnOldRing,
-    /// A partition that is to have fewer homes loses its fallbacks first.
+    /// A partition that is to have fewer replicas loses its fallbacks first.
     FallbacksGoFirst,
     /// A vote is told before it is on disk.
     VoteNotDurable,
@@ -278,7 +278,7 @@ pub enum Mutant {
     TakesWithoutRoom,
     /// A job takes a record that can't be read for absent.
     UnreadIsNil,
-    /// A former home clears out before the leader has dismissed it.
+    /// A former replica clears out before the leader has dismissed it.
     LeavesUndismissed,
     /// A restart does not go on clearing out.
     ClearingForgotten,
@@ -332,7 +332,7 @@ impl Mutant {
         Self::NewerHintDropped,
         Self::GcEarly,
         Self::GcWithHint,
-        Self::GcWithoutAHome,
+        Self::GcWithoutAReplica,
         Self::ExpiryDecidedLocally,
         Self::NoQuarantine,
         Self::FallbackCountsUndurable,
@@ -357,7 +357,7 @@ impl Mutant {
         Self::GcUnderGoal,
         Self::GcBesideFormer,
         Self::HintsStray,
-        Self::NewHomeIsOld,
+        Self::NewReplicaIsOld,
         Self::TwoAtOnce,
         Self::EmptyNeverArrives,
         Self::GoneUnsaid,
@@ -381,7 +381,7 @@ impl Mutant {
         Self::StampsUnbounded,
         Self::GrowthUncharged,
         Self::HintsUnbounded,
-        Self::BusyHomeLost,
+        Self::BusyReplicaLost,
         Self::LastCopyCalledOff,
         Self::LastHintDropped,
         Self::HeirsGoTogether,

@@ -10,7 +10,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal};
 use crate::model::bucket::{Bucket, Catalog, Conflict, Databases, Durability, Mode, StorageClass};
-use crate::model::quorum::{DcId, Home, QuorumSize};
+use crate::model::quorum::{DcId, QuorumSize, Replica};
 
 /// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -111,11 +111,11 @@ fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
     Ok(())
 }
 
-/// True if every read meets every write where a partition has so many homes.
+/// True if every read meets every write where a partition has so many replicas.
 fn overlap(bucket: &Bucket, copies: u8) -> bool {
     let dc = DcId::default();
-    let homes: Vec<Home> = (0..copies.into()).map(|id| Home { node: NodeId(id), dc }).collect();
-    bucket.r.need_or_all(&homes, dc).count() + bucket.w.need_or_all(&homes, dc).count() > copies
+    let replicas: Vec<Replica> = (0..copies.into()).map(|id| Replica { node: NodeId(id), dc }).collect();
+    bucket.r.need_or_all(&replicas, dc).count() + bucket.w.need_or_all(&replicas, dc).count() > copies
 }
 
 fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
@@ -165,12 +165,12 @@ impl Cluster {
     pub fn to_create(&self, mut bucket: Bucket, wanted: Wanted) -> Command {
         bucket.n = wanted.copies();
         let is_new = wanted.is_sound() && self.has_nodes_for(&wanted) && self.placement_for(&wanted).is_none();
-        let homes = if is_new { self.place_new(&wanted) } else { Vec::new() };
+        let replicas = if is_new { self.place_new(&wanted) } else { Vec::new() };
         Command::Create {
             expected: self.epoch,
             bucket,
             wanted,
-            homes,
+            replicas,
         }
     }
 
@@ -220,7 +220,7 @@ impl Cluster {
         index: u64,
         mut bucket: Bucket,
         wanted: Wanted,
-        homes: Vec<Copies>,
+        replicas: Vec<Copies>,
     ) -> Result<Answer, Refusal> {
         check(&bucket, &wanted)?;
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
@@ -235,7 +235,7 @@ impl Cluster {
         check_quorums(&bucket, wanted.placed(&self.holders()))?;
         let placement = match self.placement_for(&wanted) {
             Some(id) => id,
-            None => self.place(index, wanted, homes)?,
+            None => self.place(index, wanted, replicas)?,
         };
         // Never one that was dropped: somebody may still hold its records.
         bucket.id = self.take_reserved_id(&bucket.name).unwrap_or_else(|| {
@@ -281,12 +281,12 @@ impl Cluster {
         check(&bucket, &wanted)?;
         if (old.r, old.w) != (bucket.r, bucket.w) {
             // Copies that are yet to be made answer no request.
-            let copies = placement.parts.iter().map(|part| part.homes.len()).min();
+            let copies = placement.parts.iter().map(|part| part.replicas.len()).min();
             check_quorums(&bucket, copies.unwrap_or(0) as u8)?;
             let most = placement
                 .parts
                 .iter()
-                .map(|part| part.homes.len() as u8)
+                .map(|part| part.replicas.len() as u8)
                 .max()
                 .unwrap_or(0);
             if overlap(&bucket, bucket.n) && !overlap(&bucket, most) {
@@ -304,7 +304,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Others may share the bucket's placement, so it gets one of its own, with the same homes.
+    /// Others may share the bucket's placement, so it gets one of its own, with the same replicas.
     fn resize(&mut self, old: Placement, wanted: Wanted) -> Result<PlacementId, Refusal> {
         let is_short = wanted.copies() > old.wanted.copies() && wanted.placed(&self.holders()) < wanted.copies();
         if is_short || !self.has_nodes_for(&wanted) {

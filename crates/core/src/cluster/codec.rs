@@ -58,10 +58,10 @@ structs! {
     PartitionId { 0 }
     PlacementId { 0 }
     Member { name address dc rack capacity features is_gone }
-    Copies { homes fallbacks }
+    Copies { replicas fallbacks }
     PartId { placement partition }
     Change { source target stage }
-    Part { homes fallbacks epoch first_since goal change ready former }
+    Part { replicas fallbacks epoch first_since goal change ready former }
     Placement { wanted parts }
     Bucket { id name mode n r w conflict durability storage ttl_seconds value_bytes_max siblings_max }
     MemberId { node number }
@@ -78,7 +78,7 @@ enums! {
         1 Join { 0 id 1 member }
         2 Describe { expected expected id id member member }
         3 Remove { 0 id }
-        4 Create { expected expected bucket bucket wanted wanted homes homes }
+        4 Create { expected expected bucket bucket wanted wanted replicas replicas }
         5 Drop { 0 id }
         6 Adjust { expected expected bucket bucket wanted wanted }
         7 Plan { expected expected goals goals }
@@ -151,13 +151,13 @@ mod tests {
     #[test]
     fn what_is_cut_or_too_long_or_newer_is_no_command() {
         let bucket = Bucket::initial().swap_remove(0);
-        let homes = vec![Copies::default(); 3];
+        let replicas = vec![Copies::default(); 3];
         let expected = 4;
         let command = Command::Create {
             expected,
             wanted: Wanted::Copies(bucket.n),
             bucket,
-            homes,
+            replicas,
         };
         let bytes = command.to_bytes();
         assert_eq!(Command::from_bytes(&bytes), Some(command));

@@ -2,7 +2,7 @@
 
 use crate::base::id::{BucketId, NodeId};
 use crate::cluster::ring::Wanted;
-use crate::cluster::{Flaw, Homes, Member, Obstacle, PartId};
+use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
 use crate::model::bucket::{Bucket, Databases};
 use crate::raft::MemberId;
 
@@ -23,7 +23,7 @@ pub enum Command {
     },
     /// A member is gone for good, and so is its disk.
     Remove(NodeId),
-    /// A new bucket; its id is given. `homes` are for the case that no other bucket has as many copies: one for each partition.
+    /// A new bucket; its id is given. `replicas` are for the case that no other bucket has as many copies: one for each partition.
     Create {
         /// The epoch on which this was decided.
         expected: u64,
@@ -32,11 +32,11 @@ pub enum Command {
         /// Its copies.
         wanted: Wanted,
         /// Where it is to be.
-        homes: Vec<Copies>,
+        replicas: Vec<Copies>,
     },
     /// A bucket is deleted with all that is in it.
     Drop(BucketId),
-    /// A bucket gets other settings. For other copies it gets a placement of its own, whose homes stay until a plan names others.
+    /// A bucket gets other settings. For other copies it gets a placement of its own, whose replicas stay until a plan names others.
     Adjust {
         /// The epoch on which this was decided.
         expected: u64,
@@ -52,7 +52,7 @@ pub enum Command {
         /// The databases that change.
         databases: Databases,
     },
-    /// These partitions are to have these homes. One that has taken a step since is left out if its goal no longer fits.
+    /// These partitions are to have these replicas. One that has taken a step since is left out if its goal no longer fits.
     Plan {
         /// The epoch on which this was decided.
         expected: u64,
@@ -98,7 +98,7 @@ pub enum Command {
         bucket: BucketId,
         /// The era that ends; 0 if there was none.
         after: u64,
-        /// At first a majority of the homes; later the one survivor.
+        /// At first a majority of the replicas; later the one survivor.
         voters: Vec<MemberId>,
     },
 }
@@ -115,30 +115,30 @@ impl Command {
 /// Who is to have a partition.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Copies {
-    /// The homes, the first one first.
-    pub homes: Homes,
-    /// Who takes writes for a home that is away.
-    pub fallbacks: Homes,
+    /// The replicas, the first one first.
+    pub replicas: Replicas,
+    /// Who takes writes for a replica that is away.
+    pub fallbacks: Replicas,
 }
 
-/// How a partition gets from one home to the next, one home at a time.
+/// How a partition gets from one replica to the next, one replica at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// `takes` has nearly all of its copy, and takes part in writes from now on. Without `gives` there is one home more, without
+    /// `takes` has nearly all of its copy, and takes part in writes from now on. Without `gives` there is one replica more, without
     /// `takes` one less.
     Join {
-        /// The home that goes.
+        /// The replica that goes.
         source: Option<NodeId>,
-        /// The home that comes.
+        /// The replica that comes.
         target: Option<NodeId>,
     },
-    /// A home that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
+    /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice it.
     Ready(NodeId),
-    /// Whoever stays or comes lacks nothing: reads ask them alone. Without a change: the homes take the order of the goal.
+    /// Whoever stays or comes lacks nothing: reads ask them alone. Without a change: the replicas take the order of the goal.
     Switch,
-    /// The home that goes knows it: nothing asks it any more.
+    /// The replica that goes knows it: nothing asks it any more.
     Finish,
-    /// A node that was a home, or was to be one, holds nothing of the partition any more.
+    /// A node that was a replica, or was to be one, holds nothing of the partition any more.
     Clear(NodeId),
 }
 

@@ -31,7 +31,7 @@ impl Cluster {
         self.descriptors.keys().copied()
     }
 
-    /// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
+    /// The place whose replicas are the voters of a consistent bucket; `None` for any other bucket.
     #[must_use]
     pub fn place_of_group(&self, bucket: BucketId) -> Option<PartId> {
         let (bucket, placement) = self
@@ -63,10 +63,11 @@ impl Cluster {
         let place = self.place_of_group(bucket).ok_or(Refusal::Unknown)?;
         let part = self.part(place).ok_or(Refusal::Unknown)?;
         let is_alive = |node| !self.was_removed(node);
-        let homes = part.homes.iter().filter(|home| is_alive(**home));
+        let replicas = part.replicas.iter().filter(|replica| is_alive(**replica));
         let fits = match rescues {
             0 => {
-                voters.iter().all(|member_id| part.homes.contains(&member_id.node)) && voters.len() > homes.count() / 2
+                voters.iter().all(|member_id| part.replicas.contains(&member_id.node))
+                    && voters.len() > replicas.count() / 2
             }
             _ => voters.len() == 1 && part.names(voters[0].node),
         };

@@ -51,7 +51,7 @@ impl Cluster {
             return id;
         }
         let parts = place(self, &wanted).into_iter().map(|copies| Part {
-            homes: copies.homes,
+            replicas: copies.replicas,
             fallbacks: copies.fallbacks,
             ..Part::default()
         });

@@ -10,7 +10,7 @@ pub struct GroupView {
     /// False until the bucket is used.
     pub is_founded: bool,
     /// The nodes that are to vote.
-    pub homes: Vec<NodeId>,
+    pub replicas: Vec<NodeId>,
     /// The leader, if this node knows one that it can reach and that has all records.
     pub leader: Option<NodeId>,
     /// The nodes that vote. One that has lost its disk may be named twice.
@@ -26,11 +26,11 @@ pub struct GroupView {
 }
 
 impl GroupView {
-    /// The voters, or the homes while this node knows no voters.
+    /// The voters, or the replicas while this node knows no voters.
     #[must_use]
     pub fn electorate(&self) -> &[NodeId] {
         if self.voters.is_empty() {
-            &self.homes
+            &self.replicas
         } else {
             &self.voters
         }

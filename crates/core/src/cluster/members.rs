@@ -54,7 +54,7 @@ impl Member {
         }
     }
 
-    /// Whether it may be a home or a fallback.
+    /// Whether it may be a replica or a fallback.
     #[must_use]
     pub fn may_hold(&self) -> bool {
         self.capacity > 0 && !self.is_gone
@@ -191,7 +191,7 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// They go together: whether a partition keeps a home must not depend on their order.
+    /// They go together: whether a partition keeps a replica must not depend on their order.
     pub(super) fn mark_gone(&mut self, index: u64, ids: &[NodeId]) {
         for &id in ids {
             if !self.was_removed(id) {

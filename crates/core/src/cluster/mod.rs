@@ -45,7 +45,7 @@ pub use crate::cluster::course::Phase;
 pub use crate::cluster::descriptors::GroupDescriptor;
 pub use crate::cluster::members::{Arrival, Member};
 pub use crate::cluster::pairs::Move;
-pub use crate::cluster::part::{Change, Homes, Part, Stage};
+pub use crate::cluster::part::{Change, Part, Replicas, Stage};
 pub use crate::cluster::placements::{PartId, Placement, PlacementId};
 pub use crate::cluster::plan::{Conditions, Obstacle, Plan};
 pub use crate::cluster::planner::{Chore, Planner};
@@ -167,10 +167,10 @@ impl Cluster {
                 expected,
                 bucket,
                 wanted,
-                homes,
+                replicas,
             } => {
                 self.expect(expected)?;
-                self.create(index, bucket, wanted, homes)
+                self.create(index, bucket, wanted, replicas)
             }
             Command::Drop(id) => self.drop_bucket(id),
             Command::Adjust {

@@ -1,32 +1,32 @@
-//! Which home hands over to whom, if several of a partition change.
+//! Which replica hands over to whom, if several of a partition change.
 
 use crate::base::id::NodeId;
-use crate::cluster::{Cluster, Homes, PartId};
+use crate::cluster::{Cluster, PartId, Replicas};
 
-/// One home that is to change.
+/// One replica that is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Move {
     /// Where.
     pub place: PartId,
-    /// Who goes; `None` if there will be one home more.
+    /// Who goes; `None` if there will be one replica more.
     pub source: Option<NodeId>,
-    /// Who comes; `None` if there will be one home less.
+    /// Who comes; `None` if there will be one replica less.
     pub target: Option<NodeId>,
 }
 
 impl Cluster {
-    /// The homes of a partition that are still to change before it has reached its goal, the next one first.
+    /// The replicas of a partition that are still to change before it has reached its goal, the next one first.
     #[must_use]
     pub fn moves(&self, place: PartId) -> Vec<Move> {
         let part = self.part(place);
         let goal = part.and_then(|part| Some((part, part.goal.as_ref()?)));
-        goal.map_or_else(Vec::new, |(part, goal)| self.pairs(place, &part.next_homes(), goal))
+        goal.map_or_else(Vec::new, |(part, goal)| self.pairs(place, &part.next_replicas(), goal))
     }
 
-    /// Pairs of homes that go and homes that come. The copy of a lost node is replaced first. Whoever comes replaces the one that
-    /// is nearest, so that the homes stay spread over racks while they change one by one.
-    pub(super) fn pairs(&self, place: PartId, before: &Homes, after: &Homes) -> Vec<Move> {
-        let only_in = |these: &Homes, those: &Homes| -> Vec<NodeId> {
+    /// Pairs of replicas that go and replicas that come. The copy of a lost node is replaced first. Whoever comes replaces the one that
+    /// is nearest, so that the replicas stay spread over racks while they change one by one.
+    pub(super) fn pairs(&self, place: PartId, before: &Replicas, after: &Replicas) -> Vec<Move> {
+        let only_in = |these: &Replicas, those: &Replicas| -> Vec<NodeId> {
             let only = these.iter().filter(|node| !those.contains(node));
             only.copied().collect()
         };

@@ -1,9 +1,9 @@
-//! One partition of one placement, and how its homes change: one at a time, so that old and new homes have all but one in common.
+//! One partition of one placement, and how its replicas change: one at a time, so that old and new replicas have all but one in common.
 //!
 //! ```text
 //!            Join            Switch             Finish
-//!  goal ───────────▶ joining ───────▶ leaving ──────────▶ the next home, or done
-//!    ▲  CallOff turns back  │                  the home that went is `former` until it says Clear
+//!  goal ───────────▶ joining ───────▶ leaving ──────────▶ the next replica, or done
+//!    ▲  CallOff turns back  │                  the replica that went is `former` until it says Clear
 //!    └──────────────────────┘
 //! ```
 
@@ -14,76 +14,76 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Copies, Refusal, Step};
 
 /// Distinct nodes, in order.
-pub type Homes = SmallVec<[NodeId; 3]>;
+pub type Replicas = SmallVec<[NodeId; 3]>;
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Part {
-    /// The homes, as long as nothing changes; with a change, those before it.
-    pub homes: Homes,
-    /// Who takes writes for a home that is away.
-    pub fallbacks: Homes,
-    /// The entry that changed this partition last. Requests name it, and homes refuse an older one.
+    /// The replicas, as long as nothing changes; with a change, those before it.
+    pub replicas: Replicas,
+    /// Who takes writes for a replica that is away.
+    pub fallbacks: Replicas,
+    /// The entry that changed this partition last. Requests name it, and replicas refuse an older one.
     pub epoch: u64,
-    /// The entry that last gave it another first home. An update goes on over later changes: no other node has run any since.
+    /// The entry that last gave it another primary replica. An update goes on over later changes: no other node has run any since.
     pub first_since: u64,
-    /// Who is to be home. Those who are not yet are copying.
-    pub goal: Option<Homes>,
-    /// The home that changes now.
+    /// Who is to be replica. Those who are not yet are copying.
+    pub goal: Option<Replicas>,
+    /// The replica that changes now.
     pub change: Option<Change>,
-    /// Homes that stay or come, and have done their share of the change's stage.
-    pub ready: Homes,
-    /// Nodes that may hold something old. They are neither homes nor fallbacks until they have cleared out.
-    pub former: Homes,
+    /// Replicas that stay or come, and have done their share of the change's stage.
+    pub ready: Replicas,
+    /// Nodes that may hold something old. They are neither replicas nor fallbacks until they have cleared out.
+    pub former: Replicas,
 }
 
-/// One home that changes.
+/// One replica that changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
-    /// Who goes; `None` if there will be one home more.
+    /// Who goes; `None` if there will be one replica more.
     pub source: Option<NodeId>,
-    /// Who comes; `None` if there will be one home less.
+    /// Who comes; `None` if there will be one replica less.
     pub target: Option<NodeId>,
     /// How far it is.
     pub stage: Stage,
 }
 
-/// How far a change is. In both stages a write needs w of the old homes and w of the new ones.
+/// How far a change is. In both stages a write needs w of the old replicas and w of the new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stage {
-    /// Reads ask the old homes.
+    /// Reads ask the old replicas.
     Joining,
-    /// Reads ask the new homes.
+    /// Reads ask the new replicas.
     Leaving,
 }
 
 impl Part {
-    /// The homes as they will be after the change that is under way.
+    /// The replicas as they will be after the change that is under way.
     #[must_use]
-    pub fn next_homes(&self) -> Homes {
-        let mut homes = self.homes.clone();
+    pub fn next_replicas(&self) -> Replicas {
+        let mut replicas = self.replicas.clone();
         if let Some(Change { source, target, .. }) = self.change {
-            match (homes.iter().position(|home| Some(*home) == source), target) {
-                (Some(at), Some(target)) => homes[at] = target,
-                (Some(at), None) => drop(homes.remove(at)),
-                (None, target) => homes.extend(target),
+            match (replicas.iter().position(|replica| Some(*replica) == source), target) {
+                (Some(at), Some(target)) => replicas[at] = target,
+                (Some(at), None) => drop(replicas.remove(at)),
+                (None, target) => replicas.extend(target),
             }
         }
-        homes
+        replicas
     }
 
-    /// The homes as they will be once the goal is reached.
+    /// The replicas as they will be once the goal is reached.
     #[must_use]
-    pub fn wanted(&self) -> Homes {
-        self.goal.clone().unwrap_or_else(|| self.next_homes())
+    pub fn wanted(&self) -> Replicas {
+        self.goal.clone().unwrap_or_else(|| self.next_replicas())
     }
 
     /// Whom reads ask.
     #[must_use]
-    pub fn readers(&self) -> Homes {
+    pub fn readers(&self) -> Replicas {
         match self.change {
-            Some(change) if change.stage == Stage::Leaving => self.next_homes(),
-            Some(_) | None => self.homes.clone(),
+            Some(change) if change.stage == Stage::Leaving => self.next_replicas(),
+            Some(_) | None => self.replicas.clone(),
         }
     }
 
@@ -98,7 +98,12 @@ impl Part {
     pub fn names(&self, node: NodeId) -> bool {
         let change = self.change.and_then(|change| change.target);
         let goal = self.goal.iter().flatten();
-        let all = self.homes.iter().chain(&self.former).chain(&self.fallbacks).chain(goal);
+        let all = self
+            .replicas
+            .iter()
+            .chain(&self.former)
+            .chain(&self.fallbacks)
+            .chain(goal);
         all.chain(&change).any(|named| *named == node)
     }
 
@@ -113,11 +118,11 @@ impl Part {
         }
     }
 
-    /// Who copies, or takes part in writes, without being a home yet.
-    fn incoming(&self) -> Homes {
+    /// Who copies, or takes part in writes, without being a replica yet.
+    fn incoming(&self) -> Replicas {
         let changing = self.change.and_then(|change| change.target);
         let wanted = self.goal.iter().flatten().copied().chain(changing);
-        let mut new: Homes = wanted.filter(|node| !self.homes.contains(node)).collect();
+        let mut new: Replicas = wanted.filter(|node| !self.replicas.contains(node)).collect();
         new.sort_unstable();
         new.dedup();
         new
@@ -125,43 +130,43 @@ impl Part {
 
     /// Whether this can be the goal: what is changing already must fit.
     pub(super) fn check(&self, copies: &Copies) -> Result<(), Refusal> {
-        let Copies { homes, fallbacks } = copies;
+        let Copies { replicas, fallbacks } = copies;
         let is_fitting = |change: Change| {
-            let comes = change.target.is_none_or(|target| homes.contains(&target));
-            comes && change.source.is_none_or(|source| !homes.contains(&source))
+            let comes = change.target.is_none_or(|target| replicas.contains(&target));
+            comes && change.source.is_none_or(|source| !replicas.contains(&source))
         };
         // A node that has not cleared out could take its old copy for the new one.
         let is_former = |node: &NodeId| self.former.contains(node);
-        let is_free = |node: &NodeId| !is_former(node) && !self.homes.contains(node);
-        if homes.iter().any(is_former) || !fallbacks.iter().all(is_free) || !self.change.is_none_or(is_fitting) {
+        let is_free = |node: &NodeId| !is_former(node) && !self.replicas.contains(node);
+        if replicas.iter().any(is_former) || !fallbacks.iter().all(is_free) || !self.change.is_none_or(is_fitting) {
             return Err(Refusal::Moving);
         }
         Ok(())
     }
 
-    /// Sets other homes as the goal.
+    /// Sets other replicas as the goal.
     pub(super) fn plan(&mut self, copies: Copies) -> Result<(), Refusal> {
         if active(Mutant::FormerJoins) {
             self.former.clear();
         }
         self.check(&copies)?;
-        let Copies { homes, fallbacks } = copies;
+        let Copies { replicas, fallbacks } = copies;
         let mut before = self.incoming();
-        // A fallback may still keep a write for a home.
+        // A fallback may still keep a write for a replica.
         before.extend(self.fallbacks.iter().copied().filter(|node| !fallbacks.contains(node)));
-        self.goal = Some(homes);
+        self.goal = Some(replicas);
         self.fallbacks = fallbacks;
         self.settle();
         self.dismiss(before);
         Ok(())
     }
 
-    /// Those of these who are to be no homes any more must clear out.
-    fn dismiss(&mut self, before: Homes) {
+    /// Those of these who are to be no replicas any more must clear out.
+    fn dismiss(&mut self, before: Replicas) {
         let now = self.incoming();
         let dismissed = before
             .into_iter()
-            .filter(|node| !now.contains(node) && !self.homes.contains(node));
+            .filter(|node| !now.contains(node) && !self.replicas.contains(node));
         self.former.extend(dismissed);
         let former = &self.former;
         self.fallbacks.retain(|node| !former.contains(node));
@@ -170,7 +175,7 @@ impl Part {
     pub(super) fn call_off(&mut self) {
         let before = self.incoming();
         self.goal = None;
-        // Once reads ask the new homes, the old ones may lack what was written since.
+        // Once reads ask the new replicas, the old ones may lack what was written since.
         if self.change.take_if(|change| change.stage == Stage::Joining).is_some() {
             self.ready.clear();
         }
@@ -186,7 +191,7 @@ impl Part {
                 let stage = Stage::Joining;
                 self.change = Some(Change { source, target, stage });
             }
-            (Step::Ready(node), Some(_)) if self.next_homes().contains(&node) && !self.ready.contains(&node) => {
+            (Step::Ready(node), Some(_)) if self.next_replicas().contains(&node) && !self.ready.contains(&node) => {
                 self.ready.push(node);
             }
             (Step::Switch, Some(Stage::Joining)) => {
@@ -211,17 +216,17 @@ impl Part {
         let Some(goal) = &self.goal else { return false };
         let is_fitting = match (source, target) {
             (Some(_), Some(_)) => true,
-            (None, Some(_)) => self.homes.len() < goal.len(),
-            (Some(_), None) => self.homes.len() > goal.len(),
+            (None, Some(_)) => self.replicas.len() < goal.len(),
+            (Some(_), None) => self.replicas.len() > goal.len(),
             (None, None) => false,
         };
-        let goes = |node| self.homes.contains(&node) && !goal.contains(&node);
-        let comes = |node| goal.contains(&node) && !self.homes.contains(&node);
+        let goes = |node| self.replicas.contains(&node) && !goal.contains(&node);
+        let comes = |node| goal.contains(&node) && !self.replicas.contains(&node);
         is_fitting && source.is_none_or(goes) && target.is_none_or(comes)
     }
 
     fn finish(&mut self) {
-        self.homes = self.next_homes();
+        self.replicas = self.next_replicas();
         self.ready.clear();
         let source = self.change.take().and_then(|change| change.source);
         self.former.extend(source);
@@ -229,30 +234,31 @@ impl Part {
         self.settle();
     }
 
-    /// True if the homes are those of the goal, and only their order is still to change.
+    /// True if the replicas are those of the goal, and only their order is still to change.
     #[must_use]
     pub fn lacks_only_order(&self) -> bool {
-        let is_same =
-            |goal: &Homes| goal.len() == self.homes.len() && goal.iter().all(|home| self.homes.contains(home));
+        let is_same = |goal: &Replicas| {
+            goal.len() == self.replicas.len() && goal.iter().all(|replica| self.replicas.contains(replica))
+        };
         self.change.is_none() && self.goal.as_ref().is_some_and(is_same)
     }
 
-    /// The first home, if `Switch` is next and makes another one the first.
+    /// The primary replica, if `Switch` is next and makes another one the first.
     #[must_use]
     pub fn outgoing_first(&self) -> Option<NodeId> {
         let goes = |first| {
             self.change
                 .is_some_and(|change| change.stage == Stage::Joining && change.source == Some(first))
         };
-        self.homes
+        self.replicas
             .first()
             .copied()
             .filter(|first| goes(*first) || self.lacks_only_order())
     }
 
-    /// Ends a goal that is reached. Another first home takes a `Switch`, so that the one before can end its updates.
+    /// Ends a goal that is reached. Another primary replica takes a `Switch`, so that the one before can end its updates.
     fn settle(&mut self) {
-        if self.wanted().first() == self.homes.first() {
+        if self.wanted().first() == self.replicas.first() {
             self.take_order();
         }
     }
@@ -261,7 +267,7 @@ impl Part {
         if self.lacks_only_order()
             && let Some(goal) = self.goal.take()
         {
-            self.homes = goal;
+            self.replicas = goal;
         }
     }
 
@@ -269,30 +275,30 @@ impl Part {
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
-        // A home that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
+        // A replica that leaves has taken part in every write so far. It must not give up its copy for one that is lost.
         let relies_on_it = |change: Change| {
             change
                 .target
                 .map_or(change.source != Some(node), |target| target == node)
         };
-        if self.change.is_some_and(relies_on_it) && self.next_homes().contains(&node) {
+        if self.change.is_some_and(relies_on_it) && self.next_replicas().contains(&node) {
             self.change = None;
             self.ready.clear();
         }
-        let is_new = !self.homes.contains(&node);
+        let is_new = !self.replicas.contains(&node);
         if !is_new {
             self.take_order();
         }
-        // Without a living home, the other targets have the last copies.
+        // Without a living replica, the other targets have the last copies.
         let has_heir = is_orphan && self.incoming().iter().any(|target| *target != node);
         if has_heir && !active(Mutant::HeirsGoTogether) {
             if let Some(goal) = self.goal.as_mut().filter(|_| is_new) {
-                goal.retain(|home| *home != node);
+                goal.retain(|replica| *replica != node);
             }
             return;
         }
-        // Nor may living homes be given up for it.
-        let is_void = |goal: &Homes| goal.contains(&node) && (is_new || goal.len() < self.homes.len());
+        // Nor may living replicas be given up for it.
+        let is_void = |goal: &Replicas| goal.contains(&node) && (is_new || goal.len() < self.replicas.len());
         if self.goal.as_ref().is_some_and(is_void) {
             self.call_off();
             self.former.retain(|former| *former != node);

@@ -40,13 +40,13 @@ impl Cluster {
         self.parts().all(Part::is_at_rest)
     }
 
-    /// True if all homes of a partition were removed. What its targets have copied is all that is left, so its goal stands.
+    /// True if all replicas of a partition were removed. What its targets have copied is all that is left, so its goal stands.
     #[must_use]
     pub fn is_orphan(&self, part: &Part) -> bool {
-        part.homes.iter().all(|home| self.was_removed(*home)) && !active(Mutant::LastCopyCalledOff)
+        part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)
     }
 
-    /// A partition's homes, and what changes there.
+    /// A partition's replicas, and what changes there.
     #[must_use]
     pub fn part(&self, place: PartId) -> Option<&Part> {
         let placement = self.placements.get(&place.placement)?;
@@ -73,14 +73,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether these can be homes and fallbacks: members, each once, and not too many.
+    /// Whether these can be replicas and fallbacks: members, each once, and not too many.
     fn check_copies(&self, copies: &Copies) -> Result<(), Refusal> {
-        let Copies { homes, fallbacks } = copies;
-        let mut all: Vec<NodeId> = homes.iter().chain(fallbacks).copied().collect();
+        let Copies { replicas, fallbacks } = copies;
+        let mut all: Vec<NodeId> = replicas.iter().chain(fallbacks).copied().collect();
         let count = all.len();
         all.sort_unstable();
         all.dedup();
-        let is_sound = !homes.is_empty() && homes.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
+        let is_sound = !replicas.is_empty() && replicas.len().max(fallbacks.len()) <= usize::from(REPLICAS_MAX);
         if !is_sound || all.len() < count {
             return Err(Refusal::Unsound);
         }
@@ -92,18 +92,18 @@ impl Cluster {
         }
     }
 
-    pub(super) fn place(&mut self, index: u64, wanted: Wanted, homes: Vec<Copies>) -> Result<PlacementId, Refusal> {
-        if homes.len() != usize::from(self.partitions) {
+    pub(super) fn place(&mut self, index: u64, wanted: Wanted, replicas: Vec<Copies>) -> Result<PlacementId, Refusal> {
+        if replicas.len() != usize::from(self.partitions) {
             return Err(Refusal::Unsound);
         }
-        homes.iter().try_for_each(|copies| self.check_copies(copies))?;
+        replicas.iter().try_for_each(|copies| self.check_copies(copies))?;
         let part = |copies: Copies| Part {
-            homes: copies.homes,
+            replicas: copies.replicas,
             fallbacks: copies.fallbacks,
             epoch: index,
             ..Part::default()
         };
-        let parts = homes.into_iter().map(part).collect();
+        let parts = replicas.into_iter().map(part).collect();
         Ok(self.add_placement(Placement { wanted, parts }))
     }
 

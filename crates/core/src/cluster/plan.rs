@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{NodeId, PartitionId};
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{self, Before, Wanted};
-use crate::cluster::{Cluster, Copies, Homes, Move, Part, PartId, Placement, PlacementId};
+use crate::cluster::{Cluster, Copies, Move, Part, PartId, Placement, PlacementId, Replicas};
 
 /// What the nodes say of themselves, and no log does.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -25,7 +25,7 @@ pub struct Plan {
     pub left_out: Option<Obstacle>,
     /// Who is to have each partition that changes.
     pub goals: Vec<(PartId, Copies)>,
-    /// The homes that change, those of one partition in their order.
+    /// The replicas that change, those of one partition in their order.
     pub moves: Vec<Move>,
     /// Partitions that stay as they are, since a node that is to have them is away or has yet to clear out, or since a
     /// target has their last copy. The next plan names them again.
@@ -80,21 +80,22 @@ impl Plan {
                     placement: *id,
                     partition: PartitionId(at as u16),
                 };
-                // Until homes have gone, quorums are as large as before, and need as many fallbacks.
-                if copies.homes.len() < part.homes.len() && !active(Mutant::FallbacksGoFirst) {
+                // Until replicas have gone, quorums are as large as before, and need as many fallbacks.
+                if copies.replicas.len() < part.replicas.len() && !active(Mutant::FallbacksGoFirst) {
                     copies.fallbacks.clone_from(&part.fallbacks);
-                    copies.fallbacks.retain(|node| !copies.homes.contains(node));
+                    copies.fallbacks.retain(|node| !copies.replicas.contains(node));
                 }
-                // Who is still a home here can stand in after it has cleared out.
-                let is_free = |node: &NodeId| !part.former.contains(node) && !part.homes.contains(node);
+                // Who is still a replica here can stand in after it has cleared out.
+                let is_free = |node: &NodeId| !part.former.contains(node) && !part.replicas.contains(node);
                 copies.fallbacks.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
-                let is_bound = cluster.is_orphan(part) && part.targets().any(|target| !copies.homes.contains(&target));
-                if is_bound || copies.homes.iter().any(is_barred) || part.check(&copies).is_err() {
+                let is_bound =
+                    cluster.is_orphan(part) && part.targets().any(|target| !copies.replicas.contains(&target));
+                if is_bound || copies.replicas.iter().any(is_barred) || part.check(&copies).is_err() {
                     plan.waiting.push(place);
-                } else if copies.homes != part.wanted() || copies.fallbacks != part.fallbacks {
+                } else if copies.replicas != part.wanted() || copies.fallbacks != part.fallbacks {
                     plan.moves
-                        .extend(cluster.pairs(place, &part.next_homes(), &copies.homes));
+                        .extend(cluster.pairs(place, &part.next_replicas(), &copies.replicas));
                     plan.goals.push((place, copies));
                 }
             }
@@ -136,11 +137,11 @@ impl Plan {
 /// What the placement has to know of a partition.
 fn before(part: &Part, conditions: &Conditions) -> Before {
     let is_away = |node: &NodeId| conditions.away.contains(node);
-    let homes = part.next_homes();
+    let replicas = part.next_replicas();
     // A node that is copying goes on, unless it is away.
     let mut holders = part.wanted();
-    holders.retain(|node| homes.contains(node) || !is_away(node));
-    let others = homes.iter().filter(|home| !holders.contains(home)).copied();
+    holders.retain(|node| replicas.contains(node) || !is_away(node));
+    let others = replicas.iter().filter(|replica| !holders.contains(replica)).copied();
     let mut holders: Vec<NodeId> = holders.iter().copied().chain(others).collect();
     let source = part.change.and_then(|change| change.source);
     holders.retain(|node| Some(*node) != source);
@@ -163,9 +164,10 @@ impl Cluster {
             return Vec::new();
         }
         let placement = ring::Placement::after(before, &members, wanted);
-        let ids = |indices: &[u16]| -> Homes { indices.iter().map(|at| placement.nodes()[usize::from(*at)]).collect() };
+        let ids =
+            |indices: &[u16]| -> Replicas { indices.iter().map(|at| placement.nodes()[usize::from(*at)]).collect() };
         let copies = |at: usize| Copies {
-            homes: ids(placement.homes(PartitionId(at as u16))),
+            replicas: ids(placement.replicas(PartitionId(at as u16))),
             fallbacks: ids(placement.fallbacks(PartitionId(at as u16))),
         };
         (0..before.len()).map(copies).collect()
@@ -174,7 +176,7 @@ impl Cluster {
     /// Whether no copy of a node that lives would be lost. Where there are fewer nodes than copies, each node has one.
     pub(super) fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
-        let living = |part: &Part| part.next_homes().iter().filter(is_there).count();
+        let living = |part: &Part| part.next_replicas().iter().filter(is_there).count();
         let now = placement.parts.iter().map(living).max().unwrap_or(0) as u8;
         let (wanted, left) = (placement.wanted.copies(), placement.wanted.placed(&self.holders()));
         if left == 0 || left < wanted.min(now) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::id::{NodeId, PartitionId};
-use crate::cluster::{Cluster, Homes, Part, PartId, Stage, Survey};
+use crate::cluster::{Cluster, Part, PartId, Replicas, Stage, Survey};
 
 /// What a node has and is to have, in copies of partitions. Each placement counts by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -27,7 +27,7 @@ pub enum Duty {
     Take,
     /// It is to take a copy, and its disk is full.
     MakeRoom,
-    /// It stays a home, and is away. A change needs those that stay unless one living node hands over to another.
+    /// It stays a replica, and is away. A change needs those that stay unless one living node hands over to another.
     Stay,
     /// It is to clear out, and is away.
     Clear,
@@ -36,7 +36,7 @@ pub enum Duty {
 impl Part {
     /// The nodes of the goal that reads don't ask yet.
     pub(super) fn targets(&self) -> impl Iterator<Item = NodeId> {
-        let readers: Homes = self.readers();
+        let readers: Replicas = self.readers();
         self.goal
             .iter()
             .flatten()
@@ -107,7 +107,7 @@ impl Cluster {
     fn wait_of(&self, place: PartId, part: &Part, survey: &Survey) -> Option<(NodeId, Duty)> {
         let is_away = |node: &NodeId| survey.away.contains(node);
         if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
-            return part.homes.iter().all(is_away).then_some((first, Duty::Stay));
+            return part.replicas.iter().all(is_away).then_some((first, Duty::Stay));
         }
         let changing = part.change.map(|change| (change.source, change.target));
         let next = changing.or_else(|| self.moves(place).first().map(|next| (next.source, next.target)));
@@ -117,7 +117,11 @@ impl Cluster {
         };
         let copies = target.filter(|_| part.change.is_none_or(|change| change.stage == Stage::Joining));
         let is_handed_over = target.is_some() && source.is_some_and(|node| !self.was_removed(node));
-        let stays = part.next_homes().into_iter().find(is_away).filter(|_| !is_handed_over);
+        let stays = part
+            .next_replicas()
+            .into_iter()
+            .find(is_away)
+            .filter(|_| !is_handed_over);
         let duties = [
             (copies.filter(is_away), Duty::Take),
             (source.filter(is_away), Duty::Give),

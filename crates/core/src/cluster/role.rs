@@ -6,13 +6,13 @@ use crate::cluster::{Part, Stage};
 /// What a node is to a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
-    /// It is to be a home, and takes no part in anything yet.
+    /// It is to be a replica, and takes no part in anything yet.
     Target,
-    /// It takes writes like a home, and reads don't ask it yet.
+    /// It takes writes like a replica, and reads don't ask it yet.
     Joining,
-    /// A home.
-    Home,
-    /// It takes writes like a home, and reads don't ask it any more.
+    /// A replica.
+    Replica,
+    /// It takes writes like a replica, and reads don't ask it any more.
     Leaving,
     /// It may hold something old.
     Former,
@@ -26,11 +26,11 @@ pub fn role_of(node: NodeId, part: &Part) -> Role {
     let is_named = |named: Option<NodeId>| named == Some(node);
     match part.change {
         Some(change) if is_named(change.target) && change.stage == Stage::Joining => Role::Joining,
-        Some(change) if is_named(change.target) => Role::Home,
+        Some(change) if is_named(change.target) => Role::Replica,
         Some(change) if is_named(change.source) && change.stage == Stage::Leaving => Role::Leaving,
-        Some(_) | None if part.homes.contains(&node) => Role::Home,
+        Some(_) | None if part.replicas.contains(&node) => Role::Replica,
         Some(_) | None if part.former.contains(&node) => Role::Former,
-        Some(_) | None if part.goal.iter().flatten().any(|home| *home == node) => Role::Target,
+        Some(_) | None if part.goal.iter().flatten().any(|replica| *replica == node) => Role::Target,
         Some(_) | None => Role::Nobody,
     }
 }

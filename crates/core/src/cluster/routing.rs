@@ -1,5 +1,5 @@
-//! Where things are, as far as this node knows: the partition of a record, its homes, and who stands in for them. Whatever is
-//! planned with an answer names its epoch, so that a home can tell whether the ring has changed since.
+//! Where things are, as far as this node knows: the partition of a record, its replicas, and who stands in for them. Whatever is
+//! planned with an answer names its epoch, so that a replica can tell whether the ring has changed since.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::cluster::role::{Role, role_of};
 use crate::cluster::{Cluster, Part};
 use crate::model::bucket::Bucket;
 use crate::model::key::RecordKey;
-use crate::model::quorum::{DcId, Home, Homes};
+use crate::model::quorum::{DcId, Replica, Replicas};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 
@@ -63,8 +63,8 @@ impl Routing {
         Some(std::mem::replace(&mut self.ring, ring))
     }
 
-    /// True if what was planned under an epoch of a place may be done now: a plan of before a change may count on homes that have
-    /// left, or on a first home that is none any more; and of a change that is still to come here nobody knows what it asks.
+    /// True if what was planned under an epoch of a place may be done now: a plan of before a change may count on replicas that have
+    /// left, or on a primary replica that is none any more; and of a change that is still to come here nobody knows what it asks.
     #[must_use]
     pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
         self.is_of_now(planned, |ring| ring.epoch_of(place))
@@ -119,12 +119,12 @@ impl Routing {
         self.partitions().place_of(key)
     }
 
-    /// The partitions of all available buckets that this node is home to.
+    /// The partitions of all available buckets that this node is replica to.
     #[must_use]
     pub fn own_places(&self) -> Vec<Place> {
         self.ring
             .places()
-            .filter(|place| self.is_home(self.own, *place))
+            .filter(|place| self.is_replica(self.own, *place))
             .collect()
     }
 
@@ -145,49 +145,49 @@ impl Routing {
         self.part(place).is_some_and(rests) && self.is_in_time(self.epoch_at(place), place)
     }
 
-    /// The homes of a place, in order; none of a place that there is not, which clients and peers may name.
+    /// The replicas of a place, in order; none of a place that there is not, which clients and peers may name.
     #[must_use]
-    pub fn homes(&self, place: Place) -> Homes {
-        self.ring.homes(place)
+    pub fn replicas(&self, place: Place) -> Replicas {
+        self.ring.replicas(place)
     }
 
-    /// How many of these homes can ever answer: the others were removed.
+    /// How many of these replicas can ever answer: the others were removed.
     #[must_use]
-    pub fn living(&self, homes: &[Home]) -> usize {
-        homes
+    pub fn living(&self, replicas: &[Replica]) -> usize {
+        replicas
             .iter()
-            .filter(|home| self.ring.member(home.node).is_some())
+            .filter(|replica| self.ring.member(replica.node).is_some())
             .count()
     }
 
-    /// The homes of a record, in order.
+    /// The replicas of a record, in order.
     #[must_use]
-    pub fn homes_of(&self, key: &RecordKey) -> Homes {
-        self.homes(self.place_of(key))
+    pub fn replicas_of(&self, key: &RecordKey) -> Replicas {
+        self.replicas(self.place_of(key))
     }
 
-    /// The homes of a hash in a bucket, without a copy.
+    /// The replicas of a hash in a bucket, without a copy.
     #[must_use]
-    pub fn homes_at(&self, hash: u64, bucket: &Bucket) -> &[Home] {
-        self.ring.home_slice((self.partitions().of_hash(hash), bucket.id))
+    pub fn replicas_at(&self, hash: u64, bucket: &Bucket) -> &[Replica] {
+        self.ring.replica_slice((self.partitions().of_hash(hash), bucket.id))
     }
 
-    /// The only home of a hash in a bucket; none if there are several, or if that changes.
+    /// The only replica of a hash in a bucket; none if there are several, or if that changes.
     #[must_use]
-    pub fn only_home(&self, hash: u64, bucket: &Bucket) -> Option<&[Home]> {
+    pub fn only_replica(&self, hash: u64, bucket: &Bucket) -> Option<&[Replica]> {
         let place = (self.partitions().of_hash(hash), bucket.id);
-        let homes = self.ring.home_slice(place);
+        let replicas = self.ring.replica_slice(place);
         let is_resting = || {
             let part = self.ring.part(place);
             let is_changing = part.is_some_and(|part| part.change.is_some());
             !is_changing && (self.coming.is_none() || self.is_in_time(self.epoch_at(place), place))
         };
-        (homes.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(homes)
+        (replicas.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(replicas)
     }
 
-    /// The homes of what a read asks about: it asks of nothing that has others.
+    /// The replicas of what a read asks about: it asks of nothing that has others.
     #[must_use]
-    pub fn homes_of_want(&self, want: &ReadWant) -> Homes {
+    pub fn replicas_of_want(&self, want: &ReadWant) -> Replicas {
         let first = match want {
             ReadWant::Records { keys, .. } => keys.first().map(|key| self.place_of(key)),
             ReadWant::Range { range, .. } => {
@@ -195,7 +195,7 @@ impl Routing {
                 touched.map(|(first, _)| (first, range.bucket))
             }
         };
-        first.map_or_else(Homes::default, |place| self.homes(place))
+        first.map_or_else(Replicas::default, |place| self.replicas(place))
     }
 
     /// Which change concerned the place last.
@@ -225,34 +225,34 @@ impl Routing {
         }
     }
 
-    /// True if this node is to hold the place: it is a home, or copies it to become one.
+    /// True if this node is to hold the place: it is a replica, or copies it to become one.
     #[must_use]
     pub fn is_to_hold(&self, place: Place) -> bool {
         let role = self.part(place).map(|part| role_of(self.own, part));
         !matches!(role, None | Some(Role::Former | Role::Nobody))
     }
 
-    /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
+    /// True if `node` takes writes of the place: it is a replica, or the one that comes or goes.
     #[must_use]
-    pub fn is_home(&self, node: NodeId, place: Place) -> bool {
-        self.ring.is_home(node, place)
+    pub fn is_replica(&self, node: NodeId, place: Place) -> bool {
+        self.ring.is_replica(node, place)
     }
 
-    /// True if this node is a home of all partitions that a range touches.
+    /// True if this node is a replica of all partitions that a range touches.
     #[must_use]
     pub fn is_own_range(&self, range: &Range) -> bool {
         self.partitions()
             .places(range)
-            .all(|place| self.is_home(self.own, place))
+            .all(|place| self.is_replica(self.own, place))
     }
 
-    /// True if this node is a home of the record.
+    /// True if this node is a replica of the record.
     #[must_use]
     pub fn is_own(&self, key: &RecordKey) -> bool {
-        self.is_home(self.own, self.place_of(key))
+        self.is_replica(self.own, self.place_of(key))
     }
 
-    /// Who keeps records of a place for homes that are away, best first.
+    /// Who keeps records of a place for replicas that are away, best first.
     #[must_use]
     pub fn fallbacks(&self, place: Place) -> SmallVec<[NodeId; 4]> {
         self.ring.preference_list(place).fallbacks

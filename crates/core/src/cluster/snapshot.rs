@@ -94,10 +94,12 @@ impl Cluster {
             let is_once = |(at, node)| self.members.contains_key(node) && !nodes[..at].contains(node);
             nodes.len() <= usize::from(REPLICAS_MAX) && nodes.iter().enumerate().all(is_once)
         };
-        let sides = [&part.homes, &part.next_homes(), &part.wanted()];
+        let sides = [&part.replicas, &part.next_replicas(), &part.wanted()];
         part.epoch <= self.epoch
             && are_members(&part.fallbacks)
-            && sides.iter().all(|homes| !homes.is_empty() && are_members(homes))
+            && sides
+                .iter()
+                .all(|replicas| !replicas.is_empty() && are_members(replicas))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::cluster::ring::Ring;
 use crate::cluster::{Cluster, Conditions};
 use crate::gossip::member::Usage;
 use crate::model::bucket::{Bucket, Mode};
-use crate::model::quorum::{Home, Need, QuorumSize};
+use crate::model::quorum::{Need, QuorumSize, Replica};
 
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -34,7 +34,7 @@ pub struct Survey {
 pub struct Needed<'a> {
     /// A bucket whose own r or w, or whose majority, could not be met.
     pub bucket: &'a Bucket,
-    /// Other homes that are away, full or not ready. If there are none, the bucket's quorums always need the node.
+    /// Other replicas that are away, full or not ready. If there are none, the bucket's quorums always need the node.
     pub unfit: Vec<NodeId>,
 }
 
@@ -69,8 +69,8 @@ impl Survey {
     /// The bytes of one copy of a partition, on average. Nodes don't say how large each bucket is.
     #[must_use]
     pub fn partition_bytes(&self, cluster: &Cluster) -> u64 {
-        let homes = cluster.parts().flat_map(|part| &part.homes);
-        let copies = homes.filter(|home| self.usage.contains_key(home)).count();
+        let replicas = cluster.parts().flat_map(|part| &part.replicas);
+        let copies = replicas.filter(|replica| self.usage.contains_key(replica)).count();
         self.data_bytes().checked_div(copies as u64).unwrap_or(0)
     }
 
@@ -85,23 +85,26 @@ impl Survey {
         }
     }
 
-    /// Whether every strict request with its bucket's r or w finds enough homes without this node.
+    /// Whether every strict request with its bucket's r or w finds enough replicas without this node.
     ///
     /// # Errors
     /// The first bucket for which that is not so.
     pub fn may_stop<'a>(&self, node: NodeId, ring: &'a Ring) -> Result<(), Needed<'a>> {
-        let counts = |home: NodeId| home != node && self.is_fit(home);
+        let counts = |replica: NodeId| replica != node && self.is_fit(replica);
         for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
             for partition in ring.partitions_of(node, bucket.id) {
-                let homes = ring.homes((partition, bucket.id));
+                let replicas = ring.replicas((partition, bucket.id));
                 let asked = [
-                    (bucket.r, &homes[..]),
-                    (bucket.w, &homes[..]),
-                    (bucket.w, homes.others()),
+                    (bucket.r, &replicas[..]),
+                    (bucket.w, &replicas[..]),
+                    (bucket.w, replicas.others()),
                 ];
                 if !asked.iter().all(|(size, side)| is_met(*size, side, counts)) {
-                    let others = homes.writers().map(|home| home.node).filter(|home| *home != node);
-                    let unfit = others.filter(|home| !self.is_fit(*home)).collect();
+                    let others = replicas
+                        .writers()
+                        .map(|replica| replica.node)
+                        .filter(|replica| *replica != node);
+                    let unfit = others.filter(|replica| !self.is_fit(*replica)).collect();
                     return Err(Needed { bucket, unfit });
                 }
             }
@@ -138,14 +141,14 @@ impl Survey {
     }
 }
 
-/// Whether the homes that count make this quorum, for clients in each of their data centres.
-fn is_met(size: QuorumSize, homes: &[Home], counts: impl Fn(NodeId) -> bool) -> bool {
-    let counting = || homes.iter().filter(|home| counts(home.node));
-    homes.iter().all(|asked| match size.need(homes, asked.dc) {
+/// Whether the replicas that count make this quorum, for clients in each of their data centres.
+fn is_met(size: QuorumSize, replicas: &[Replica], counts: impl Fn(NodeId) -> bool) -> bool {
+    let counting = || replicas.iter().filter(|replica| counts(replica.node));
+    replicas.iter().all(|asked| match size.need(replicas, asked.dc) {
         Ok(Need::Any(count)) => counting().count() >= usize::from(count),
         Ok(Need::PerDc(needs)) => needs
             .iter()
-            .all(|(dc, count)| counting().filter(|home| home.dc == *dc).count() >= usize::from(*count)),
+            .all(|(dc, count)| counting().filter(|replica| replica.dc == *dc).count() >= usize::from(*count)),
         // Such requests fail with the node too.
         Err(_) => true,
     })

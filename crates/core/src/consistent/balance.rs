@@ -25,12 +25,12 @@ pub struct Balance {
 }
 
 impl Balance {
-    /// Each group in turn prefers that one of its homes which has the fewest so far.
+    /// Each group in turn prefers that one of its replicas which has the fewest so far.
     pub fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let choose = |bucket| {
-            let homes = cluster.part(cluster.place_of_group(bucket)?)?.next_homes();
-            let node = homes.into_iter().min_by_key(|node| counts.get(node).copied())?;
+            let replicas = cluster.part(cluster.place_of_group(bucket)?)?.next_replicas();
+            let node = replicas.into_iter().min_by_key(|node| counts.get(node).copied())?;
             *counts.entry(node).or_default() += 1;
             Some((bucket, node))
         };

@@ -188,7 +188,7 @@ impl Calls {
         self.sent_to.take_if(|leader| leader.2 == node);
     }
 
-    /// Ends calls whose time is over, and those that were never sent if there is no hope for them. `reachable` counts the homes.
+    /// Ends calls whose time is over, and those that were never sent if there is no hope for them. `reachable` counts the replicas.
     /// True if some call is to be sent again.
     pub fn look(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
         let (now, mut is_late) = (site.now.time, false);

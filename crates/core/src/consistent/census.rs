@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, NodeId};
 use crate::base::time::Time;
-use crate::cluster::{self, Homes, Part};
+use crate::cluster::{self, Part, Replicas};
 use crate::consistent::calls::Leader;
 use crate::consistent::part_of;
 use crate::protocol::consistent::Status;
@@ -46,10 +46,10 @@ pub struct Census {
 }
 
 /// The members of the cluster that may have a log of the group at this place.
-pub fn holders(part: &Part, site: &Site) -> Homes {
-    let mut nodes: Homes = [
-        part.homes.clone(),
-        part.next_homes(),
+pub fn holders(part: &Part, site: &Site) -> Replicas {
+    let mut nodes: Replicas = [
+        part.replicas.clone(),
+        part.next_replicas(),
         part.wanted(),
         part.former.clone(),
     ]
@@ -99,18 +99,18 @@ impl Census {
         (now < at.plus_ms(FRESH_MS)).then_some(status)
     }
 
-    /// The command that founds the group, once the homes have member ids: all of them, or a majority if `is_late`.
+    /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
     pub fn founding(&self, bucket: BucketId, is_late: bool, site: &Site) -> Option<cluster::Command> {
-        let mut homes = part_of(bucket, site)?.homes.clone();
-        homes.retain(|node| *node == site.id || site.peers.is_known(*node));
-        let voters: Vec<MemberId> = homes
+        let mut replicas = part_of(bucket, site)?.replicas.clone();
+        replicas.retain(|node| *node == site.id || site.peers.is_known(*node));
+        let voters: Vec<MemberId> = replicas
             .iter()
             .filter_map(|node| self.fresh(*node, site.now.time)?.member_id)
             .collect();
         let needed = if is_late {
-            homes.len() / 2 + 1
+            replicas.len() / 2 + 1
         } else {
-            homes.len().max(1)
+            replicas.len().max(1)
         };
         (voters.len() >= needed).then_some(cluster::Command::Found {
             bucket,

@@ -26,11 +26,11 @@ use crate::site::Site;
 
 /// How often a node looks after a group for which calls wait, in milliseconds.
 const LOOK_MS: u64 = 50;
-/// A founding waits so long for all homes, and is proposed again after so long, in milliseconds.
+/// A founding waits so long for all replicas, and is proposed again after so long, in milliseconds.
 const FOUNDING_MS: u64 = 500;
 /// The creation of an unused bucket is proposed again after so long, in milliseconds. Any other decision makes it stale.
 const CREATION_MS: u64 = LOOK_MS;
-/// Calls are refused at once if most homes are away and there was no leader for so long, in milliseconds.
+/// Calls are refused at once if most replicas are away and there was no leader for so long, in milliseconds.
 const HOPELESS_MS: u64 = 3_000;
 
 /// See the module.
@@ -44,7 +44,7 @@ pub struct BucketGroup {
     /// For the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
-    /// A majority of the homes, as answers name it.
+    /// A majority of the replicas, as answers name it.
     majority: Answered,
     /// Since when calls have found no leader.
     leaderless_since: Time,
@@ -98,9 +98,9 @@ impl BucketGroup {
     /// Becomes a member, or stops being one, as ring and group descriptor say.
     pub fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
-        let homes = part_of(self.bucket, site).map(|part| part.homes.len() as u8);
+        let replicas = part_of(self.bucket, site).map(|part| part.replicas.len() as u8);
         // Calls to a bucket that their use creates wait for that.
-        let Some(n) = homes.or_else(|| Some(site.catalog.bucket(self.bucket)?.n)) else {
+        let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(self.bucket)?.n)) else {
             self.calls.end_all(site);
             return self.clear_out(site);
         };
@@ -151,7 +151,7 @@ impl BucketGroup {
             .map(|member_id| (known.0, known.1, member_id.node));
         // A voter hears its leader itself.
         let is_voter = || journal.is_some_and(|journal| journal.raft.voters().contains(&journal.member_id()));
-        let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Home;
+        let is_news = |told: &Leader| (told.0, told.1) > known || !is_voter() || self.role(site) != Role::Replica;
         let told = self
             .census
             .leader(site.id)
@@ -270,8 +270,8 @@ impl BucketGroup {
         if needs_leader && now >= self.propose_at {
             self.propose_creation(site);
         }
-        let homes = part_of(self.bucket, site).into_iter().flat_map(|part| &part.homes);
-        let answered = homes.filter(|home| site.is_reachable(**home)).count() as u8;
+        let replicas = part_of(self.bucket, site).into_iter().flat_map(|part| &part.replicas);
+        let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
         let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
         let is_late = self.calls.look(
             Answered {

@@ -1,5 +1,5 @@
-//! This node as a member of a bucket's group: its journal, its copies, and its service while it leads. The leader makes the homes of
-//! the group's place its voters, and sends the log to the nodes that are to become homes.
+//! This node as a member of a bucket's group: its journal, its copies, and its service while it leads. The leader makes the replicas of
+//! the group's place its voters, and sends the log to the nodes that are to become replicas.
 
 use std::collections::BTreeMap;
 
@@ -205,7 +205,7 @@ impl GroupMember {
             site.peers.is_known(node).then_some(member_id)
         };
         let goal = Goal {
-            voters: part.next_homes().into_iter().filter_map(member_id_of).collect(),
+            voters: part.next_replicas().into_iter().filter_map(member_id_of).collect(),
             learners: part.wanted().into_iter().filter_map(member_id_of).collect(),
         };
         self.journal.act(site, |raft, now, out| raft.change(now, goal, out));
@@ -303,7 +303,7 @@ impl GroupMember {
             Role::Target => is_caught_up,
             Role::Joining => is_caught_up && raft.settled_voters().is_some_and(|voters| voters.contains(&member_id)),
             Role::Former => false,
-            Role::Home | Role::Leaving | Role::Nobody => true,
+            Role::Replica | Role::Leaving | Role::Nobody => true,
         }
     }
 

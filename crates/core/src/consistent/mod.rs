@@ -91,7 +91,7 @@ pub struct Groups {
     due: Time,
 }
 
-/// The place whose homes are the voters of a consistent bucket; `None` for any other bucket.
+/// The place whose replicas are the voters of a consistent bucket; `None` for any other bucket.
 #[must_use]
 pub fn place_of(ring: &Ring, bucket: BucketId) -> Option<Place> {
     Some((ring.cluster().place_of_group(bucket)?.partition, bucket))

@@ -27,8 +27,8 @@ impl Groups {
         GroupView {
             bucket,
             is_founded: site.routing.ring().cluster().descriptor(bucket).is_some(),
-            homes: part_of(bucket, site)
-                .map(|part| part.next_homes().to_vec())
+            replicas: part_of(bucket, site)
+                .map(|part| part.next_replicas().to_vec())
                 .unwrap_or_default(),
             leader: group.and_then(|group| serving_leader(group, site)),
             voters: voters.iter().map(|member_id| member_id.node).collect(),

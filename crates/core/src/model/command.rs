@@ -36,7 +36,7 @@ pub struct Options {
     pub read: Option<QuorumSize>,
     /// `w`, instead of the bucket's.
     pub write: Option<QuorumSize>,
-    /// Homes only; reads write back before they answer.
+    /// Replicas only; reads write back before they answer.
     pub strict: bool,
     /// Milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
@@ -49,7 +49,7 @@ pub enum Command {
     Get(Get),
     /// Write or delete one record.
     Put(Put),
-    /// Read-modify-write of a Redis key at its first healthy home.
+    /// Read-modify-write of a Redis key at its first healthy replica.
     Update(UpdateKey),
     /// Read a Redis key: its head and some of its fields.
     View(ViewKey),
@@ -61,7 +61,7 @@ pub enum Command {
     Clear(Clear),
     /// Several commands; per-item results, no atomicity. Items on one key run in order.
     Batch(Batch),
-    /// What each home holds for a key.
+    /// What each replica holds for a key.
     Inspect(Inspect),
     /// Merge a whole record from elsewhere.
     Import(Import),
@@ -160,7 +160,7 @@ pub enum PutContext {
     Seen(crate::model::causality::ClientContext),
     /// None: in a siblings bucket the new version stands beside the others.
     Blind,
-    /// Exactly what a quorum read at the home finds (Redis SET and DEL in a siblings bucket). The answer's context names the
+    /// Exactly what a quorum read at the replica finds (Redis SET and DEL in a siblings bucket). The answer's context names the
     /// put alone: its client was not shown what it replaced.
     ReadFirst,
 }
@@ -281,7 +281,7 @@ pub struct Batch {
     pub commands: Vec<Command>,
 }
 
-/// What each home holds for a key.
+/// What each replica holds for a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Inspect {
     /// Which.
@@ -290,7 +290,7 @@ pub struct Inspect {
     pub options: Options,
 }
 
-/// Merge a whole record, as an export gave it, at its homes.
+/// Merge a whole record, as an export gave it, at its replicas.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Import {
     /// Which.
@@ -390,7 +390,7 @@ impl Command {
         matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
     }
 
-    /// What is stamped at one home, and how sure of it the client wants to be; `None` for every other command.
+    /// What is stamped at one replica, and how sure of it the client wants to be; `None` for every other command.
     #[must_use]
     pub fn write(&self) -> Option<(&Target, &Options)> {
         match self {

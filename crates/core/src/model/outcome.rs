@@ -161,16 +161,16 @@ pub struct KeysPage {
     pub answered: Answered,
 }
 
-/// What one home says of a key.
+/// What one replica says of a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct InspectedCopy {
-    /// The home.
+    /// The replica.
     pub node: NodeId,
     /// Its answer.
     pub state: InspectedState,
 }
 
-/// What a home holds.
+/// What a replica holds.
 #[derive(Clone, PartialEq, Debug)]
 pub enum InspectedState {
     /// This record.
@@ -183,11 +183,11 @@ pub enum InspectedState {
     Silent,
 }
 
-/// What each home holds for a key.
+/// What each replica holds for a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Inspected {
     /// In preference order.
-    pub homes: Vec<InspectedCopy>,
+    pub replicas: Vec<InspectedCopy>,
     /// All of them merged.
     pub merged: Option<Box<Record>>,
 }
@@ -278,7 +278,7 @@ pub enum Cause {
         /// Effective n.
         n: u8,
     },
-    /// All homes are full.
+    /// All replicas are full.
     DiskFull,
     /// The client request id was used for another request.
     RequestIdReused,

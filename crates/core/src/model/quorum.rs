@@ -82,21 +82,21 @@ impl QuorumSize {
         )
     }
 
-    /// The same as [`Self::need`] of homes that have changed since the request was checked: all of them if it asks for more.
-    /// Where there is no home it is never met.
+    /// The same as [`Self::need`] of replicas that have changed since the request was checked: all of them if it asks for more.
+    /// Where there is no replica it is never met.
     #[must_use]
-    pub fn need_or_all(self, homes: &[Home], local: DcId) -> Need {
-        let need = self.need(homes, local).ok().filter(|_| !homes.is_empty());
-        need.unwrap_or(Need::Any(homes.len().max(1) as u8))
+    pub fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
+        let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());
+        need.unwrap_or(Need::Any(replicas.len().max(1) as u8))
     }
 
-    /// What this asks of these homes, seen from data centre `local`.
+    /// What this asks of these replicas, seen from data centre `local`.
     ///
     /// # Errors
     /// [`QuorumTooLarge`] if it can never be met, whoever answers.
-    pub fn need(self, homes: &[Home], local: DcId) -> Result<Need, QuorumTooLarge> {
-        let n = homes.len() as u8;
-        let copies_in = |dc: DcId| homes.iter().filter(|home| home.dc == dc).count() as u8;
+    pub fn need(self, replicas: &[Replica], local: DcId) -> Result<Need, QuorumTooLarge> {
+        let n = replicas.len() as u8;
+        let copies_in = |dc: DcId| replicas.iter().filter(|replica| replica.dc == dc).count() as u8;
         let any = |count: u8| {
             if count > n {
                 Err(QuorumTooLarge { asked: count, n })
@@ -118,7 +118,7 @@ impl QuorumSize {
             Self::LocalQuorum => of_dc(local, majority),
             Self::QuorumIn(dc) => of_dc(dc, majority),
             Self::EachQuorum => {
-                let mut dcs: SmallVec<[DcId; 2]> = homes.iter().map(|home| home.dc).collect();
+                let mut dcs: SmallVec<[DcId; 2]> = replicas.iter().map(|replica| replica.dc).collect();
                 dcs.sort_unstable();
                 dcs.dedup();
                 Ok(Need::PerDc(
@@ -146,23 +146,23 @@ impl DcId {
 
 /// One rightful owner of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Home {
+pub struct Replica {
     /// The node.
     pub node: NodeId,
     /// Its data centre.
     pub dc: DcId,
 }
 
-/// Takes who stands in for each home that is `away`, with its home, out of `line`, whose first is the best. Where answers count by
-/// data centre those of other ones count nowhere: first each home has one of its own, then those that have none have whoever
+/// Takes who stands in for each replica that is `away`, with its replica, out of `line`, whose first is the best. Where answers count by
+/// data centre those of other ones count nowhere: first each replica has one of its own, then those that have none have whoever
 /// is left.
-pub fn take_fallbacks(line: &mut SmallVec<[Home; 3]>, away: &[Home]) -> SmallVec<[(Home, Home); 3]> {
+pub fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
     let mut pairs = SmallVec::new();
-    let mut without: SmallVec<[Home; 3]> = SmallVec::new();
-    for &home in away {
-        match line.iter().position(|fallback| fallback.dc == home.dc) {
-            Some(at) => pairs.push((line.remove(at), home)),
-            None => without.push(home),
+    let mut without: SmallVec<[Replica; 3]> = SmallVec::new();
+    for &replica in away {
+        match line.iter().position(|fallback| fallback.dc == replica.dc) {
+            Some(at) => pairs.push((line.remove(at), replica)),
+            None => without.push(replica),
         }
     }
     let left = line.len().min(without.len());
@@ -170,7 +170,7 @@ pub fn take_fallbacks(line: &mut SmallVec<[Home; 3]>, away: &[Home]) -> SmallVec
     pairs
 }
 
-/// A quorum that these homes can never give.
+/// A quorum that these replicas can never give.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{asked} answers asked of {n} copies")]
 pub struct QuorumTooLarge {
@@ -180,10 +180,10 @@ pub struct QuorumTooLarge {
     pub n: u8,
 }
 
-/// What a quorum asks of a given set of homes.
+/// What a quorum asks of a given set of replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Need {
-    /// This many distinct homes.
+    /// This many distinct replicas.
     Any(u8),
     /// This many in each of these data centres.
     PerDc(SmallVec<[(DcId, u8); 2]>),
@@ -218,95 +218,95 @@ enum Answer {
     Failed,
 }
 
-/// Who has answered one operation, over its homes.
+/// Who has answered one operation, over its replicas.
 #[derive(Clone, Debug)]
 pub struct Tally {
-    homes: SmallVec<[(Home, Answer); 3]>,
+    replicas: SmallVec<[(Replica, Answer); 3]>,
     /// Those of them that come first; the others stand in.
     n: u8,
     need: Need,
-    /// While a home changes, the homes on the other side of the change: they must give as much.
+    /// While a replica changes, the replicas on the other side of the change: they must give as much.
     other_side: Option<Box<Tally>>,
 }
 
 impl Tally {
     /// A tally in which nobody has answered.
     #[must_use]
-    pub fn new(homes: &[Home], need: Need) -> Self {
+    pub fn new(replicas: &[Replica], need: Need) -> Self {
         Self {
-            homes: homes.iter().map(|&home| (home, Answer::Waiting)).collect(),
-            n: homes.len() as u8,
+            replicas: replicas.iter().map(|&replica| (replica, Answer::Waiting)).collect(),
+            n: replicas.len() as u8,
             need,
             other_side: None,
         }
     }
 
-    /// A tally of a write: what `size` asks of the homes that reads ask, and while a home changes also of the others.
+    /// A tally of a write: what `size` asks of the replicas that reads ask, and while a replica changes also of the others.
     #[must_use]
-    pub fn of_write(homes: &Homes, size: QuorumSize, local: DcId) -> Self {
-        Self::of_sides(homes, |side| size.need_or_all(side, local))
+    pub fn of_write(replicas: &Replicas, size: QuorumSize, local: DcId) -> Self {
+        Self::of_sides(replicas, |side| size.need_or_all(side, local))
     }
 
     /// The same for what each side needs.
     #[must_use]
-    pub fn of_sides(homes: &Homes, need: impl Fn(&[Home]) -> Need) -> Self {
+    pub fn of_sides(replicas: &Replicas, need: impl Fn(&[Replica]) -> Need) -> Self {
         if active(Mutant::UnionCounts) {
-            let all: SmallVec<[Home; 3]> = homes.writers().collect();
-            return Self::new(&all, need(homes));
+            let all: SmallVec<[Replica; 3]> = replicas.writers().collect();
+            return Self::new(&all, need(replicas));
         }
-        let mut tally = Self::new(homes, need(homes));
-        let others = homes.others();
+        let mut tally = Self::new(replicas, need(replicas));
+        let others = replicas.others();
         if !others.is_empty() && !active(Mutant::OldSideAlone) {
             tally.other_side = Some(Box::new(Self::new(others, need(others))));
         }
         tally
     }
 
-    /// Lets a node stand in for a home, on each side where that is one.
-    pub fn hire(&mut self, node: Home, home: Home) {
-        if self.homes().iter().any(|own| own.node == home.node) {
-            self.add_fallback(node, home.dc);
+    /// Lets a node stand in for a replica, on each side where that is one.
+    pub fn hire(&mut self, node: Replica, replica: Replica) {
+        if self.replicas().iter().any(|own| own.node == replica.node) {
+            self.add_fallback(node, replica.dc);
         }
         if let Some(other) = &mut self.other_side {
-            other.hire(node, home);
+            other.hire(node, replica);
         }
     }
 
-    /// True if `node` is one of the homes.
+    /// True if `node` is one of the replicas.
     #[must_use]
-    pub fn has_home(&self, node: NodeId) -> bool {
-        let homes = &self.homes[..usize::from(self.n)];
-        let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.has_home(node));
-        is_on_other_side || homes.iter().any(|home| home.0.node == node)
+    pub fn has_replica(&self, node: NodeId) -> bool {
+        let replicas = &self.replicas[..usize::from(self.n)];
+        let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.has_replica(node));
+        is_on_other_side || replicas.iter().any(|replica| replica.0.node == node)
     }
 
-    /// Lets a node stand in for a home: its answer counts like a home's. Where answers count by data centre, it counts only for
-    /// a home of its own one: `dc` is the home's.
-    pub fn add_fallback(&mut self, node: Home, dc: DcId) {
-        if self.homes.iter().all(|home| home.0.node != node.node) {
+    /// Lets a node stand in for a replica: its answer counts like a replica's. Where answers count by data centre, it counts only for
+    /// a replica of its own one: `dc` is the replica's.
+    pub fn add_fallback(&mut self, node: Replica, dc: DcId) {
+        if self.replicas.iter().all(|replica| replica.0.node != node.node) {
             let counts_in = if node.dc == dc { dc } else { DcId::NOWHERE };
-            let node = Home { dc: counts_in, ..node };
-            self.homes.push((node, Answer::Waiting));
+            let node = Replica { dc: counts_in, ..node };
+            self.replicas.push((node, Answer::Waiting));
         }
     }
 
-    /// True if `node` stands in for a home.
+    /// True if `node` stands in for a replica.
     #[must_use]
     pub fn is_fallback(&self, node: NodeId) -> bool {
-        let fallbacks = &self.homes[usize::from(self.n)..];
+        let fallbacks = &self.replicas[usize::from(self.n)..];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_fallback(node));
-        is_on_other_side || fallbacks.iter().any(|home| home.0.node == node)
+        is_on_other_side || fallbacks.iter().any(|replica| replica.0.node == node)
     }
 
-    /// True if a node that stands in for a home was counted.
+    /// True if a node that stands in for a replica was counted.
     #[must_use]
     pub fn is_sloppy(&self) -> bool {
-        let fallbacks = &self.homes[usize::from(self.n)..];
+        let fallbacks = &self.replicas[usize::from(self.n)..];
         let is_on_other_side = self.other_side.as_ref().is_some_and(|other| other.is_sloppy());
-        is_on_other_side || fallbacks.iter().any(|home| home.1 == Answer::Counted)
+        is_on_other_side || fallbacks.iter().any(|replica| replica.1 == Answer::Counted)
     }
 
-    /// Counts `node`. Counting it again, or a node that is no home, changes nothing.
+    /// Counts `node`. Counting it again, or a node that is no replica, changes nothing.
     pub fn count(&mut self, node: NodeId) {
         let counts_again = active(Mutant::DuplicateAcksCount) && self.has_counted(node);
         let other = self.waiting().next().filter(|_| counts_again);
@@ -321,10 +321,14 @@ impl Tally {
         self.set(node, Answer::Failed);
     }
 
-    /// Distinct nodes counted; no more than there are homes.
+    /// Distinct nodes counted; no more than there are replicas.
     #[must_use]
     pub fn answered(&self) -> u8 {
-        let counted = self.homes.iter().filter(|home| home.1 == Answer::Counted).count() as u8;
+        let counted = self
+            .replicas
+            .iter()
+            .filter(|replica| replica.1 == Answer::Counted)
+            .count() as u8;
         counted.min(self.n)
     }
 
@@ -334,38 +338,42 @@ impl Tally {
         self.need.count()
     }
 
-    /// Homes there are.
+    /// Replicas there are.
     #[must_use]
     pub fn n(&self) -> u8 {
         self.n
     }
 
-    /// The homes it counts over.
+    /// The replicas it counts over.
     #[must_use]
-    pub fn homes(&self) -> SmallVec<[Home; 3]> {
-        let homes = &self.homes[..usize::from(self.n)];
-        homes.iter().map(|home| home.0).collect()
+    pub fn replicas(&self) -> SmallVec<[Replica; 3]> {
+        let replicas = &self.replicas[..usize::from(self.n)];
+        replicas.iter().map(|replica| replica.0).collect()
     }
 
-    /// Homes and fallbacks that have neither answered nor failed; while a home changes some of them twice.
+    /// Replicas and fallbacks that have neither answered nor failed; while a replica changes some of them twice.
     pub fn waiting(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let others = self.other_side.iter().flat_map(|other| &other.homes);
-        let waiting = self.homes.iter().chain(others).filter(|home| home.1 == Answer::Waiting);
-        waiting.map(|home| home.0.node)
+        let others = self.other_side.iter().flat_map(|other| &other.replicas);
+        let waiting = self
+            .replicas
+            .iter()
+            .chain(others)
+            .filter(|replica| replica.1 == Answer::Waiting);
+        waiting.map(|replica| replica.0.node)
     }
 
     /// True if `node` was counted.
     #[must_use]
     pub fn has_counted(&self, node: NodeId) -> bool {
-        let others = self.other_side.iter().flat_map(|other| &other.homes);
-        let mut homes = self.homes.iter().chain(others);
-        homes.any(|home| home.0.node == node && home.1 == Answer::Counted)
+        let others = self.other_side.iter().flat_map(|other| &other.replicas);
+        let mut replicas = self.replicas.iter().chain(others);
+        replicas.any(|replica| replica.0.node == node && replica.1 == Answer::Counted)
     }
 
-    /// True once every home has answered or failed.
+    /// True once every replica has answered or failed.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.homes.iter().all(|home| home.1 != Answer::Waiting)
+        self.replicas.iter().all(|replica| replica.1 != Answer::Waiting)
     }
 
     /// Where the tally stands.
@@ -383,11 +391,11 @@ impl Tally {
     }
 
     fn own_verdict(&self) -> Verdict {
-        let judge = |need: u8, in_scope: &dyn Fn(Home) -> bool| {
+        let judge = |need: u8, in_scope: &dyn Fn(Replica) -> bool| {
             let of = |answer: Answer| {
-                self.homes
+                self.replicas
                     .iter()
-                    .filter(|home| home.1 == answer && in_scope(home.0))
+                    .filter(|replica| replica.1 == answer && in_scope(replica.0))
                     .count()
             };
             let counted = of(Answer::Counted);
@@ -404,7 +412,7 @@ impl Tally {
             Need::PerDc(needs) => {
                 let mut worst = Verdict::Reached;
                 for &(dc, need) in needs {
-                    match judge(need, &|home| home.dc == dc) {
+                    match judge(need, &|replica| replica.dc == dc) {
                         Verdict::Unreachable => return Verdict::Unreachable,
                         Verdict::Pending => worst = Verdict::Pending,
                         Verdict::Reached => {}
@@ -416,9 +424,9 @@ impl Tally {
     }
 
     fn set(&mut self, node: NodeId, answer: Answer) {
-        for home in &mut self.homes {
-            if home.0.node == node && home.1 == Answer::Waiting {
-                home.1 = answer;
+        for replica in &mut self.replicas {
+            if replica.0.node == node && replica.1 == Answer::Waiting {
+                replica.1 = answer;
             }
         }
         if let Some(other) = &mut self.other_side {
@@ -427,40 +435,40 @@ impl Tally {
     }
 }
 
-/// The homes of a partition that reads ask, in order, and since which change of the ring they are that.
+/// The replicas of a partition that reads ask, in order, and since which change of the ring they are that.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Homes {
-    /// Whoever is asked for something that was planned with these homes is told.
+pub struct Replicas {
+    /// Whoever is asked for something that was planned with these replicas is told.
     pub epoch: Epoch,
-    nodes: SmallVec<[Home; 3]>,
-    others: SmallVec<[Home; 3]>,
+    nodes: SmallVec<[Replica; 3]>,
+    others: SmallVec<[Replica; 3]>,
 }
 
-impl Homes {
-    /// `others` is empty unless a home is changing.
+impl Replicas {
+    /// `others` is empty unless a replica is changing.
     #[must_use]
-    pub fn new(epoch: Epoch, nodes: SmallVec<[Home; 3]>, others: SmallVec<[Home; 3]>) -> Self {
+    pub fn new(epoch: Epoch, nodes: SmallVec<[Replica; 3]>, others: SmallVec<[Replica; 3]>) -> Self {
         Self { epoch, nodes, others }
     }
 
-    /// While a home changes: the homes as they were, or as they will be. A write needs as many of them as of those that reads
+    /// While a replica changes: the replicas as they were, or as they will be. A write needs as many of them as of those that reads
     /// ask, all but one of which are the same.
     #[must_use]
-    pub fn others(&self) -> &[Home] {
+    pub fn others(&self) -> &[Replica] {
         &self.others
     }
 
     /// All that take writes, each once.
-    pub fn writers(&self) -> impl Iterator<Item = Home> {
-        let is_new = |home: &&Home| !self.nodes.contains(home);
+    pub fn writers(&self) -> impl Iterator<Item = Replica> {
+        let is_new = |replica: &&Replica| !self.nodes.contains(replica);
         self.nodes.iter().chain(self.others.iter().filter(is_new)).copied()
     }
 }
 
-impl Deref for Homes {
-    type Target = [Home];
+impl Deref for Replicas {
+    type Target = [Replica];
 
-    fn deref(&self) -> &[Home] {
+    fn deref(&self) -> &[Replica] {
         &self.nodes
     }
 }
@@ -469,10 +477,10 @@ impl Deref for Homes {
 mod tests {
     use super::*;
 
-    fn homes(dcs: &[u16]) -> Vec<Home> {
+    fn replicas(dcs: &[u16]) -> Vec<Replica> {
         dcs.iter()
             .enumerate()
-            .map(|(i, &dc)| Home {
+            .map(|(i, &dc)| Replica {
                 node: NodeId(i as u32),
                 dc: DcId(dc),
             })
@@ -481,7 +489,7 @@ mod tests {
 
     #[test]
     fn a_node_that_answers_twice_counts_once() {
-        let mut tally = Tally::new(&homes(&[0, 0, 0]), Need::Any(2));
+        let mut tally = Tally::new(&replicas(&[0, 0, 0]), Need::Any(2));
         tally.count(NodeId(1));
         tally.count(NodeId(1));
         tally.count(NodeId(77));
@@ -492,7 +500,7 @@ mod tests {
 
     #[test]
     fn a_quorum_is_unreachable_once_too_many_have_failed() {
-        let mut tally = Tally::new(&homes(&[0, 0, 0]), Need::Any(2));
+        let mut tally = Tally::new(&replicas(&[0, 0, 0]), Need::Any(2));
         tally.fail(NodeId(0));
         assert_eq!(tally.verdict(), Verdict::Pending);
         tally.fail(NodeId(1));
@@ -501,9 +509,9 @@ mod tests {
 
     #[test]
     fn each_quorum_needs_a_majority_in_every_data_centre() {
-        let homes = homes(&[0, 0, 0, 1, 1, 1]);
-        let need = QuorumSize::EachQuorum.need(&homes, DcId(0)).expect("fits");
-        let mut tally = Tally::new(&homes, need);
+        let replicas = replicas(&[0, 0, 0, 1, 1, 1]);
+        let need = QuorumSize::EachQuorum.need(&replicas, DcId(0)).expect("fits");
+        let mut tally = Tally::new(&replicas, need);
         for node in [0, 1, 2, 3] {
             tally.count(NodeId(node));
         }
@@ -515,10 +523,10 @@ mod tests {
     #[test]
     fn more_answers_than_copies_are_refused() {
         assert_eq!(
-            QuorumSize::Count(4).need(&homes(&[0, 0, 0]), DcId(0)),
+            QuorumSize::Count(4).need(&replicas(&[0, 0, 0]), DcId(0)),
             Err(QuorumTooLarge { asked: 4, n: 3 })
         );
-        assert!(QuorumSize::LocalQuorum.need(&homes(&[1]), DcId(0)).is_err());
+        assert!(QuorumSize::LocalQuorum.need(&replicas(&[1]), DcId(0)).is_err());
     }
 
     #[test]

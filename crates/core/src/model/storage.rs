@@ -200,9 +200,9 @@ pub enum Meta {
     ReplicaState(PartitionId, BucketId, Option<ReplicaState>),
     /// Where the scrub is.
     Scrub(ScrubMemory),
-    /// A record that is kept for a home; it takes the place of one kept before for the same home and name.
+    /// A record that is kept for a replica; it takes the place of one kept before for the same replica and name.
     Hint(Box<HintMemory>),
-    /// The home holds what was kept for it under this name.
+    /// The replica holds what was kept for it under this name.
     Delivered(NodeId, RecordKey),
     /// The GC generation of a partition of a bucket.
     Collected(PartitionId, BucketId, Generation),
@@ -213,19 +213,19 @@ pub enum Meta {
 pub enum ReplicaState {
     /// All that it has ever said to hold there.
     Complete,
-    /// Less, or nobody knows: it takes writes, and counts for no read until other homes have given it what it lacks.
+    /// Less, or nobody knows: it takes writes, and counts for no read until other replicas have given it what it lacks.
     Rebuilding,
-    /// A part of what the homes hold: this node is to become one. No read asks it.
+    /// A part of what the replicas hold: this node is to become one. No read asks it.
     Copying,
     /// Leftovers that are being removed. Nothing is written there until they are gone.
     Clearing,
 }
 
-/// How far tombstone GC has come in a partition of a bucket at one home. All homes pin a generation before one of them forgets
+/// How far tombstone GC has come in a partition of a bucket at one replica. All replicas pin a generation before one of them forgets
 /// anything under it: whoever has pinned less than another has collected works on an older disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Generation {
-    /// The last one that this home has promised.
+    /// The last one that this replica has promised.
     pub pinned: u64,
     /// The last one under which it has forgotten something.
     pub collected: u64,
@@ -238,10 +238,10 @@ pub struct Generation {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HintMemory {
     /// For whom.
-    pub home: NodeId,
+    pub replica: NodeId,
     /// Its name.
     pub key: RecordKey,
-    /// What the home is to merge.
+    /// What the replica is to merge.
     pub record: Arc<Record>,
     /// When it was taken, or changed last.
     pub since: Wall,

@@ -1,5 +1,5 @@
 //! Reads of what only this node holds, answered inside the call from records that are at hand: no operation, no message,
-//! no quorum of one. Whatever is not plain (other homes, a commit under way, a record that must be fetched, a
+//! no quorum of one. Whatever is not plain (other replicas, a commit under way, a record that must be fetched, a
 //! command that is at fault) is left to the operation, which answers the same.
 
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::found::{Shown, found, shown};
 use crate::available::coordinator::put_alone::ALONE;
-use crate::available::replica::Replica;
+use crate::available::replica::LocalReplica;
 use crate::base::id::BucketId;
 use crate::base::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::base::time::Now;
@@ -34,8 +34,8 @@ impl Node {
         }
         self.site.now = now;
         let outcome = match command {
-            Command::Get(command) => get(command, &self.replica, &self.site, storage),
-            Command::View(command) => fields(command, &self.replica, &self.site, storage),
+            Command::Get(command) => get(command, &self.local_replica, &self.site, storage),
+            Command::View(command) => fields(command, &self.local_replica, &self.site, storage),
             Command::Put(_)
             | Command::Update(_)
             | Command::List(_)
@@ -63,7 +63,7 @@ impl Node {
             return None;
         }
         self.site.now = now;
-        let value = string(bucket, key, options, &self.replica, &self.site, storage)?;
+        let value = string(bucket, key, options, &self.local_replica, &self.site, storage)?;
         self.site.stats.requests += 1;
         Some(value)
     }
@@ -84,14 +84,14 @@ fn string<'a>(
     bucket: BucketId,
     key: &[u8],
     options: &Options,
-    replica: &Replica,
+    local_replica: &LocalReplica,
     site: &Site,
     storage: &'a mut impl AtHand,
 ) -> Option<Option<&'a Value>> {
     let (bucket, key) = alone(bucket, key, &[], options.read, |bucket| bucket.r, site)?;
-    match replica.at_hand(&key, bucket, site, storage)?.map(AsRef::as_ref) {
+    match local_replica.at_hand(&key, bucket, site, storage)?.map(AsRef::as_ref) {
         None => Some(None),
-        Some(Record::Lww(record)) => match shown(record, replica.cleared_at(&key), site.expiry_wall()) {
+        Some(Record::Lww(record)) => match shown(record, local_replica.cleared_at(&key), site.expiry_wall()) {
             Shown::Nothing => Some(None),
             Shown::Value(value) => Some(Some(value)),
             Shown::HashHead => None,
@@ -101,16 +101,16 @@ fn string<'a>(
 }
 
 /// Answers a get; `None`: it takes an operation.
-fn get(command: &Get, replica: &Replica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
+fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
     let (bucket, key) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
-    let record = replica.at_hand(&key, bucket, site, storage)?;
-    let cleared_at = replica.cleared_at(&key);
+    let record = local_replica.at_hand(&key, bucket, site, storage)?;
+    let cleared_at = local_replica.cleared_at(&key);
     let found = found(record.map(AsRef::as_ref), cleared_at, site.expiry_wall(), ALONE);
     Some(Outcome::Found(Box::new(found)))
 }
 
 /// Answers a view of named fields; `None`: it takes an operation.
-fn fields(command: &ViewKey, replica: &Replica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
+fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
     let Want::Fields(_) = &command.want else { return None };
     let (bucket, head) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
     if bucket.conflict != Conflict::Lww {
@@ -120,13 +120,13 @@ fn fields(command: &ViewKey, replica: &Replica, site: &Site, storage: &mut impl 
         return None;
     };
     let mut gathered = Gathered {
-        partition_cleared_at: replica.cleared_at(&head),
+        partition_cleared_at: local_replica.cleared_at(&head),
         ..Gathered::default()
     };
     let mut records: SmallVec<[_; 4]> = SmallVec::new();
     let mut bytes = 0;
     for key in &keys {
-        let record = replica.at_hand(key, bucket, site, storage)?.cloned();
+        let record = local_replica.at_hand(key, bucket, site, storage)?.cloned();
         bytes += record.as_ref().map_or(0, |record| record.weight());
         records.push(record);
     }
@@ -153,7 +153,7 @@ pub(super) fn alone_at<'a>(
     alone(target.bucket, &target.key, &target.sort, asked, of_bucket, site)
 }
 
-/// The bucket and name of a target whose one home is this node and whose quorum it meets by itself.
+/// The bucket and name of a target whose one replica is this node and whose quorum it meets by itself.
 fn alone<'a>(
     bucket: BucketId,
     key: &[u8],
@@ -170,11 +170,11 @@ fn alone<'a>(
         return None;
     }
     let key = site.record_key(bucket, key, sort);
-    let homes = site.routing.only_home(key.hash64(), bucket)?;
+    let replicas = site.routing.only_replica(key.hash64(), bucket)?;
     let size = asked.unwrap_or_else(|| of_bucket(bucket));
-    let is_met = homes[0].node == site.id
+    let is_met = replicas[0].node == site.id
         && size
-            .need(homes, site.routing.own_dc())
+            .need(replicas, site.routing.own_dc())
             .is_ok_and(|need| need.count() == 1);
     is_met.then_some((bucket, key))
 }

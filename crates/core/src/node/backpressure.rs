@@ -1,4 +1,4 @@
-//! Where the node's backlog meets its peers and its driver: a node whose disk is behind lets other homes stamp, and takes only so many
+//! Where the node's backlog meets its peers and its driver: a node whose disk is behind lets other replicas stamp, and takes only so many
 //! bytes of their commands.
 
 use super::Node;
@@ -8,7 +8,7 @@ use crate::site::backlog::{Account, JOB_BYTES};
 
 /// A disk is behind if a write waits so long to be stamped, in milliseconds: as long as a slow sync takes.
 const BEHIND_MS: u64 = 500;
-/// The node calls itself slow for so long after that, in milliseconds, so that writes don't swing between homes.
+/// The node calls itself slow for so long after that, in milliseconds, so that writes don't swing between replicas.
 const SLOW_MS: u64 = 2_000;
 
 impl Node {
@@ -27,7 +27,7 @@ impl Node {
     /// until its next turn to speak.
     pub(super) fn judge_disk(&mut self) {
         let now = self.site.now.time;
-        if self.replica.longest_wait_ms(now) >= BEHIND_MS {
+        if self.local_replica.longest_wait_ms(now) >= BEHIND_MS {
             self.behind_until = now.plus_ms(SLOW_MS);
         }
         let is_slow = self.has_slow_syncs || now < self.behind_until;
@@ -36,7 +36,7 @@ impl Node {
             self.gossip.announce(load, now);
         }
         if is_slow {
-            self.replica.hand_over_waiting(&mut self.site);
+            self.local_replica.hand_over_waiting(&mut self.site);
         }
     }
 

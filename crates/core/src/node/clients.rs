@@ -126,22 +126,22 @@ impl Node {
     fn isolation(&self) -> Option<String> {
         let catalog = &self.site.catalog;
         let bucket = catalog.named(catalog.database(0)?)?;
-        let homes = self.homes_of_group(Some(bucket.id).filter(|_| bucket.mode == Mode::Consistent)?);
+        let replicas = self.replicas_of_group(Some(bucket.id).filter(|_| bucket.mode == Mode::Consistent)?);
         let members = self.site.routing.members();
-        let homes_up = homes.iter().filter(|home| self.is_reachable(**home)).count();
+        let replicas_up = replicas.iter().filter(|replica| self.is_reachable(**replica)).count();
         let members_up = members.iter().filter(|member| self.is_reachable(member.id)).count();
-        (homes_up <= homes.len() / 2 && members_up <= members.len() / 2).then(|| {
+        (replicas_up <= replicas.len() / 2 && members_up <= members.len() / 2).then(|| {
             format!(
-                "it reaches no majority of the nodes, nor of the homes of '{}'",
+                "it reaches no majority of the nodes, nor of the replicas of '{}'",
                 bucket.name
             )
         })
     }
 
-    fn homes_of_group(&self, bucket: BucketId) -> &[NodeId] {
+    fn replicas_of_group(&self, bucket: BucketId) -> &[NodeId] {
         let cluster = self.ring().cluster();
         let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
-        part.map_or(&[], |part| &part.homes)
+        part.map_or(&[], |part| &part.replicas)
     }
 
     /// Of this node and the peers in reach. A peer of release 0.2 says none, and would refuse ROLE and CLUSTER.
@@ -154,13 +154,13 @@ impl Node {
         all.map(|(node, status)| (node, status.clone())).collect()
     }
 
-    /// The ready nodes, the best first: the leader, then the group's other homes, which may lead next. Nodes that leave come last.
+    /// The ready nodes, the best first: the leader, then the group's other replicas, which may lead next. Nodes that leave come last.
     fn rank(&self, statuses: &[(NodeId, Status)], group: Option<BucketId>) -> Vec<NodeId> {
         let cluster = self.ring().cluster();
-        let homes = group.map_or(&[][..], |bucket| self.homes_of_group(bucket));
+        let replicas = group.map_or(&[][..], |bucket| self.replicas_of_group(bucket));
         let mut ready: Vec<_> = statuses.iter().filter(|(_, status)| status.is_ready).collect();
         ready.sort_by_cached_key(|(id, status)| {
-            let place = homes.iter().take_while(|home| *home != id).count();
+            let place = replicas.iter().take_while(|replica| *replica != id).count();
             let is_leaving = cluster.member(*id).is_some_and(Member::is_leaving);
             (is_leaving, std::cmp::Reverse(status.leads), place, *id)
         });

@@ -1,4 +1,4 @@
-//! Where scrub, rebuild and the replica meet: copies that can't be relied on are marked, pulled from the other homes, and
+//! Where scrub, rebuild and the replica meet: copies that can't be relied on are marked, pulled from the other replicas, and
 //! counted again.
 
 use std::collections::BTreeSet;
@@ -44,7 +44,7 @@ impl Node {
         } = pull;
         let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
-        // A home that does not know of a change yet may still acknowledge something, or forget what the asking node copies.
+        // A replica that does not know of a change yet may still acknowledge something, or forget what the asking node copies.
         let is_in_time = place.is_some_and(|place| self.site.routing.is_in_time(epoch, place));
         if !is_in_time && !active(Mutant::ComparedEarly) {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
@@ -85,7 +85,7 @@ impl Node {
         };
         let failed = page.is_none();
         let mut page = page.unwrap_or_default();
-        self.replica.add_damaged_head(&mut page);
+        self.local_replica.add_damaged_head(&mut page);
         page.damaged.iter().for_each(|key| self.site.note_damage(key));
         page.records
             .retain(|(key, record)| giving.held.is_empty() || !giving.held.contains(&fingerprint(key, record)));
@@ -104,7 +104,7 @@ impl Node {
         self.site.send(&[giving.to], Message::PullReply(reply));
     }
 
-    /// Repairs damaged records from the other homes.
+    /// Repairs damaged records from the other replicas.
     pub(super) fn repair(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {
             if self
@@ -186,20 +186,20 @@ impl Node {
 
     /// Asks for the next pages; a copy is complete once all of them are durable here.
     pub(super) fn go_on_rebuilding(&mut self) {
-        for (place, aim) in self.rebuild.take_pulled(|place| self.replica.is_merging(place)) {
-            if self.replica.take_missed(place) {
+        for (place, aim) in self.rebuild.take_pulled(|place| self.local_replica.is_merging(place)) {
+            if self.local_replica.take_missed(place) {
                 self.rebuild.begin_again(place, aim, &self.site);
             } else {
                 self.on_pulled(place, aim);
             }
         }
-        self.rebuild.go_on(self.replica.pages_merging(), &mut self.site);
+        self.rebuild.go_on(self.local_replica.pages_merging(), &mut self.site);
     }
 
     /// This node's disk has forgotten something: nothing that it holds can be relied on.
     pub(super) fn rebuild_everything(&mut self) {
         for place in Arc::clone(self.ring()).places() {
-            if self.site.routing.is_home(self.site.id, place) {
+            if self.site.routing.is_replica(self.site.id, place) {
                 self.begin_rebuild(place);
             } else if self.site.replica_states.of(place).is_some() {
                 self.clear_out(place);
@@ -215,7 +215,7 @@ impl Node {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
             if replica_state == ReplicaState::Clearing || ring.part(place).is_none() {
                 self.clear_out(place);
-            } else if is_kept || !ring.is_home(self.site.id, place) {
+            } else if is_kept || !ring.is_replica(self.site.id, place) {
                 self.site.replica_states.set(place, Some(replica_state));
             }
         }

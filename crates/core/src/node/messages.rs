@@ -122,7 +122,7 @@ impl Node {
             }
             Message::PullReply(reply) => {
                 if self.rebuild.on_page(from, &reply, &mut self.site) {
-                    self.replica.merge_rebuilt(reply.records, &mut self.site);
+                    self.local_replica.merge_rebuilt(reply.records, &mut self.site);
                     self.go_on_rebuilding();
                 }
             }
@@ -177,7 +177,7 @@ impl Node {
                 }
             }
             ReadWant::Records { .. } | ReadWant::Range { .. } => {
-                self.replica.read(asker, want, &mut self.site);
+                self.local_replica.read(asker, want, &mut self.site);
             }
         }
     }
@@ -199,22 +199,22 @@ impl Node {
         }
         let places = &self.site.routing;
         let place = write.records.first().map(|record| places.place_of(&record.0));
-        // Before all else: who is no home any more must not be taken for one that fails.
+        // Before all else: who is no replica any more must not be taken for one that fails.
         if write.op.is_some() && place.is_some_and(|place| !places.is_in_time(write.epoch, place)) {
             self.site.refuse(from, write.op, write.attempt, Refusal::WrongEpoch);
             return;
         }
-        if let Some(home) = write.fallback_for {
+        if let Some(replica) = write.fallback_for {
             let mut records = write.records.iter();
-            if records.all(|record| self.site.may_be_fallback(home, &record.0)) {
-                self.hints.keep(from, home, write, &mut self.site);
+            if records.all(|record| self.site.may_be_fallback(replica, &record.0)) {
+                self.hints.keep(from, replica, write, &mut self.site);
             } else {
-                self.site.refuse(from, write.op, write.attempt, Refusal::NotHome);
+                self.site.refuse(from, write.op, write.attempt, Refusal::NotReplica);
             }
             return;
         }
         if !write.records.iter().all(|record| self.site.routing.is_own(&record.0)) {
-            self.site.refuse(from, write.op, write.attempt, Refusal::NotHome);
+            self.site.refuse(from, write.op, write.attempt, Refusal::NotReplica);
             return;
         }
         let asker = write.op.map(|op| Asker {
@@ -223,7 +223,8 @@ impl Node {
             attempt: write.attempt,
             epoch: write.epoch,
         });
-        self.replica.merge(asker, write.records, write.space, &mut self.site);
+        self.local_replica
+            .merge(asker, write.records, write.space, &mut self.site);
     }
 
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
@@ -270,7 +271,7 @@ impl Node {
         places.is_in_time(planned, places.place_of(&plan.key))
     }
 
-    /// Why this node does not run a command that was forwarded to it as a home, or as a fallback.
+    /// Why this node does not run a command that was forwarded to it as a replica, or as a fallback.
     fn reason_not_to_run(&self, command: &Command, plan: &CheckedTarget, place: RunsAt) -> Option<Refusal> {
         let site = &self.site;
         let (is_in_place, can_run) = match place {
@@ -279,12 +280,12 @@ impl Node {
                 can_be_fallback(command, site),
             ),
             RunsAt::Here | RunsAt::Anywhere => (
-                plan.homes.iter().any(|home| home.node == site.id),
-                can_stamp(command, &plan.homes, site),
+                plan.replicas.iter().any(|replica| replica.node == site.id),
+                can_stamp(command, &plan.replicas, site),
             ),
         };
         match (is_in_place, can_run) {
-            (false, _) => Some(Refusal::NotHome),
+            (false, _) => Some(Refusal::NotReplica),
             (true, true) => None,
             (true, false) if site.health.space != DiskSpace::Enough => Some(Refusal::DiskFull),
             (true, false) => Some(Refusal::CannotStamp),

@@ -24,7 +24,7 @@ use crate::available::coordinator::{Meta, Operation, Progress, validate};
 use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
 use crate::available::hinted_handoff::Hints;
 use crate::available::operations::Operations;
-use crate::available::replica::{Asker, Replica};
+use crate::available::replica::{Asker, LocalReplica};
 use crate::available::tombstone_gc::TombstoneGc;
 use crate::available::tombstone_gc::quarantine::Quarantine;
 use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
@@ -71,7 +71,7 @@ pub struct Node {
     admission: Admission<WaitingRequest>,
     /// What the commands hold that other nodes have forwarded.
     forwarded: FastMap<(NodeId, OpId), Charge>,
-    replica: Replica,
+    local_replica: LocalReplica,
     /// The store says that its syncs are slow.
     has_slow_syncs: bool,
     /// Writes have waited long to be stamped: the node calls itself slow until then.
@@ -135,7 +135,7 @@ impl Node {
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
         let may_be_old = site.routing.members().len() > 1;
         let mut node = Self {
-            replica: Replica::new(&boot.cleared, site.routing.partitions()),
+            local_replica: LocalReplica::new(&boot.cleared, site.routing.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
             consistent: Groups::open(&boot.logs, &mut site),
             site,
@@ -239,7 +239,7 @@ impl Node {
             .next()
             .min(self.site.looks.next())
             .min(self.admission.due())
-            .min(self.replica.due())
+            .min(self.local_replica.due())
             .min(self.housekeeping_at)
             .min(self.gossip.next_deadline())
             .min(self.scrub.due())
@@ -261,7 +261,7 @@ impl Node {
             )
     }
 
-    /// Begins a command for somebody: here, or at a home if this node may not run it.
+    /// Begins a command for somebody: here, or at a replica if this node may not run it.
     fn begin(&mut self, origin: Origin, command: Command, deadline: Time, place: RunsAt) {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
@@ -282,11 +282,11 @@ impl Node {
         };
         let meta = Meta { id, origin, deadline };
         let forward_to = match place {
-            RunsAt::Anywhere => self.homes_to_forward_to(&command),
+            RunsAt::Anywhere => self.replicas_to_forward_to(&command),
             RunsAt::Here | RunsAt::Fallback => None,
         };
         let operation = match forward_to {
-            Some(homes) => Forwarding::start(meta, command, &homes, &mut self.site)
+            Some(replicas) => Forwarding::start(meta, command, &replicas, &mut self.site)
                 .map(|begun| Operation::Forward(Box::new(begun))),
             None => Operation::start(meta, command, place, &mut self.site),
         };
@@ -299,21 +299,21 @@ impl Node {
         }
     }
 
-    /// The homes to try for a command that stamps, if this node is not the one to run it. Commands that fail their checks
+    /// The replicas to try for a command that stamps, if this node is not the one to run it. Commands that fail their checks
     /// run here, to say so.
-    fn homes_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Home>> {
+    fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Replica>> {
         let site = &self.site;
         if let Command::Put(put) = command {
-            let homes = crate::available::coordinator::put::homes_of(put, site)?;
-            if homes.iter().any(|home| home.node == site.id) && can_stamp(command, homes, site) {
+            let replicas = crate::available::coordinator::put::replicas_of(put, site)?;
+            if replicas.iter().any(|replica| replica.node == site.id) && can_stamp(command, replicas, site) {
                 return None;
             }
             let plan = crate::available::coordinator::put::plan_of(put, site).ok()?;
-            return Some(plan.homes.to_vec());
+            return Some(plan.replicas.to_vec());
         }
         let (target, _) = command.write()?;
         let plan = validate::plan(target, site).ok()?;
-        let is_able = plan.homes.iter().any(|home| home.node == site.id) && is_able_to_stamp(command, site);
+        let is_able = plan.replicas.iter().any(|replica| replica.node == site.id) && is_able_to_stamp(command, site);
         let can_run = |node: &NodeId| {
             if *node == site.id {
                 is_able
@@ -321,9 +321,9 @@ impl Node {
                 site.peers.is_up(*node)
             }
         };
-        let homes = plan.homes.iter().map(|home| home.node).filter(can_run);
-        let first = homes.min_by_key(|&node| drawback_of(node, site));
-        (first != Some(site.id)).then(|| plan.homes.to_vec())
+        let replicas = plan.replicas.iter().map(|replica| replica.node).filter(can_run);
+        let first = replicas.min_by_key(|&node| drawback_of(node, site));
+        (first != Some(site.id)).then(|| plan.replicas.to_vec())
     }
 
     fn on_stored(&mut self, token: Token, reply: StoreReply) {
@@ -339,7 +339,7 @@ impl Node {
         let Some(reply) = self.anti_entropy.on_stored(token, reply, &mut self.site) else {
             return;
         };
-        let Some(reply) = self.replica.on_stored(token, reply, &mut self.site) else {
+        let Some(reply) = self.local_replica.on_stored(token, reply, &mut self.site) else {
             return;
         };
         // The scrub may wait for a write of a group, too.
@@ -367,7 +367,7 @@ impl Node {
                     self.boots.on_stored(token, is_done, &mut self.site);
                 }
                 // Hints take from the same room.
-                self.replica.stamp_waiting(&mut self.site);
+                self.local_replica.stamp_waiting(&mut self.site);
             }
         }
     }
@@ -381,7 +381,7 @@ impl Node {
             }
         }
         self.turn_away_late();
-        self.replica.turn_away_late(&mut self.site);
+        self.local_replica.turn_away_late(&mut self.site);
         self.refuse_postponed();
         self.site.background.set_yielding(self.admission.is_pressed(now.time));
         while let Some(due) = self.site.looks.pop_due(now.time) {
@@ -394,7 +394,8 @@ impl Node {
         self.anti_entropy.go_on(&mut self.site);
         self.hints.go_on(&mut self.site);
         self.go_on_with_gc();
-        self.cleanup.go_on(|key| self.replica.is_busy_with(key), &mut self.site);
+        self.cleanup
+            .go_on(|key| self.local_replica.is_busy_with(key), &mut self.site);
         self.go_on_settling();
         self.group.go_on(&mut self.site);
         if now.time >= self.rebuild.due().min(self.housekeeping_at) {
@@ -409,7 +410,7 @@ impl Node {
         self.housekeeping_at = now.time.plus_ms(HOUSEKEEPING_MS);
         self.site.on_housekeeping();
         self.judge_disk();
-        self.replica.tighten();
+        self.local_replica.tighten();
         self.site.traffic.look(self.site.stats.requests);
         self.boots.retain_kept(|place| {
             self.hints.has_for(place, &self.site) || self.site.replica_states.of(place) == Some(ReplicaState::Copying)
@@ -444,8 +445,8 @@ impl Node {
             for corrupt in std::mem::take(&mut self.site.corrupt) {
                 self.give_up(corrupt);
             }
-            for (partition, bucket, home) in std::mem::take(&mut self.site.dirty) {
-                self.anti_entropy.mark_dirty(partition, bucket, home, &self.site);
+            for (partition, bucket, replica) in std::mem::take(&mut self.site.dirty) {
+                self.anti_entropy.mark_dirty(partition, bucket, replica, &self.site);
             }
             let Some(local) = crate::base::map::pop_front(&mut self.site.local) else {
                 return;
@@ -454,13 +455,14 @@ impl Node {
                 Local::Read(attempt, want) => self.read(Asker::new(self.site.id, attempt), want),
                 Local::Merge(write, records, space) => {
                     let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
-                    self.replica.merge(asker, records, space, &mut self.site);
+                    self.local_replica.merge(asker, records, space, &mut self.site);
                 }
                 Local::Change(attempt, changes, space, deadline) => {
-                    self.replica.change(attempt, changes, space, deadline, &mut self.site);
+                    self.local_replica
+                        .change(attempt, changes, space, deadline, &mut self.site);
                 }
-                Local::StampFor(home, attempt, key, put) => {
-                    self.hints.stamp(home, attempt, key, *put, &mut self.site);
+                Local::StampFor(replica, attempt, key, put) => {
+                    self.hints.stamp(replica, attempt, key, *put, &mut self.site);
                 }
                 Local::Begin(origin, command, deadline, place) => match (origin, place, &mut storage) {
                     (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {

@@ -28,7 +28,7 @@ impl Node {
         let remembers_all = !self.site.is_unsettled && self.site.replica_states.buckets_rebuilding().next().is_none();
         for place in ring.places() {
             let is_new = before.part(place).is_none();
-            if is_new && remembers_all && matches!(self.role(place), Role::Home | Role::Leaving) {
+            if is_new && remembers_all && matches!(self.role(place), Role::Replica | Role::Leaving) {
                 self.hold(place, Some(ReplicaState::Complete));
             }
             if has_lost_member || before.epoch_of(place) != ring.epoch_of(place) {
@@ -92,11 +92,11 @@ impl Node {
             }
             // It is taken up again when it is clear.
             (_, Some(ReplicaState::Clearing)) | (Role::Former | Role::Nobody, None) => {}
-            (Role::Home, Some(ReplicaState::Complete)) if self.inherits(place) => {
+            (Role::Replica, Some(ReplicaState::Complete)) if self.inherits(place) => {
                 self.pull(place, Aim::CatchUp, ReplicaState::Complete)
             }
-            (Role::Home | Role::Leaving | Role::Joining, Some(ReplicaState::Complete)) => {}
-            (Role::Home | Role::Leaving, _) => self.pull(place, Aim::Restore, ReplicaState::Rebuilding),
+            (Role::Replica | Role::Leaving | Role::Joining, Some(ReplicaState::Complete)) => {}
+            (Role::Replica | Role::Leaving, _) => self.pull(place, Aim::Restore, ReplicaState::Rebuilding),
             (Role::Joining, _) => self.pull(place, Aim::CatchUp, ReplicaState::Copying),
             (Role::Target, Some(ReplicaState::Copying)) if has_copied => self.on_pulled(place, Aim::FirstCopy),
             (Role::Target, None | Some(ReplicaState::Copying)) => {
@@ -196,7 +196,7 @@ impl Node {
         }
     }
 
-    /// Takes out the steps that another first home is to propose. False while updates have to end here first.
+    /// Takes out the steps that another primary replica is to propose. False while updates have to end here first.
     fn hand_over(&mut self, steps: &mut Vec<(cluster::PartId, u64, Step)>) -> bool {
         let (now, site) = (self.site.now.time, &mut self.site);
         let cluster = site.routing.ring().cluster();
@@ -207,7 +207,7 @@ impl Node {
         site.handovers.set(ready.map(|step| (step.0, step.1)), now);
         steps.retain(|&(place, epoch, _)| {
             let is_for_peer = first(place).is_some_and(|first| site.peers.is_up(first));
-            // The first home may have begun a beat later.
+            // The primary replica may have begun a beat later.
             let then = Time(now.0.saturating_sub(BEAT_MS * 1_000));
             !is_for_peer || site.handovers.waits_until(place, epoch, then).is_none()
         });
@@ -224,12 +224,12 @@ impl Node {
         let is_done = match self.role(place) {
             Role::Target => self.moves.copied.contains(&place) && self.site.health.space == DiskSpace::Enough,
             Role::Joining => self.site.replica_states.is_complete(place),
-            Role::Home if self.inherits(place) => {
+            Role::Replica if self.inherits(place) => {
                 self.moves.copied.contains(&place) && self.site.replica_states.is_complete(place)
             }
             Role::Former if active(Mutant::HintsStray) => self.site.replica_states.of(place).is_none(),
             Role::Former => self.site.replica_states.of(place).is_none() && !self.hints.has_for(place, &self.site),
-            Role::Home => self.site.replica_states.is_complete(place),
+            Role::Replica => self.site.replica_states.is_complete(place),
             Role::Leaving | Role::Nobody => true,
         };
         is_done && self.moves.is_saved(place)
@@ -247,7 +247,7 @@ impl Node {
         };
         match source.filter(|source| target.is_some() && self.site.peers.is_known(*source)) {
             Some(source) => !is_away(&source),
-            None => !part.homes.iter().any(is_away),
+            None => !part.replicas.iter().any(is_away),
         }
     }
 }

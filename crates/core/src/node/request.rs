@@ -64,7 +64,7 @@ impl Node {
         let bucket = Arc::clone(bucket);
         let id = self.operations.reserve(OPERATIONS_MAX)?;
         let Some(timestamp) = self
-            .replica
+            .local_replica
             .stamp_at_hand(id, &key, put, &bucket, &mut self.site, storage)
         else {
             self.operations.remove(id);

@@ -19,7 +19,7 @@ pub(super) const DOUBT_MS: u64 = 2_000;
 impl Node {
     pub(super) fn hear_of_ring(&mut self) {
         if self.site.routing.hear(self.group.cluster()) {
-            self.asked_before_ring = self.replica.last_commit();
+            self.asked_before_ring = self.local_replica.last_commit();
         }
     }
 
@@ -28,7 +28,7 @@ impl Node {
         if !self.site.routing.is_changing() {
             return;
         }
-        if !self.replica.is_answered_up_to(self.asked_before_ring) && !active(Mutant::ServesWhileChanging) {
+        if !self.local_replica.is_answered_up_to(self.asked_before_ring) && !active(Mutant::ServesWhileChanging) {
             return;
         }
         let Some(before) = self.site.routing.take() else { return };
@@ -82,7 +82,7 @@ impl Node {
     }
 
     /// True for a command that one node could answer alone, while this node's ring may be an old one: that of a restored disk, or one that a
-    /// peer with such a disk has given it. A home that has left long ago would miss writes, and clear new ones out.
+    /// peer with such a disk has given it. A replica that has left long ago would miss writes, and clear new ones out.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
         if self.doubts_ring_until.is_none() || active(Mutant::WritesOnOldRing) {
             return false;
@@ -93,7 +93,7 @@ impl Node {
         };
         let Some((target, options)) = write else {
             let ring = self.ring();
-            let is_alone = |place| ring.home_slice(place).len() == 1;
+            let is_alone = |place| ring.replica_slice(place).len() == 1;
             let has_one_copy = |bucket| ring.partitions().all().any(|partition| is_alone((partition, bucket)));
             return command.bucket().is_some_and(has_one_copy);
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Node;
 use crate::available::hinted_handoff::Hints;
-use crate::available::replica::Replica;
+use crate::available::replica::LocalReplica;
 use crate::available::tombstone_gc::Copies;
 use crate::base::id::{NodeId, Place, Token};
 use crate::base::time::Hlc;
@@ -16,17 +16,17 @@ use crate::site::Site;
 
 /// What this node holds for itself and for others.
 struct Held<'a> {
-    replica: &'a mut Replica,
+    local_replica: &'a mut LocalReplica,
     hints: &'a Hints,
 }
 
 impl Copies for Held<'_> {
     fn is_busy_with(&self, key: &RecordKey) -> bool {
-        self.replica.is_busy_with(key)
+        self.local_replica.is_busy_with(key)
     }
 
     fn cleared_at(&self, key: &RecordKey) -> Hlc {
-        self.replica.cleared_at(key)
+        self.local_replica.cleared_at(key)
     }
 
     fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool {
@@ -34,18 +34,18 @@ impl Copies for Held<'_> {
     }
 
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
-        self.replica.fold(records, actor_epochs, site);
+        self.local_replica.fold(records, actor_epochs, site);
     }
 
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        self.replica.gc(records, site);
+        self.local_replica.gc(records, site);
     }
 }
 
 impl Node {
     pub(super) fn go_on_with_gc(&mut self) {
         let mut held = Held {
-            replica: &mut self.replica,
+            local_replica: &mut self.local_replica,
             hints: &self.hints,
         };
         self.tombstone_gc.go_on(&mut held, &mut self.site);
@@ -53,7 +53,7 @@ impl Node {
 
     pub(super) fn on_gc_message(&mut self, from: NodeId, message: GcMessage) {
         let mut held = Held {
-            replica: &mut self.replica,
+            local_replica: &mut self.local_replica,
             hints: &self.hints,
         };
         self.tombstone_gc.on_message(from, message, &mut held, &mut self.site);
@@ -62,7 +62,7 @@ impl Node {
     /// A store effect is answered; gives it back if neither tombstone GC nor the removal of leftovers has asked for it.
     pub(super) fn on_stored_for_gc(&mut self, token: Token, reply: StoreReply) -> Option<StoreReply> {
         let mut held = Held {
-            replica: &mut self.replica,
+            local_replica: &mut self.local_replica,
             hints: &self.hints,
         };
         let reply = self.tombstone_gc.on_stored(token, reply, &mut held, &mut self.site)?;
@@ -112,7 +112,7 @@ impl Node {
             }
             self.site.keep_generation(partition, bucket, known);
             // What had come before it was known to be behind is gone with the rest.
-            if was_behind && self.site.routing.is_home(self.site.id, place) {
+            if was_behind && self.site.routing.is_replica(self.site.id, place) {
                 self.begin_rebuild(place);
             }
         }

@@ -225,13 +225,13 @@ impl Node {
         self.tombstone_gc.progress()
     }
 
-    /// Changes how long all homes must have held a dead record before it is forgotten, in milliseconds. Less than the time
+    /// Changes how long all replicas must have held a dead record before it is forgotten, in milliseconds. Less than the time
     /// that an old message may take brings deleted data back: for tests.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.site.gc_grace_ms = age_ms;
     }
 
-    /// For tests of the fences: this node lets no updates end before a partition gets another first home.
+    /// For tests of the fences: this node lets no updates end before a partition gets another primary replica.
     pub fn skip_handovers(&mut self) {
         self.site.handovers.patience_ms = 0;
     }
@@ -241,7 +241,7 @@ impl Node {
         self.site.context_limits = limits;
     }
 
-    /// Changes how long an answer of a home may be for which no room was taken: for tests.
+    /// Changes how long an answer of a replica may be for which no room was taken: for tests.
     pub fn set_short_answer_bytes(&mut self, bytes_max: usize) {
         self.site.memory_budget.short_bytes_max = bytes_max;
     }
@@ -285,7 +285,7 @@ impl Node {
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
             + self.hints.in_flight()
-            + self.replica.in_flight()
+            + self.local_replica.in_flight()
             + self.site.locks.len()
     }
 
@@ -296,7 +296,8 @@ impl Node {
             let part = cluster
                 .place_of_group(group.bucket)
                 .and_then(|place| cluster.part(place));
-            let stays = part.is_some_and(|part| part.homes.contains(&self.id())) && group.homes.contains(&self.id());
+            let stays =
+                part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());
             stays && group.leader.is_some() && !group.is_sound_here()
         })?;
         Some(&self.site.catalog.bucket(lacking.bucket)?.name)
@@ -408,7 +409,7 @@ impl Node {
         self.rebuild.eta_ms(bucket, self.site.now.time)
     }
 
-    /// The homes without which a bucket's rebuild can't end, and what they lack.
+    /// The replicas without which a bucket's rebuild can't end, and what they lack.
     #[must_use]
     pub fn rebuild_waits_for(&self, bucket: BucketId) -> Vec<(NodeId, Shortfall)> {
         self.rebuild.waits_for(bucket, &self.site)

@@ -1,4 +1,4 @@
-//! What two homes say to one another to find where their records differ. The side that asks holds the state; the other
+//! What two replicas say to one another to find where their records differ. The side that asks holds the state; the other
 //! answers each question by itself.
 
 use std::sync::Arc;

@@ -25,7 +25,7 @@ pub enum GroupMessage {
     Raft(Header, raft::Message),
     /// What do you know of the group?
     StatusRequest {
-        /// A client waits. If the group is not founded yet, a home draws a member id for it.
+        /// A client waits. If the group is not founded yet, a replica draws a member id for it.
         is_needed: bool,
     },
     /// The answer. A node that does not lead answers `Calls` with it too.

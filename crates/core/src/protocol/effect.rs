@@ -196,7 +196,7 @@ pub enum Notice {
         /// Damaged records found.
         damaged: u64,
     },
-    /// Two homes hold different bytes under the same dots, and neither follows from the other: both are kept.
+    /// Two replicas hold different bytes under the same dots, and neither follows from the other: both are kept.
     Contradiction {
         /// Which.
         key: crate::model::key::RecordKey,

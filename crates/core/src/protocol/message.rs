@@ -42,7 +42,7 @@ pub enum Message {
     Write(WriteRecords),
     /// How that went.
     WriteReply(WriteReply),
-    /// Run this for me: you are a home and I am not.
+    /// Run this for me: you are a replica and I am not.
     Forward(Forward),
     /// Its outcome.
     ForwardReply(ForwardReply),
@@ -211,7 +211,7 @@ pub struct Attempt {
 pub struct Read {
     /// Given back.
     pub op: OpId,
-    /// Of the partition when the read was planned; of a range the sum. A home refuses another than its own.
+    /// Of the partition when the read was planned; of a range the sum. A replica refuses another than its own.
     pub epoch: Epoch,
     /// Which of the operation's reads this is, given back: a late answer to one page must not pass for the next.
     pub attempt: u16,
@@ -287,12 +287,12 @@ pub struct WriteRecords {
     pub op: Option<OpId>,
     /// Which of the operation's writes this is, given back: an acknowledgement of an earlier one must not count for it.
     pub attempt: u16,
-    /// Of the partition when the write was planned: a home refuses another than its own. Repairs have none.
+    /// Of the partition when the write was planned: a replica refuses another than its own. Repairs have none.
     pub epoch: Epoch,
     /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded once
     /// for all of them.
     pub sessions: SmallVec<[(NodeId, u64); 3]>,
-    /// The home that could not be reached: the receiver keeps the records for it.
+    /// The replica that could not be reached: the receiver keeps the records for it.
     pub fallback_for: Option<NodeId>,
     /// What the receiver does if its disk is full.
     pub space: Space,
@@ -326,7 +326,7 @@ pub enum WriteResult {
     Failed,
 }
 
-/// Run a command at a home.
+/// Run a command at a replica.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Forward {
     /// Given back.
@@ -342,9 +342,9 @@ pub struct Forward {
     /// The receiver's session token, as the sender knew it: a forward that is older than two rotations, or meant for an
     /// earlier boot of the receiver, is not run.
     pub session: u64,
-    /// An earlier home may have run it: ask N−W+1 homes for its client request id first.
+    /// An earlier replica may have run it: ask N−W+1 replicas for its client request id first.
     pub retry: bool,
-    /// No home can stamp it, as far as the sender knows: the receiver is to stand in for one.
+    /// No replica can stamp it, as far as the sender knows: the receiver is to stand in for one.
     pub fallback: bool,
 }
 
@@ -374,8 +374,8 @@ pub struct Refused {
 pub enum Refusal {
     /// The receiver knows another ring, or another change of the partition than that with which the message was planned.
     WrongEpoch,
-    /// The receiver is no home of the key.
-    NotHome,
+    /// The receiver is no replica of the key.
+    NotReplica,
     /// A queue is full.
     Busy,
     /// The session token is older than two rotations, or from an earlier boot.

@@ -1,4 +1,4 @@
-//! What nodes say to one another before records are forgotten. The first home of a partition asks; the others answer each
+//! What nodes say to one another before records are forgotten. The primary replica of a partition asks; the others answer each
 //! question by itself, but for what they have pinned.
 
 use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
@@ -29,12 +29,12 @@ pub enum GcMessage {
         differing: Vec<u16>,
         /// This copy can't be relied on now: nothing was pinned.
         unable: bool,
-        /// The highest generation that this home has.
+        /// The highest generation that this replica has.
         generation: u64,
-        /// This home's life, unless an earlier one may still go on.
+        /// This replica's life, unless an earlier one may still go on.
         actor_epoch: Option<ActorEpoch>,
     },
-    /// Do you keep, or have you lately sent, anything of this partition for a home that was away?
+    /// Do you keep, or have you lately sent, anything of this partition for a replica that was away?
     Outstanding {
         /// Given back.
         op: OpId,
@@ -54,7 +54,7 @@ pub enum GcMessage {
         /// As in an answer.
         actor_epoch: Option<ActorEpoch>,
     },
-    /// All homes have pinned: forget what is still exactly that.
+    /// All replicas have pinned: forget what is still exactly that.
     Gc {
         /// The partition.
         partition: PartitionId,

@@ -3,15 +3,15 @@
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Work {
-    /// Delivering hints to their homes.
+    /// Delivering hints to their replicas.
     Hints,
-    /// Comparing trees with the other homes.
+    /// Comparing trees with the other replicas.
     AntiEntropy,
     /// Verifying what is on disk.
     Scrub,
-    /// Forgetting dead records that all homes agree upon.
+    /// Forgetting dead records that all replicas agree upon.
     TombstoneGc,
-    /// Copying partitions from other homes, for moves and rebuilds. A pause holds up moves alone.
+    /// Copying partitions from other replicas, for moves and rebuilds. A pause holds up moves alone.
     Transfers,
 }
 

@@ -325,11 +325,11 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
         .collect()
 }
 
-/// True if a node has promised what was collected of a place: it is a home, and whoever becomes one takes over the promises with the copy;
+/// True if a node has promised what was collected of a place: it is a replica, and whoever becomes one takes over the promises with the copy;
 /// or it may stand in for one, and could then.
 fn has_promised(node: NodeId, place: Place, collected: Generation, site: &Site) -> bool {
     let is_as_then = site.routing.epoch_at(place) == collected.epoch;
-    site.routing.is_home(node, place) || (is_as_then && site.routing.fallbacks(place).contains(&node))
+    site.routing.is_replica(node, place) || (is_as_then && site.routing.fallbacks(place).contains(&node))
 }
 
 /// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all
@@ -342,7 +342,7 @@ fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
     let mut collected = site
         .generations
         .iter()
-        .filter(|entry| site.routing.is_home(site.id, *entry.0));
+        .filter(|entry| site.routing.is_replica(site.id, *entry.0));
     collected.any(|(place, generation)| {
         let kept_then = kept_since.get(place).is_some_and(|since| *since <= generation.epoch.0);
         (kept_then || has_promised(peer, *place, *generation, site))
@@ -426,7 +426,7 @@ mod tests {
         assert_eq!(known.heard, [31, 0, 0, 0]);
     }
 
-    /// The ring has changed since the homes forgot something, so it does not say who stood in then.
+    /// The ring has changed since the replicas forgot something, so it does not say who stood in then.
     #[test]
     fn a_disk_is_old_if_it_has_kept_hints_since_before_a_tombstone_gc_that_it_does_not_know() {
         let mut site = alone();

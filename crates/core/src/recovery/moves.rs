@@ -1,9 +1,9 @@
-//! Moves: how a partition gets from one home to the next, as one node sees it. What is decided about it says what the node is to it;
+//! Moves: how a partition gets from one replica to the next, as one node sees it. What is decided about it says what the node is to it;
 //! once the node has done what that asks for, it proposes the next step. A node that crashes reads in the ring where it was.
 //!
 //! ```text
-//! target: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ home
-//! home: ─────────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ former: clears out ──Clear──▶ nobody
+//! target: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ replica
+//! replica: ─────────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ former: clears out ──Clear──▶ nobody
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use crate::base::id::{NodeId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::role::{Role, role_of};
-use crate::cluster::{self, Change, Cluster, Homes, Move, Part, Stage, Step};
+use crate::cluster::{self, Change, Cluster, Move, Part, Replicas, Stage, Step};
 use crate::site::Site;
 
 /// A node looks for ready steps so many milliseconds after the first may be ready. So those that follow share its proposal.
@@ -23,11 +23,11 @@ pub const BEAT_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
-/// True if this home must read the copy of one that goes without a successor.
+/// True if this replica must read the copy of one that goes without a successor.
 #[must_use]
 pub fn inherits(node: NodeId, part: &Part) -> bool {
     let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
-    part.change.is_some_and(shrinks) && part.next_homes().contains(&node) && !part.ready.contains(&node)
+    part.change.is_some_and(shrinks) && part.next_replicas().contains(&node) && !part.ready.contains(&node)
 }
 
 /// The step that a node proposes once it has done what its role asks for.
@@ -39,11 +39,11 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
     }
     let is_alive = |node: &NodeId| !cluster.was_removed(*node);
     if part.lacks_only_order() {
-        return part.homes.contains(&node).then_some(Step::Switch);
+        return part.replicas.contains(&node).then_some(Step::Switch);
     }
     let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Target;
     let Some(change) = part.change.filter(|_| !is_second) else {
-        // Homes go without a successor when all targets have come.
+        // Replicas go without a successor when all targets have come.
         let is_own = |(at, next): &(usize, Move)| next.target == Some(node) || (*at == 0 && next.target.is_none());
         part.goal.as_ref().filter(|goal| goal.contains(&node))?;
         let (_, Move { source, target, .. }) = cluster.moves(place).into_iter().enumerate().find(is_own)?;
@@ -62,7 +62,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
         return (speaker == node || first == Some(node)).then_some(step);
     }
     // No node comes, or no living one goes: all that stay must do their share.
-    let stayers: Homes = part.next_homes().into_iter().filter(is_alive).collect();
+    let stayers: Replicas = part.next_replicas().into_iter().filter(is_alive).collect();
     let is_hasty = active(Mutant::StayersNotTold) && step == Step::Finish;
     if is_hasty || stayers.iter().all(|stayer| part.ready.contains(stayer)) {
         return (stayers.is_empty() || stayers.contains(&node) || first == Some(node)).then_some(step);
@@ -73,7 +73,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
 /// What is under way at this node.
 #[derive(Debug, Default)]
 pub struct Moves {
-    /// Places of which a target has its first copy, or of which a home has read what it inherits.
+    /// Places of which a target has its first copy, or of which a replica has read what it inherits.
     pub copied: BTreeSet<Place>,
     /// The disk does not say yet what is held of these places. No step rests on them until it does.
     saving: BTreeMap<Place, Token>,
@@ -144,7 +144,7 @@ impl Moves {
 mod tests {
     use super::*;
 
-    fn nodes(ids: &[u32]) -> Homes {
+    fn nodes(ids: &[u32]) -> Replicas {
         ids.iter().map(|id| NodeId(*id)).collect()
     }
 
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn a_change_gives_everybody_a_role() {
         let at = |stage| Part {
-            homes: nodes(&[1, 2]),
+            replicas: nodes(&[1, 2]),
             change: Some(Change {
                 source: Some(NodeId(1)),
                 target: Some(NodeId(3)),
@@ -178,8 +178,8 @@ mod tests {
             ..Part::default()
         };
         let roles = |stage| [1, 2, 3, 4, 5].map(|id| role_of(NodeId(id), &at(stage)));
-        use Role::{Former, Home, Joining, Leaving, Nobody};
-        assert_eq!(roles(Stage::Joining), [Home, Home, Joining, Former, Nobody]);
-        assert_eq!(roles(Stage::Leaving), [Leaving, Home, Home, Former, Nobody]);
+        use Role::{Former, Joining, Leaving, Nobody, Replica};
+        assert_eq!(roles(Stage::Joining), [Replica, Replica, Joining, Former, Nobody]);
+        assert_eq!(roles(Stage::Leaving), [Leaving, Replica, Replica, Former, Nobody]);
     }
 }

@@ -1,10 +1,10 @@
 //! The scrub: reads everything on disk past every cache, a part at a time within a bound of bytes a second, for ever. A
-//! damaged record is noted and repaired from the other homes; of damage beyond records the copies that may have records in
+//! damaged record is noted and repaired from the other replicas; of damage beyond records the copies that may have records in
 //! it are marked as being rebuilt, durably, before the store gives the damaged file up.
 //!
 //! ```text
 //! waiting ──a day since the last pass began, or asked for──▶ passing ──part by part──▶ waiting
-//! corrupt file: copies marked as rebuilding ──durable──▶ file discarded ──done──▶ copies pulled from the other homes
+//! corrupt file: copies marked as rebuilding ──durable──▶ file discarded ──done──▶ copies pulled from the other replicas
 //! ```
 
 use std::collections::BTreeMap;
@@ -289,8 +289,11 @@ pub fn touched(corrupt: &Corruption, site: &Site) -> (Vec<Place>, bool) {
         .filter(|place| site.routing.is_to_hold(*place))
         .filter(is_touched)
         .collect();
-    let all_have_others = places
-        .iter()
-        .all(|place| site.routing.homes(*place).iter().any(|home| home.node != site.id));
+    let all_have_others = places.iter().all(|place| {
+        site.routing
+            .replicas(*place)
+            .iter()
+            .any(|replica| replica.node != site.id)
+    });
     (places, all_have_others)
 }

@@ -23,9 +23,9 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 /// Which actor the next dot of a key continues.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lineage {
-    /// This node is a home: its record names all that it ever stamped for the key.
+    /// This node is a replica: its record names all that it ever stamped for the key.
     Record,
-    /// This node keeps the key for a home, and remembers this dot as the last that it stamped for it. What it stamped may have been
+    /// This node keeps the key for a replica, and remembers this dot as the last that it stamped for it. What it stamped may have been
     /// handed over and forgotten here, and come back in part with what others keep: nothing but the dot tells.
     Kept(Option<Dot>),
 }
@@ -41,7 +41,7 @@ pub struct Stamper {
     has_stamped: bool,
     /// Key epochs of this life whose record was collected, or whose entry was pruned: none of them stamps again.
     collected: Numbers,
-    /// Key epochs that stamped for other homes: what they stamped may be known here in part. If this node becomes a home itself, it does not
+    /// Key epochs that stamped for other replicas: what they stamped may be known here in part. If this node becomes a replica itself, it does not
     /// go on with them.
     stood_in: Numbers,
     /// It has stamped a record that no stop leaves: of a memory bucket.
@@ -289,9 +289,9 @@ mod tests {
         assert_ne!(third.actor, first.actor, "or it would be the second again");
     }
 
-    /// It had stamped for a home that was away, handed that over, and then got the partition itself, from a home that knew a part of it.
+    /// It had stamped for a replica that was away, handed that over, and then got the partition itself, from a replica that knew a part of it.
     #[test]
-    fn who_becomes_a_home_does_not_go_on_where_it_stood_in() {
+    fn who_becomes_a_replica_does_not_go_on_where_it_stood_in() {
         let mut stamper = stamper();
         let first = stamper.next_dot(&Context::new(), Lineage::Kept(None));
         let mut seen = Context::new();
@@ -333,7 +333,7 @@ mod tests {
         assert!(!used.resume(&marker));
     }
 
-    /// Collected after two writes; then a client that had read between them put with its old context at another home. The
+    /// Collected after two writes; then a client that had read between them put with its old context at another replica. The
     /// actor went on from there: its second dot named two writes, and a context that had seen the first covered the second.
     #[test]
     fn an_actor_whose_record_was_collected_never_stamps_again() {

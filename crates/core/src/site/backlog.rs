@@ -25,7 +25,7 @@ pub enum Account {
     Copied,
     /// Reads of this replica that wait for the store.
     Reads,
-    /// Reads that have answered their client, and wait for the other homes in order to repair them.
+    /// Reads that have answered their client, and wait for the other replicas in order to repair them.
     Repairs,
     /// Commands that other nodes have forwarded.
     Forwarded,

@@ -12,14 +12,14 @@ use crate::model::outcome::Failure;
 pub enum Change {
     /// Merge another replica's record.
     Merge(Arc<Record>),
-    /// Merge what another home has stamped for a client's put: a context that is too long is pruned here as it was there.
+    /// Merge what another replica has stamped for a client's put: a context that is too long is pruned here as it was there.
     /// Otherwise the next comparison would bring back what the put had dropped.
     TakePut(Arc<Record>),
     /// Stamp a new version.
     Put(Box<PutToStamp>),
     /// Merge registers whose timestamps were stamped by the operation (Redis updates).
     Registers(Registers),
-    /// Remove the record if it still hashes to this: then all homes hold the same.
+    /// Remove the record if it still hashes to this: then all replicas hold the same.
     Gc(u128),
     /// Take the entries of lives that are over out of its context, if it still hashes to this.
     Fold(u128, Arc<ActorEpochs>),
@@ -126,7 +126,7 @@ pub enum Changed {
     Refused(Failure),
     /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
     Passed(Hlc),
-    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another home can stamp it.
+    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another replica can stamp it.
     NotHere,
 }
 

@@ -1,10 +1,10 @@
 //! Records known to be damaged on this node. Whoever meets one, a read, a write or a scrub, notes it here; each is repaired
-//! from all other homes together (`coordinator/repair.rs`), again and again until that has worked. Until then it is unknown,
+//! from all other replicas together (`coordinator/repair.rs`), again and again until that has worked. Until then it is unknown,
 //! not absent: what it held may have been acknowledged.
 //!
 //! ```text
 //! noted ──▶ waiting ──due──▶ being repaired ──it can be read──▶ forgotten
-//!              ▲─────────────────────┘ a home was missing, or what all held was only now sent to be written
+//!              ▲─────────────────────┘ a replica was missing, or what all held was only now sent to be written
 //! ```
 
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::model::key::RecordKey;
 const DAMAGED_MAX: usize = 10_000;
 /// Repairs at one time.
 const REPAIRS_MAX: usize = 16;
-/// How long after a repair for which a home was missing the next one begins, in milliseconds.
+/// How long after a repair for which a replica was missing the next one begins, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 
 /// How long after a repair was sent the record is looked at again, in milliseconds.
@@ -27,11 +27,11 @@ const CONFIRM_MS: u64 = 1_000;
 pub enum Repaired {
     /// The record can be read.
     Readable,
-    /// What all other homes hold is being written.
+    /// What all other replicas hold is being written.
     Sent,
-    /// A home was missing.
-    HomeMissing,
-    /// There are no other homes: the record stays unknown.
+    /// A replica was missing.
+    ReplicaMissing,
+    /// There are no other replicas: the record stays unknown.
     Never,
 }
 
@@ -96,12 +96,12 @@ impl Damage {
                 return;
             }
             Repaired::Sent => now.plus_ms(CONFIRM_MS),
-            Repaired::HomeMissing => now.plus_ms(RETRY_MS),
+            Repaired::ReplicaMissing => now.plus_ms(RETRY_MS),
             Repaired::Never => Time::NEVER,
         });
     }
 
-    /// The ring has changed: a record that had no other homes may have some now.
+    /// The ring has changed: a record that had no other replicas may have some now.
     pub fn on_ring(&mut self) {
         let given_up = self
             .records
@@ -165,7 +165,7 @@ mod tests {
         assert!(damage.note(&key(1)));
         assert!(!damage.note(&key(1)), "known already");
         assert_eq!(damage.take_due(Time(0)), [key(1)]);
-        damage.on_repaired(&key(1), Repaired::HomeMissing, Time(0));
+        damage.on_repaired(&key(1), Repaired::ReplicaMissing, Time(0));
         assert_eq!(damage.take_due(Time(0)), []);
         assert_eq!(damage.take_due(Time(0).plus_ms(RETRY_MS)), [key(1)]);
         damage.on_repaired(&key(1), Repaired::Readable, Time(0));

@@ -17,7 +17,7 @@ pub enum Event {
     Changed(Vec<(RecordKey, Changed)>),
     /// A node did nothing with what it was asked: which node, which of the operation's reads or writes (0: not told), why.
     Refused(NodeId, u16, Refusal),
-    /// A home ran a forwarded command.
+    /// A replica ran a forwarded command.
     Forwarded(NodeId, Outcome),
     /// A connection was lost.
     PeerDown(NodeId),

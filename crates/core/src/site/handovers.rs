@@ -1,16 +1,16 @@
-//! The first home of a partition runs its updates (`APPEND`, `HSET`). One that is being written when another home becomes the first
-//! ends `unknown`. So the first home proposes that step itself: it holds new updates back and lets the others end before.
-//! No promise rests on this. If the first home takes too long, another one proposes the step.
+//! The primary replica of a partition runs its updates (`APPEND`, `HSET`). One that is being written when another replica becomes the first
+//! ends `unknown`. So the primary replica proposes that step itself: it holds new updates back and lets the others end before.
+//! No promise rests on this. If the primary replica takes too long, another one proposes the step.
 
 use std::collections::BTreeMap;
 
 use crate::base::time::Time;
 use crate::cluster::PartId;
 
-/// How long updates are held back at most, in milliseconds. Other homes wait a beat longer.
+/// How long updates are held back at most, in milliseconds. Other replicas wait a beat longer.
 const PATIENCE_MS: u64 = 1_000;
 
-/// The partitions whose next step gives them another first home.
+/// The partitions whose next step gives them another primary replica.
 #[derive(Debug)]
 pub struct Handovers {
     /// Since when the step is ready, by place and epoch.
@@ -36,7 +36,7 @@ impl Handovers {
             .collect();
     }
 
-    /// Until when updates and the other homes wait for the step; `None` if they don't.
+    /// Until when updates and the other replicas wait for the step; `None` if they don't.
     #[must_use]
     pub fn waits_until(&self, place: PartId, epoch: u64, now: Time) -> Option<Time> {
         Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)

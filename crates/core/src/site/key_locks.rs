@@ -1,4 +1,4 @@
-//! Read-modify-writes of one key take turns at their home: two at once would each miss what the other writes.
+//! Read-modify-writes of one key take turns at their replica: two at once would each miss what the other writes.
 
 use std::collections::VecDeque;
 

@@ -30,11 +30,11 @@ pub enum Origin {
 /// Where a command may run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RunsAt {
-    /// At the home that suits it best.
+    /// At the replica that suits it best.
     Anywhere,
-    /// At this node, a home of its key.
+    /// At this node, a replica of its key.
     Here,
-    /// At this node, which stands in for a home: none of them can stamp it.
+    /// At this node, which stands in for a replica: none of them can stamp it.
     Fallback,
 }
 
@@ -50,11 +50,11 @@ pub enum Local {
     Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
     /// Something happened to an operation.
     Event(OpId, Event),
-    /// A local operation asks for a stamp on what this node keeps for a home, as its fallback.
+    /// A local operation asks for a stamp on what this node keeps for a replica, as its fallback.
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command for somebody.
     Begin(Origin, Box<Command>, Time, RunsAt),
-    /// Nothing of a command was done here, and this is why: another home is to run it.
+    /// Nothing of a command was done here, and this is why: another replica is to run it.
     HandOver(Refusal, Origin, Box<Command>, Time),
     /// An operation is over: answer whoever asked for it.
     Finished(Origin, Outcome),

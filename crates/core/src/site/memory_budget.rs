@@ -1,4 +1,4 @@
-//! Room in this node's memory for what homes answer to reads. Short answers need none. Before the homes send long ones there must
+//! Room in this node's memory for what replicas answer to reads. Short answers need none. Before the replicas send long ones there must
 //! be room for all of them: many clients that ask for large values at once would take any memory otherwise. Reads that find none wait,
 //! and the oldest command goes first. So the first of many batches are done whole, and not a part of each.
 

@@ -39,7 +39,7 @@ use crate::model::causality::{ContextLimits, Record};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
-use crate::model::quorum::Home;
+use crate::model::quorum::Replica;
 use crate::model::read::ReadWant;
 use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, Space, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
@@ -107,7 +107,7 @@ pub struct Site {
     pub looks: Deadlines,
     /// How each peer answers reads.
     pub circuits: Circuits,
-    /// For what homes answer.
+    /// For what replicas answer.
     pub memory_budget: MemoryBudget,
     /// What unfinished work holds.
     pub backlog: Backlog,
@@ -121,13 +121,13 @@ pub struct Site {
     pub background: Background,
     /// Digests of this node's records.
     pub trees: Trees,
-    /// Partitions that homes were found to lack something of, for anti-entropy to begin with.
+    /// Partitions that replicas were found to lack something of, for anti-entropy to begin with.
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
     /// Counters.
     pub stats: Stats,
     /// Who updates which key.
     pub locks: KeyLocks,
-    /// Partitions that are about to get another first home.
+    /// Partitions that are about to get another primary replica.
     pub handovers: Handovers,
     /// Whether clients use this node.
     pub traffic: Traffic,
@@ -143,7 +143,7 @@ pub struct Site {
     pub replica_states: ReplicaStates,
     /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
-    /// How long all homes must have held a dead record before it is forgotten, in milliseconds.
+    /// How long all replicas must have held a dead record before it is forgotten, in milliseconds.
     pub gc_grace_ms: u64,
     /// What contexts may hold.
     pub context_limits: ContextLimits,
@@ -235,7 +235,7 @@ impl Site {
     /// True if this node's copy of a record is the only one there is.
     #[must_use]
     pub fn is_only_copy(&self, key: &RecordKey) -> bool {
-        self.routing.homes_of(key).len() == 1
+        self.routing.replicas_of(key).len() == 1
     }
 
     /// A command of which nothing was done goes to whoever is to run it now.
@@ -322,31 +322,31 @@ impl Site {
         }
     }
 
-    /// Nodes that can stand in for homes of a key now, in order: of the first 2N of its preference list those that are none
-    /// of its homes and can be asked.
+    /// Nodes that can stand in for replicas of a key now, in order: of the first 2N of its preference list those that are none
+    /// of its replicas and can be asked.
     #[must_use]
-    pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Home; 3]> {
+    pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Replica; 3]> {
         let fallbacks = self.routing.fallbacks(self.routing.place_of(key));
         let reachable = fallbacks.into_iter().filter(|&node| self.is_reachable(node));
-        let home_at = |node| Home {
+        let replica_at = |node| Replica {
             node,
             dc: self.routing.dc_of(node),
         };
-        reachable.map(home_at).collect()
+        reachable.map(replica_at).collect()
     }
 
-    /// True if this node may keep a key's records for `home`, which is one of the key's.
+    /// True if this node may keep a key's records for `replica`, which is one of the key's.
     #[must_use]
-    pub fn may_be_fallback(&self, home: NodeId, key: &RecordKey) -> bool {
+    pub fn may_be_fallback(&self, replica: NodeId, key: &RecordKey) -> bool {
         let place = self.routing.place_of(key);
-        self.routing.is_home(home, place) && self.routing.is_fallback(place)
+        self.routing.is_replica(replica, place) && self.routing.is_fallback(place)
     }
 
-    /// Asks a node to keep records for a home that can't be reached; the answer comes as `Event::Wrote`.
+    /// Asks a node to keep records for a replica that can't be reached; the answer comes as `Event::Wrote`.
     pub fn ask_to_keep(
         &mut self,
         fallback: NodeId,
-        home: NodeId,
+        replica: NodeId,
         attempt: Attempt,
         records: Vec<(RecordKey, Arc<Record>)>,
         space: Space,
@@ -357,7 +357,7 @@ impl Site {
             attempt: attempt.number,
             epoch: attempt.epoch,
             sessions: SmallVec::from_slice(&[(fallback, self.peers.session_of(fallback))]),
-            fallback_for: Some(home),
+            fallback_for: Some(replica),
             space,
             records,
         };
@@ -387,10 +387,10 @@ impl Site {
         attempt
     }
 
-    /// Asks this node to stamp a put on what it keeps of the key for `home`; the answers come as those of
+    /// Asks this node to stamp a put on what it keeps of the key for `replica`; the answers come as those of
     /// [`Self::ask_change`].
-    pub fn ask_stamp_for(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
-        self.local.push_back(Local::StampFor(home, attempt, key, put));
+    pub fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
+        self.local.push_back(Local::StampFor(replica, attempt, key, put));
     }
 
     /// This node holds this of a place from now on. The answer that its disk says so comes under the token.
@@ -412,7 +412,7 @@ impl Site {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
-    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A home that collects under this epoch or a
+    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A replica that collects under this epoch or a
     /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
     pub fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));

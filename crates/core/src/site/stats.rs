@@ -9,25 +9,25 @@ pub struct Stats {
     pub busy: u64,
     /// Reads given up because there was no room for long answers.
     pub without_room: u64,
-    /// Writes of other homes and repairs that were refused, because too much waited for the store.
+    /// Writes of other replicas and repairs that were refused, because too much waited for the store.
     pub merges_refused: u64,
     /// Commits asked of the store.
     pub commits: u64,
-    /// Homes that a read found behind and sent what they lacked.
+    /// Replicas that a read found behind and sent what they lacked.
     pub read_repairs: u64,
     /// Reads that asked other nodes.
     pub remote_reads: u64,
-    /// Reads that left out a slow home.
+    /// Reads that left out a slow replica.
     pub reads_held_back: u64,
-    /// Slow homes that were asked after all.
-    pub slow_homes_called: u64,
+    /// Slow replicas that were asked after all.
+    pub slow_replicas_called: u64,
     /// Strict reads that wrote back before they answered.
     pub write_backs: u64,
     /// Puts and updates stamped anew above a timestamp that they had not seen.
     pub restamps: u64,
     /// Updates that went along with another of the same key.
     pub updates_carried: u64,
-    /// Commands sent to a home.
+    /// Commands sent to a replica.
     pub forwards: u64,
     /// Messages that were refused.
     pub refusals: u64,
@@ -37,7 +37,7 @@ pub struct Stats {
     pub gossip_messages: u64,
     /// Damaged records found, each once until it is repaired.
     pub damaged_records: u64,
-    /// Damaged records replaced by what the other homes hold.
+    /// Damaged records replaced by what the other replicas hold.
     pub repaired_records: u64,
     /// Damaged records of which this node had the only copy, replaced by what a client wrote: what they held is lost.
     pub lost_records: u64,
@@ -53,27 +53,27 @@ pub struct Stats {
     pub rebuilt_records: u64,
     /// Bytes of records that came for moves.
     pub copied_bytes: u64,
-    /// Records taken to keep them for a home that was away.
+    /// Records taken to keep them for a replica that was away.
     pub hints_kept: u64,
-    /// Puts that this node stamped as a fallback, since no home could.
+    /// Puts that this node stamped as a fallback, since no replica could.
     pub hints_stamped: u64,
-    /// Writes that this node refused to keep for a home, for want of room.
+    /// Writes that this node refused to keep for a replica, for want of room.
     pub hints_refused: u64,
     /// Hints looked at to find what can be sent.
     pub hints_looked_at: u64,
-    /// Records kept for homes that were dropped because this node works on an older disk.
+    /// Records kept for replicas that were dropped because this node works on an older disk.
     pub hints_dropped: u64,
-    /// Comparisons with other homes, whole or broken off.
+    /// Comparisons with other replicas, whole or broken off.
     pub entropy_exchanges: u64,
-    /// Records merged here or at another home because a comparison found them to differ.
+    /// Records merged here or at another replica because a comparison found them to differ.
     pub entropy_keys_repaired: u64,
     /// Bytes sent and read by the comparisons that this node began.
     pub entropy_bytes: u64,
     /// Records read to count trees.
     pub entropy_records_counted: u64,
-    /// Records removed because all homes had agreed to.
+    /// Records removed because all replicas had agreed to.
     pub collected_records: u64,
-    /// Records put aside because the other homes had collected what this disk still held.
+    /// Records put aside because the other replicas had collected what this disk still held.
     pub quarantined_records: u64,
     /// Records rid of the entries of lives that are over.
     pub folded_contexts: u64,

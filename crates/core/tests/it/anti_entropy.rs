@@ -1,4 +1,4 @@
-//! Comparisons of homes that do not go as they should.
+//! Comparisons of replicas that do not go as they should.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, StorageClass};
@@ -9,9 +9,9 @@ use crate::cluster::{Cluster, DEFAULT, put};
 
 const KEYS: usize = 2_000;
 
-/// A home whose store takes nothing was sent everything that it lacks, again in every round.
+/// A replica whose store takes nothing was sent everything that it lacks, again in every round.
 #[test]
-fn a_home_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
+fn a_replica_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.cut(c);

@@ -276,7 +276,7 @@ fn paused_tombstone_gc_forgets_more_than_has_room_at_a_time() {
 
 /// What the lead had dropped was left to the next walk, which paused tombstone GC does not have.
 #[test]
-fn paused_tombstone_gc_forgets_what_was_dropped_as_a_home_was_away_for_a_moment() {
+fn paused_tombstone_gc_forgets_what_was_dropped_as_a_replica_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(1_000);
@@ -344,7 +344,7 @@ fn paused_tombstone_gc_forgets_a_deleted_hash_with_its_head() {
     cluster.ask(node, delete(REDIS, "hash", PutContext::Blind));
     let left = |cluster: &Cluster| cluster.disks.values().map(|disk| disk.records.len()).sum::<usize>();
     cluster.run_for_ms(400_000);
-    assert_eq!(left(&cluster), 6, "a head and a field at each home");
+    assert_eq!(left(&cluster), 6, "a head and a field at each replica");
     for node in cluster.names.clone() {
         cluster.control(node, Work::TombstoneGc, RUN);
     }
@@ -393,11 +393,11 @@ fn a_scrub_asked_for_within_a_pass_reads_everything_after_it() {
 #[test]
 fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k");
     pause(&mut cluster, Work::Hints);
     pause(&mut cluster, Work::AntiEntropy);
-    cluster.cut(homes[2]);
-    cluster.ask(homes[0], put(DEFAULT, "k", "v", None, ALL));
+    cluster.cut(replicas[2]);
+    cluster.ask(replicas[0], put(DEFAULT, "k", "v", None, ALL));
     let pending = |cluster: &Cluster| -> u64 {
         let hints = others.iter().map(|node| cluster.nodes[node].hints().pending());
         hints.sum()
@@ -405,7 +405,7 @@ fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
     assert_eq!(pending(&cluster), 1);
     cluster.repair();
     cluster.run_for_ms(10_000);
-    cluster.silent.push(homes[2]);
+    cluster.silent.push(replicas[2]);
     for &node in &others {
         cluster.control(node, Work::Hints, RUN);
     }
@@ -416,7 +416,7 @@ fn paused_hints_are_sent_again_within_the_run_that_was_asked_for() {
     assert_eq!(pending(&cluster), 0);
 }
 
-/// Keys that all have the same homes, and the same nodes to stand in for them.
+/// Keys that all have the same replicas, and the same nodes to stand in for them.
 pub fn keys_alike(cluster: &Cluster, count: usize) -> Vec<String> {
     let list = cluster.preference_list(DEFAULT, "k0");
     let keys = (0..).map(|number| format!("k{number}"));
@@ -435,19 +435,19 @@ pub const ALL: Options = Options {
 #[test]
 fn a_run_of_paused_hints_covers_what_was_kept_when_it_was_asked_for() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k0");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k0");
     pause(&mut cluster, Work::Hints);
     pause(&mut cluster, Work::AntiEntropy);
     let keys = keys_alike(&cluster, 40);
     // Only the coordinator can't reach it.
-    let away = homes[2];
-    cluster.step(homes[0], Input::Peer { node: away, up: false });
-    cluster.ask(homes[0], put(DEFAULT, &keys[0], "v", None, ALL));
+    let away = replicas[2];
+    cluster.step(replicas[0], Input::Peer { node: away, up: false });
+    cluster.ask(replicas[0], put(DEFAULT, &keys[0], "v", None, ALL));
     let pending = |cluster: &Cluster| cluster.nodes[&others[0]].hints().pending();
     assert_eq!(pending(&cluster), 1);
     cluster.control(others[0], Work::Hints, RUN);
     for key in &keys[1..] {
-        cluster.ask(homes[0], put(DEFAULT, key, "v", None, ALL));
+        cluster.ask(replicas[0], put(DEFAULT, key, "v", None, ALL));
         cluster.run_for_ms(1_000);
     }
     assert_eq!(pending(&cluster), 39);
@@ -458,14 +458,14 @@ fn a_run_of_paused_hints_covers_what_was_kept_when_it_was_asked_for() {
 #[test]
 fn a_run_of_paused_hints_tries_more_than_twice() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k0");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k0");
     pause(&mut cluster, Work::Hints);
     pause(&mut cluster, Work::AntiEntropy);
-    cluster.cut(homes[2]);
-    cluster.ask(homes[0], put(DEFAULT, "k0", "v", None, ALL));
+    cluster.cut(replicas[2]);
+    cluster.ask(replicas[0], put(DEFAULT, "k0", "v", None, ALL));
     cluster.repair();
     cluster.run_for_ms(10_000);
-    cluster.silent.push(homes[2]);
+    cluster.silent.push(replicas[2]);
     let pending = |cluster: &Cluster| cluster.nodes[&others[0]].hints().pending();
     cluster.control(others[0], Work::Hints, RUN);
     cluster.run_for_ms(11_500);
@@ -480,19 +480,19 @@ fn a_run_of_paused_hints_tries_more_than_twice() {
 #[test]
 fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k0");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k0");
     pause(&mut cluster, Work::AntiEntropy);
     let fallback = others[0];
-    cluster.cut(homes[2]);
-    cluster.ask(homes[0], put(DEFAULT, "k0", "v", None, ALL));
-    let (key, record) = cluster.disks[&homes[0]].records.first_key_value().expect("one");
+    cluster.cut(replicas[2]);
+    cluster.ask(replicas[0], put(DEFAULT, "k0", "v", None, ALL));
+    let (key, record) = cluster.disks[&replicas[0]].records.first_key_value().expect("one");
     let hint = HintMemory {
-        home: homes[2],
+        replica: replicas[2],
         key: key.clone(),
         record: Arc::clone(record),
         since: Wall(1_700_000_000_000),
     };
-    for node in [fallback, homes[1], others[1]] {
+    for node in [fallback, replicas[1], others[1]] {
         cluster.cut(node);
     }
     // Its disk is an older one, and without those two it does not learn what was collected.
@@ -506,7 +506,7 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     cluster.restart(fallback, boot);
     pause(&mut cluster, Work::Hints);
     pause(&mut cluster, Work::AntiEntropy);
-    cluster.bring_back(homes[2]);
+    cluster.bring_back(replicas[2]);
     cluster.bring_back(fallback);
     cluster.run_for_ms(2_000);
     cluster.control(fallback, Work::Hints, RUN);
@@ -514,7 +514,7 @@ fn a_run_of_paused_hints_waits_until_the_node_has_settled() {
     let node = &cluster.nodes[&fallback];
     assert!(node.is_settling() && node.is_run_going(Work::Hints));
     assert_eq!(node.hints().pending(), 1);
-    cluster.bring_back(homes[1]);
+    cluster.bring_back(replicas[1]);
     cluster.bring_back(others[1]);
     cluster.run_for_ms(20_000);
     let node = &cluster.nodes[&fallback];

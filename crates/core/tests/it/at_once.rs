@@ -70,7 +70,7 @@ fn alone() -> Cluster {
 }
 
 #[test]
-fn a_lone_home_answers_at_once_what_its_operations_answer() {
+fn a_lone_replica_answers_at_once_what_its_operations_answer() {
     let mut cluster = alone();
     let node = cluster.names[0];
     for bucket in [DEFAULT, REDIS] {
@@ -114,7 +114,7 @@ fn a_string_shown_at_once_is_the_one_that_a_get_finds() {
 }
 
 #[test]
-fn what_other_homes_or_another_quorum_must_say_is_never_answered_at_once() {
+fn what_other_replicas_or_another_quorum_must_say_is_never_answered_at_once() {
     let mut cluster = alone();
     let node = cluster.names[0];
     let options = Options {
@@ -129,7 +129,7 @@ fn what_other_homes_or_another_quorum_must_say_is_never_answered_at_once() {
     assert_eq!(three.string_now(node, REDIS, "value"), None);
 }
 
-/// Puts of every kind that a lone home takes, among them some that it must refuse.
+/// Puts of every kind that a lone replica takes, among them some that it must refuse.
 fn puts(bucket: BucketId) -> Vec<Command> {
     let mut puts = vec![
         write(bucket, "new", value("one", Ttl::Never)),
@@ -155,7 +155,7 @@ fn puts(bucket: BucketId) -> Vec<Command> {
 }
 
 #[test]
-fn a_lone_home_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
+fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
     for bucket in [DEFAULT, REDIS] {
         let (mut slow, mut quick) = (alone(), alone());
         let node = slow.names[0];

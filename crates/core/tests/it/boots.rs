@@ -68,9 +68,9 @@ fn a_disk_that_was_replaced_by_an_older_copy_is_rebuilt_however_often_it_was_boo
     assert_eq!(cluster.disks[&c].records, cluster.disks[&a].records);
 }
 
-/// A replaced node stood at 0 % for hours and did not say why: another home was down.
+/// A replaced node stood at 0 % for hours and did not say why: another replica was down.
 #[test]
-fn a_rebuild_that_cannot_end_names_the_homes_that_it_waits_for() {
+fn a_rebuild_that_cannot_end_names_the_replicas_that_it_waits_for() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(a, DEFAULT, "k", "v", None);

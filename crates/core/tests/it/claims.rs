@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, DEFAULT, REDIS, put, target};
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// The record of the one key there is, as a home holds it.
+/// The record of the one key there is, as a replica holds it.
 fn exported(cluster: &Cluster) -> Record {
     let disk = cluster.disks.values().next().expect("a node");
     let record = disk.records.values().next().expect("one key");
@@ -134,9 +134,9 @@ fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
     );
 }
 
-/// Forged contexts name what a home never stamped: it does not take its own memory for damaged.
+/// Forged contexts name what a replica never stamped: it does not take its own memory for damaged.
 #[test]
-fn a_context_beyond_what_a_home_has_stamped_begins_no_rebuild() {
+fn a_context_beyond_what_a_replica_has_stamped_begins_no_rebuild() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let ClientContext::Dots(seen) = cluster.put(node, DEFAULT, "k", "v", None) else {
@@ -195,7 +195,7 @@ fn forged_contexts_leave_a_token_that_nodes_take() {
     }
 }
 
-/// Siblings and entries were counted, and nothing else. Each of these was stored, and then hurt its readers or its homes.
+/// Siblings and entries were counted, and nothing else. Each of these was stored, and then hurt its readers or its replicas.
 #[test]
 fn an_import_is_held_to_all_limits_of_a_put() {
     let mut cluster = Cluster::new(3);
@@ -224,9 +224,9 @@ fn an_import_is_held_to_all_limits_of_a_put() {
     }
 }
 
-/// Homes that can't hear one another may each stamp as much as puts may. A backup of that must be restorable.
+/// Replicas that can't hear one another may each stamp as much as puts may. A backup of that must be restorable.
 #[test]
-fn an_import_may_have_larger_siblings_than_one_home_would_stamp() {
+fn an_import_may_have_larger_siblings_than_one_replica_would_stamp() {
     let [mut cluster, mut elsewhere] = [(); 2].map(|()| Cluster::new(3));
     let value = "v".repeat(1 << 20);
     for _ in 0..5 {

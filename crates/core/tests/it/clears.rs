@@ -32,7 +32,7 @@ fn values(cluster: &mut Cluster, node: NodeId, key: &str) -> Vec<Bytes> {
     found.siblings.into_iter().map(|sibling| sibling.value.data).collect()
 }
 
-/// A clear was stamped by its home's clock alone, and whatever a faster clock had stamped outlived it.
+/// A clear was stamped by its replica's clock alone, and whatever a faster clock had stamped outlived it.
 #[test]
 fn a_clear_hides_what_a_fast_clock_had_stamped() {
     let mut cluster = Cluster::new(3);
@@ -47,9 +47,9 @@ fn a_clear_hides_what_a_fast_clock_had_stamped() {
     }
 }
 
-/// The clear stands an hour ahead: a home that missed it stamped below it, was acknowledged, and showed nothing.
+/// The clear stands an hour ahead: a replica that missed it stamped below it, was acknowledged, and showed nothing.
 #[test]
-fn a_put_after_a_clear_that_its_home_has_missed_is_stamped_above_it() {
+fn a_put_after_a_clear_that_its_replica_has_missed_is_stamped_above_it() {
     let mut cluster = Cluster::new(3);
     let [fast, other, away] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(fast, REDIS, "k", "old", Some(FAST));
@@ -92,7 +92,7 @@ fn a_node_that_has_forgotten_how_far_its_clock_was_clears_what_it_stamped() {
     assert!(values(&mut cluster, node, "k").is_empty());
 }
 
-/// With too few homes to ask, nothing is stamped.
+/// With too few replicas to ask, nothing is stamped.
 #[test]
 fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
     let mut cluster = Cluster::new(3);
@@ -108,7 +108,7 @@ fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
     assert_eq!(values(&mut cluster, node, "k"), ["v"]);
 }
 
-/// The first clear reads every partition at every home: all at once, nothing else was done meanwhile.
+/// The first clear reads every partition at every replica: all at once, nothing else was done meanwhile.
 #[test]
 fn a_clear_takes_a_few_partitions_at_a_time() {
     let mut cluster = Cluster::new(3);
@@ -120,7 +120,7 @@ fn a_clear_takes_a_few_partitions_at_a_time() {
     assert!(matches!(cluster.outcome(id), Some(Outcome::Written(_))));
 }
 
-/// The new home got all records but the head, and showed what had been cleared.
+/// The new replica got all records but the head, and showed what had been cleared.
 #[test]
 fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
     let mut cluster = Cluster::with_partitions(2, 1);

@@ -20,24 +20,24 @@ enum WaitsFor {
     Peers,
 }
 
-/// Begins the commands at `home`, lets its clock jump, and gives their outcomes.
+/// Begins the commands at `replica`, lets its clock jump, and gives their outcomes.
 fn across_a_jump(
     cluster: &mut Cluster,
-    home: NodeId,
+    replica: NodeId,
     commands: Vec<Command>,
     waits_for: WaitsFor,
     by_ms: i64,
 ) -> Vec<Outcome> {
     if matches!(waits_for, WaitsFor::Disk) {
-        cluster.asleep.push(home);
+        cluster.asleep.push(replica);
     }
-    let begun = commands.into_iter().map(|command| cluster.begin(home, command));
+    let begun = commands.into_iter().map(|command| cluster.begin(replica, command));
     let asked: Vec<RequestId> = begun.collect();
     if matches!(waits_for, WaitsFor::Disk) {
         cluster.deliver();
     }
     assert!(!asked.iter().any(|id| cluster.is_answered(*id)));
-    cluster.clocks_off.insert(home, by_ms);
+    cluster.clocks_off.insert(replica, by_ms);
     cluster.wake();
     cluster.run_for_ms(100);
     let outcomes = asked.into_iter().map(|id| cluster.outcome(id));
@@ -59,10 +59,10 @@ fn context_of(outcome: Outcome) -> ClientContext {
     }
 }
 
-/// Sets the clocks right, and writes the key at `home`. No timestamp of the future must be left, in the record or in that node's clock.
-fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, home: NodeId) {
+/// Sets the clocks right, and writes the key at `replica`. No timestamp of the future must be left, in the record or in that node's clock.
+fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, replica: NodeId) {
     cluster.clocks_off.clear();
-    let outcome = cluster.ask(home, put(REDIS, "k", "next", None, Options::default()));
+    let outcome = cluster.ask(replica, put(REDIS, "k", "next", None, Options::default()));
     let ClientContext::Clock(timestamp) = context_of(outcome) else {
         unreachable!()
     };
@@ -70,17 +70,27 @@ fn assert_no_timestamp_is_ahead(cluster: &mut Cluster, home: NodeId) {
     assert_eq!(ahead_ms, 0, "the next write is stamped in the future");
 }
 
-/// The home dated the request an hour back. Another home took its id for forgotten, and stamped the repeat anew.
+/// The replica dated the request an hour back. Another replica took its id for forgotten, and stamped the repeat anew.
 #[test]
 fn a_repeat_undoes_no_delete_after_a_clock_jumped_back() {
     for waits_for in [WaitsFor::Disk, WaitsFor::Peers] {
         let mut cluster = Cluster::new(3);
-        let homes = cluster.preference_list(DEFAULT, "k").0;
-        let mut first = across_a_jump(&mut cluster, homes[0], vec![put_with_id(DEFAULT)], waits_for, -HOUR_MS);
+        let replicas = cluster.preference_list(DEFAULT, "k").0;
+        let mut first = across_a_jump(
+            &mut cluster,
+            replicas[0],
+            vec![put_with_id(DEFAULT)],
+            waits_for,
+            -HOUR_MS,
+        );
         let seen = PutContext::Seen(context_of(first.remove(0)));
-        context_of(cluster.ask(homes[1], delete(DEFAULT, "k", seen)));
-        context_of(cluster.ask(homes[1], put_with_id(DEFAULT)));
-        assert_eq!(values(&cluster.get(homes[1], DEFAULT, "k")), [""; 0], "{waits_for:?}");
+        context_of(cluster.ask(replicas[1], delete(DEFAULT, "k", seen)));
+        context_of(cluster.ask(replicas[1], put_with_id(DEFAULT)));
+        assert_eq!(
+            values(&cluster.get(replicas[1], DEFAULT, "k")),
+            [""; 0],
+            "{waits_for:?}"
+        );
     }
 }
 
@@ -89,10 +99,10 @@ fn a_put_is_not_stamped_by_a_clock_that_jumped_ahead() {
     let plain = put(REDIS, "k", "v", None, Options::default());
     for (command, waits_for) in [(plain, WaitsFor::Disk), (put_with_id(REDIS), WaitsFor::Peers)] {
         let mut cluster = Cluster::new(3);
-        let homes = cluster.preference_list(REDIS, "k").0;
-        context_of(across_a_jump(&mut cluster, homes[0], vec![command], waits_for, HOUR_MS).remove(0));
-        assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["v"]);
-        assert_no_timestamp_is_ahead(&mut cluster, homes[0]);
+        let replicas = cluster.preference_list(REDIS, "k").0;
+        context_of(across_a_jump(&mut cluster, replicas[0], vec![command], waits_for, HOUR_MS).remove(0));
+        assert_eq!(values(&cluster.get(replicas[1], REDIS, "k")), ["v"]);
+        assert_no_timestamp_is_ahead(&mut cluster, replicas[0]);
     }
 }
 
@@ -100,17 +110,17 @@ fn a_put_is_not_stamped_by_a_clock_that_jumped_ahead() {
 #[test]
 fn updates_are_not_stamped_by_a_clock_that_jumped_ahead() {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
+    let replicas = cluster.preference_list(REDIS, "k").0;
     let append = Command::Update(UpdateKey {
         target: target(REDIS, "k"),
         update: Update::Append(Bytes::from_static(b"v")),
         options: Options::default(),
     });
-    for outcome in across_a_jump(&mut cluster, homes[0], vec![append; 3], WaitsFor::Peers, HOUR_MS) {
+    for outcome in across_a_jump(&mut cluster, replicas[0], vec![append; 3], WaitsFor::Peers, HOUR_MS) {
         assert!(matches!(outcome, Outcome::Updated(..)), "{outcome:?}");
     }
-    assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["vvv"]);
-    assert_no_timestamp_is_ahead(&mut cluster, homes[0]);
+    assert_eq!(values(&cluster.get(replicas[1], REDIS, "k")), ["vvv"]);
+    assert_no_timestamp_is_ahead(&mut cluster, replicas[0]);
 }
 
 fn put_for_ten_minutes() -> Command {

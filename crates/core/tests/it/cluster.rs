@@ -71,7 +71,7 @@ pub struct Cluster {
     outcomes: BTreeMap<RequestId, Outcome>,
     /// What is on its way: from whom, to whom.
     pub wire: VecDeque<(NodeId, NodeId, Box<Envelope>)>,
-    /// How often one home named its records to another, and how many.
+    /// How often one replica named its records to another, and how many.
     pub listings: usize,
     pub named: usize,
     /// What comparisons say is lost.
@@ -224,7 +224,7 @@ impl Cluster {
         }
     }
 
-    /// The homes of a key, in order, and the nodes that may stand in for them.
+    /// The replicas of a key, in order, and the nodes that may stand in for them.
     pub fn preference_list(&self, bucket: BucketId, key: &str) -> (Vec<NodeId>, Vec<NodeId>) {
         let bucket = self.ring().catalog().bucket(bucket).expect("a bucket");
         let hash = placement_hash(&bucket.name, key.as_bytes());
@@ -232,7 +232,7 @@ impl Cluster {
             .ring()
             .preference_list((self.ring().partitions().of_hash(hash), bucket.id));
         (
-            list.homes.iter().map(|home| home.node).collect(),
+            list.replicas.iter().map(|replica| replica.node).collect(),
             list.fallbacks.to_vec(),
         )
     }

@@ -13,7 +13,7 @@ const LIMITS: ContextLimits = ContextLimits {
     folded_from: 100,
 };
 
-/// What each home holds of the one key there is.
+/// What each replica holds of the one key there is.
 fn held(cluster: &Cluster) -> Vec<SiblingsRecord> {
     let records = cluster.disks.values().map(|disk| {
         let record = disk.records.values().next().expect("one key");
@@ -51,10 +51,10 @@ fn after_actor_epochs(actor_epochs: u64) -> (Cluster, NodeId, ClientContext) {
 }
 
 #[test]
-fn entries_of_actor_epochs_that_are_over_are_folded_at_all_homes_together() {
+fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
     let (mut cluster, node, context) = after_actor_epochs(12);
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 12));
-    // A walk, the age that all homes must have held it for, and three words of the lead.
+    // A walk, the age that all replicas must have held it for, and three words of the lead.
     cluster.run_for_ms(600_000);
     let held_after = held(&cluster);
     assert!(held_after.iter().all(|record| *record == held_after[0]));
@@ -74,9 +74,9 @@ fn entries_of_actor_epochs_that_are_over_are_folded_at_all_homes_together() {
 /// It holds what the others have folded. A comparison gives them all of it back; it holds nothing that anybody had
 /// replaced. The next walk folds it everywhere.
 #[test]
-fn a_home_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk() {
+fn a_replica_that_misses_the_last_word_gives_the_entries_back_until_the_next_walk() {
     let (mut cluster, ..) = after_actor_epochs(12);
-    // The first home leads the folding.
+    // The primary replica leads the folding.
     let deaf = cluster.preference_list(DEFAULT, "k").0[1];
     cluster.misses_folds.push(deaf);
     cluster.run_for_ms(600_000);
@@ -96,9 +96,9 @@ fn a_short_context_is_not_folded() {
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 4));
 }
 
-/// The put drops them at the home that stamps and at those that take it: at one alone, the others would give them back.
+/// The put drops them at the replica that stamps and at those that take it: at one alone, the others would give them back.
 #[test]
-fn a_context_above_its_bound_is_pruned_by_a_put_at_all_homes_and_told_of() {
+fn a_context_above_its_bound_is_pruned_by_a_put_at_all_replicas_and_told_of() {
     let (mut cluster, node, context) = after_actor_epochs(6);
     for node in cluster.nodes.values_mut() {
         assert!(node.long_context().is_none());
@@ -135,7 +135,7 @@ fn a_context_above_its_bound_is_pruned_by_a_put_at_all_homes_and_told_of() {
 }
 
 /// What a put replaces had not grown for longest, as a rule, and was the first to be dropped by the same put: the other
-/// homes kept it beside what had replaced it.
+/// replicas kept it beside what had replaced it.
 #[test]
 fn a_put_that_prunes_replaces_what_it_replaces_everywhere() {
     let (mut cluster, node, context) = after_actor_epochs(6);

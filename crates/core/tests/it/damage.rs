@@ -1,4 +1,4 @@
-//! Damaged records and damaged files: found by whoever meets them, repaired from the other homes, never absent.
+//! Damaged records and damaged files: found by whoever meets them, repaired from the other replicas, never absent.
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -38,7 +38,7 @@ fn damage(cluster: &mut Cluster, node: NodeId, key: &str) -> RecordKey {
 }
 
 #[test]
-fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_homes() {
+fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_replicas() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     for number in 0..50 {
@@ -64,9 +64,9 @@ fn a_scrub_finds_a_damaged_record_and_repairs_it_from_the_other_homes() {
     );
 }
 
-/// A read at all homes failed at once when one home's record was damaged, repaired nothing, and so failed for ever.
+/// A read at all replicas failed at once when one replica's record was damaged, repaired nothing, and so failed for ever.
 #[test]
-fn a_read_that_needs_the_damaged_home_fails_once_and_is_answered_soon_after() {
+fn a_read_that_needs_the_damaged_replica_fails_once_and_is_answered_soon_after() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     cluster.put(node, DEFAULT, "k", "v", None);
@@ -87,7 +87,7 @@ fn a_read_that_needs_the_damaged_home_fails_once_and_is_answered_soon_after() {
 
 /// Each waited for the other to say what it held, and none was ever repaired.
 #[test]
-fn a_record_that_is_damaged_at_two_homes_is_repaired_from_the_third() {
+fn a_record_that_is_damaged_at_two_replicas_is_repaired_from_the_third() {
     let mut cluster = Cluster::new(3);
     let [node, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(node, DEFAULT, "k", "v", None);
@@ -97,8 +97,8 @@ fn a_record_that_is_damaged_at_two_homes_is_repaired_from_the_third() {
     let refused = cluster.ask(third, get(DEFAULT, "k", R_ALL));
     assert!(matches!(refused, Outcome::Failed(_)), "{refused:?}");
     cluster.run_for_ms(1_000);
-    for home in [node, other] {
-        assert!(cluster.disks[&home].damaged.is_empty(), "{home:?} is repaired");
+    for replica in [node, other] {
+        assert!(cluster.disks[&replica].damaged.is_empty(), "{replica:?} is repaired");
     }
     let found = cluster.ask(third, get(DEFAULT, "k", R_ALL));
     assert!(
@@ -108,7 +108,7 @@ fn a_record_that_is_damaged_at_two_homes_is_repaired_from_the_third() {
 }
 
 #[test]
-fn a_damaged_record_stays_unknown_while_another_home_is_away() {
+fn a_damaged_record_stays_unknown_while_another_replica_is_away() {
     let mut cluster = Cluster::new(3);
     let [node, other, away] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(node, DEFAULT, "k", "v", None);
@@ -120,7 +120,7 @@ fn a_damaged_record_stays_unknown_while_another_home_is_away() {
     assert_eq!(
         cluster.disks[&node].damaged.len(),
         1,
-        "what the third home holds is not known"
+        "what the third replica holds is not known"
     );
     let quorum = cluster.ask(other, get(DEFAULT, "k", Options::default()));
     assert!(matches!(quorum, Outcome::Failed(_)), "one answer counts: {quorum:?}");
@@ -211,7 +211,7 @@ fn a_copy_that_is_given_up_during_a_read_does_not_count_for_it() {
         ..Options::default()
     };
     let asked = cluster.begin(node, get(DEFAULT, "k", strict));
-    // The home that is behind answers meanwhile.
+    // The replica that is behind answers meanwhile.
     cluster.run_for_ms(200);
     corrupt_everything(&mut cluster, node);
     cluster.run_until(|cluster| cluster.disks[&node].corrupt.is_empty());
@@ -303,25 +303,25 @@ fn a_page_that_cannot_be_read_begins_a_scrub() {
     }
 }
 
-/// The home that met the damage refused the put, although two others could have stamped it.
+/// The replica that met the damage refused the put, although two others could have stamped it.
 #[test]
-fn a_put_at_a_home_whose_copy_is_damaged_is_stamped_by_another_home() {
+fn a_put_at_a_replica_whose_copy_is_damaged_is_stamped_by_another_replica() {
     let mut cluster = Cluster::new(3);
     let [node, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
-    for home in [node, other, third] {
-        let key = format!("k-{home:?}");
+    for replica in [node, other, third] {
+        let key = format!("k-{replica:?}");
         let context = cluster.put(node, DEFAULT, &key, "old", None);
         cluster.run_for_ms(100);
         // Nobody knows of it yet: the put finds out.
-        damage(&mut cluster, home, &key);
-        let written = cluster.ask(home, put(DEFAULT, &key, "new", Some(context), Options::default()));
+        damage(&mut cluster, replica, &key);
+        let written = cluster.ask(replica, put(DEFAULT, &key, "new", Some(context), Options::default()));
         assert!(matches!(written, Outcome::Written(_)), "{written:?}");
         cluster.run_for_ms(3_000);
         let found = cluster.get(other, DEFAULT, &key);
         assert_eq!(found.siblings.len(), 1);
         assert_eq!(found.siblings[0].value.data, "new");
-        assert_ne!(found.siblings[0].dot.actor.node, home, "signed elsewhere");
-        assert!(cluster.disks[&home].damaged.is_empty(), "and repaired meanwhile");
+        assert_ne!(found.siblings[0].dot.actor.node, replica, "signed elsewhere");
+        assert!(cluster.disks[&replica].damaged.is_empty(), "and repaired meanwhile");
     }
 }
 
@@ -330,10 +330,10 @@ fn a_put_at_a_home_whose_copy_is_damaged_is_stamped_by_another_home() {
 #[test]
 fn a_put_that_was_handed_over_is_known_again_by_its_request_id() {
     let mut cluster = Cluster::new(3);
-    let [home, other, _] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    let [replica, other, _] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.put(other, DEFAULT, "k", "old", None);
     cluster.run_for_ms(100);
-    damage(&mut cluster, home, "k");
+    damage(&mut cluster, replica, "k");
     let mut ask = |node| {
         let Command::Put(mut put) = put(DEFAULT, "k", "new", None, Options::default()) else {
             unreachable!()
@@ -347,13 +347,13 @@ fn a_put_that_was_handed_over_is_known_again_by_its_request_id() {
         };
         written.context
     };
-    let first = ask(home);
+    let first = ask(replica);
     assert_eq!(ask(other), first);
-    assert_eq!(ask(home), first);
+    assert_eq!(ask(replica), first);
 }
 
 #[test]
-fn an_update_of_a_hash_with_a_damaged_record_is_run_whole_by_another_home() {
+fn an_update_of_a_hash_with_a_damaged_record_is_run_whole_by_another_replica() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
     let set = |value: &'static str| {
@@ -371,21 +371,21 @@ fn an_update_of_a_hash_with_a_damaged_record_is_run_whole_by_another_home() {
     };
     cluster.ask(node, set("old"));
     cluster.run_for_ms(100);
-    for home in cluster.names.clone() {
-        let names = cluster.disks[&home].records.keys();
+    for replica in cluster.names.clone() {
+        let names = cluster.disks[&replica].records.keys();
         let field = names.filter(|name| name.is_field()).max().expect("a field").clone();
-        cluster.disks.get_mut(&home).expect("a disk").damaged.insert(field);
-        let reply = cluster.ask(home, set("new"));
+        cluster.disks.get_mut(&replica).expect("a disk").damaged.insert(field);
+        let reply = cluster.ask(replica, set("new"));
         assert!(
             matches!(reply, Outcome::Updated(UpdateReply::Integer(0), _)),
             "{reply:?}"
         );
         cluster.run_for_ms(3_000);
-        assert!(cluster.disks[&home].damaged.is_empty());
+        assert!(cluster.disks[&replica].damaged.is_empty());
     }
 }
 
-/// It could never be written again: the node waited for another home to repair it, and there is none.
+/// It could never be written again: the node waited for another replica to repair it, and there is none.
 #[test]
 fn the_only_copy_of_a_damaged_record_is_replaced_by_a_put_that_reads_nothing() {
     for bucket in [DEFAULT, REDIS] {

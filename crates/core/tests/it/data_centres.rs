@@ -39,10 +39,10 @@ fn cluster() -> Cluster {
     Cluster::over_data_centres(&[3, 3], 16, buckets)
 }
 
-/// Of the first data centre: the homes of a key, and the node that is none.
+/// Of the first data centre: the replicas of a key, and the node that is none.
 fn first(cluster: &Cluster, key: &str) -> (Vec<NodeId>, NodeId) {
-    let (homes, _) = cluster.preference_list(WIDE, key);
-    let (near, other): (Vec<NodeId>, Vec<NodeId>) = cluster.names[..3].iter().partition(|node| homes.contains(node));
+    let (replicas, _) = cluster.preference_list(WIDE, key);
+    let (near, other): (Vec<NodeId>, Vec<NodeId>) = cluster.names[..3].iter().partition(|node| replicas.contains(node));
     assert_eq!((near.len(), other.len()), (2, 1), "two copies in each data centre");
     (near, other[0])
 }
@@ -54,14 +54,14 @@ fn failure(outcome: Outcome) -> (Cause, Certainty) {
     }
 }
 
-/// The node that is no home sent the put to the first home of the list, which formed a local quorum of its own.
+/// The node that is no replica sent the put to the primary replica of the list, which formed a local quorum of its own.
 #[test]
 fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
     for at in 0..12 {
         let mut cluster = cluster();
         let key = format!("k{at}");
         let (near, asked) = first(&cluster, &key);
-        near.iter().for_each(|&home| cluster.cut(home));
+        near.iter().for_each(|&replica| cluster.cut(replica));
         for strict in [false, true] {
             let options = write(QuorumSize::LocalQuorum, strict);
             let (cause, certainty) = failure(cluster.ask(asked, put(WIDE, &key, "v", None, options)));
@@ -71,7 +71,7 @@ fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
             );
             assert_eq!(certainty, Certainty::NotApplied);
         }
-        // Others may still count the homes that are far.
+        // Others may still count the replicas that are far.
         let options = write(QuorumSize::Count(2), true);
         let far = cluster.ask(asked, put(WIDE, &key, "far", None, options));
         assert!(matches!(far, Outcome::Written(_)), "{far:?}");
@@ -133,8 +133,8 @@ fn a_put_is_stamped_near_where_it_was_asked() {
             "{key}: {forwards:?}"
         );
         cluster.deliver();
-        // With all near homes away, a far one stamps.
-        near.iter().for_each(|&home| cluster.cut(home));
+        // With all near replicas away, a far one stamps.
+        near.iter().for_each(|&replica| cluster.cut(replica));
         let far = cluster.ask(asked, put(WIDE, &key, "far", None, write(QuorumSize::One, true)));
         assert!(matches!(far, Outcome::Written(_)), "{far:?}");
         cluster.repair();
@@ -144,8 +144,8 @@ fn a_put_is_stamped_near_where_it_was_asked() {
 #[test]
 fn a_local_quorum_where_no_copy_is_says_so() {
     let mut cluster = cluster();
-    let (homes, _) = cluster.preference_list(SINGLE, "k");
-    let is_far = |node: &&NodeId| cluster.names[..3].contains(node) != cluster.names[..3].contains(&homes[0]);
+    let (replicas, _) = cluster.preference_list(SINGLE, "k");
+    let is_far = |node: &&NodeId| cluster.names[..3].contains(node) != cluster.names[..3].contains(&replicas[0]);
     let asked = *cluster
         .names
         .iter()
@@ -172,13 +172,13 @@ fn a_local_quorum_where_no_copy_is_says_so() {
     }
 }
 
-/// They take turns there: two updates of one key at two homes would overwrite one another.
+/// They take turns there: two updates of one key at two replicas would overwrite one another.
 #[test]
-fn updates_go_to_the_first_home_whatever_their_quorum() {
+fn updates_go_to_the_primary_whatever_their_quorum() {
     let mut cluster = cluster();
     for at in 0..12 {
         let key = format!("k{at}");
-        let (homes, _) = cluster.preference_list(REGISTERS, &key);
+        let (replicas, _) = cluster.preference_list(REGISTERS, &key);
         for asked in cluster.names.clone() {
             let update = UpdateKey {
                 target: target(REGISTERS, &key),
@@ -188,7 +188,7 @@ fn updates_go_to_the_first_home_whatever_their_quorum() {
             let request = cluster.begin(asked, Command::Update(update));
             for (_, to, envelope) in &cluster.wire {
                 assert!(
-                    !matches!(envelope.message, Message::Forward(_)) || *to == homes[0],
+                    !matches!(envelope.message, Message::Forward(_)) || *to == replicas[0],
                     "{key} through {asked:?}"
                 );
             }
@@ -204,7 +204,7 @@ fn updates_go_to_the_first_home_whatever_their_quorum() {
 
 /// Whoever stood first in line did, wherever it stands.
 #[test]
-fn who_stands_in_counts_for_a_home_of_its_own_data_centre() {
+fn who_stands_in_counts_for_a_replica_of_its_own_data_centre() {
     for at in 0..12 {
         let mut cluster = cluster();
         let key = format!("k{at}");
@@ -226,14 +226,14 @@ fn who_stands_in_counts_for_a_home_of_its_own_data_centre() {
     }
 }
 
-/// The first home in line had whoever was left, though a later one could have counted with it.
+/// The primary replica in line had whoever was left, though a later one could have counted with it.
 #[test]
-fn a_home_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
+fn a_replica_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
     for at in 0..12 {
         let mut cluster = cluster();
         let key = format!("k{at}");
         let (near, _) = first(&cluster, &key);
-        // The other data centre is away, and one home of this one.
+        // The other data centre is away, and one replica of this one.
         let names = cluster.names.clone();
         names[3..].iter().for_each(|&far| cluster.cut(far));
         cluster.cut(near[1]);
@@ -242,7 +242,7 @@ fn a_home_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
             put(WIDE, &key, "v", None, write(QuorumSize::LocalQuorum, false)),
         );
         assert!(matches!(outcome, Outcome::Written(_)), "{key}: {outcome:?}");
-        // With both homes away, the third node of this data centre stamps for one of them.
+        // With both replicas away, the third node of this data centre stamps for one of them.
         cluster.cut(near[0]);
         let third = first(&cluster, &key).1;
         let outcome = cluster.ask(third, put(WIDE, &key, "v", None, write(QuorumSize::LocalOne, false)));

@@ -1,4 +1,4 @@
-//! Puts that no home can stamp: a node that stands in for one does.
+//! Puts that no replica can stamp: a node that stands in for one does.
 
 use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::id::{BucketId, ClientRequestId, NodeId};
@@ -20,15 +20,15 @@ const TWO: Options = Options {
     timeout_ms: None,
 };
 
-/// Five nodes of which the three homes of the key `k` are cut off; the homes, and the other two.
-fn without_homes(bucket: BucketId) -> (Cluster, Vec<NodeId>, Vec<NodeId>) {
+/// Five nodes of which the three replicas of the key `k` are cut off; the replicas, and the other two.
+fn without_replicas(bucket: BucketId) -> (Cluster, Vec<NodeId>, Vec<NodeId>) {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(bucket, "k");
-    assert_eq!((homes.len(), others.len()), (3, 2));
-    for &home in &homes {
-        cluster.cut(home);
+    let (replicas, others) = cluster.preference_list(bucket, "k");
+    assert_eq!((replicas.len(), others.len()), (3, 2));
+    for &replica in &replicas {
+        cluster.cut(replica);
     }
-    (cluster, homes, others)
+    (cluster, replicas, others)
 }
 
 fn written(outcome: Outcome) -> Written {
@@ -54,8 +54,8 @@ fn back_together(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_put_that_no_home_can_take_is_stamped_by_a_fallback_and_reaches_the_homes() {
-    let (mut cluster, homes, others) = without_homes(DEFAULT);
+fn a_put_that_no_replica_can_take_is_stamped_by_a_fallback_and_reaches_the_replicas() {
+    let (mut cluster, replicas, others) = without_replicas(DEFAULT);
     let first = written(cluster.ask(others[1], put(DEFAULT, "k", "first", None, TWO)));
     assert_eq!((first.answered.answered, first.answered.sloppy), (2, true));
     let second = written(cluster.ask(others[0], put(DEFAULT, "k", "second", Some(first.context), TWO)));
@@ -65,48 +65,51 @@ fn a_put_that_no_home_can_take_is_stamped_by_a_fallback_and_reaches_the_homes() 
     };
     assert_eq!(values(&found), ["beside", "second"]);
     back_together(&mut cluster);
-    let held: Vec<_> = homes.iter().map(|home| cluster.disks[home].records.clone()).collect();
+    let held: Vec<_> = replicas
+        .iter()
+        .map(|replica| cluster.disks[replica].records.clone())
+        .collect();
     assert!(held[0].len() == 1 && held[0] == held[1] && held[1] == held[2]);
     assert!(others.iter().all(|node| cluster.disks[node].records.is_empty()));
-    let found = cluster.get(homes[0], DEFAULT, "k");
+    let found = cluster.get(replicas[0], DEFAULT, "k");
     assert_eq!(values(&found), ["beside", "second"]);
     // Each of the two contexts covers its own value alone.
-    cluster.put(homes[1], DEFAULT, "k", "third", Some(second.context));
-    assert_eq!(values(&cluster.get(homes[2], DEFAULT, "k")), ["beside", "third"]);
-    cluster.put(homes[1], DEFAULT, "k", "fourth", Some(beside.context));
-    assert_eq!(values(&cluster.get(homes[2], DEFAULT, "k")), ["fourth", "third"]);
+    cluster.put(replicas[1], DEFAULT, "k", "third", Some(second.context));
+    assert_eq!(values(&cluster.get(replicas[2], DEFAULT, "k")), ["beside", "third"]);
+    cluster.put(replicas[1], DEFAULT, "k", "fourth", Some(beside.context));
+    assert_eq!(values(&cluster.get(replicas[2], DEFAULT, "k")), ["fourth", "third"]);
 }
 
 #[test]
-fn a_put_that_a_fallback_stamped_replaces_what_its_client_had_seen_at_the_homes() {
+fn a_put_that_a_fallback_stamped_replaces_what_its_client_had_seen_at_the_replicas() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k");
-    let before = cluster.put(homes[0], DEFAULT, "k", "before", None);
-    homes.iter().for_each(|&home| cluster.cut(home));
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k");
+    let before = cluster.put(replicas[0], DEFAULT, "k", "before", None);
+    replicas.iter().for_each(|&replica| cluster.cut(replica));
     written(cluster.ask(others[0], put(DEFAULT, "k", "after", Some(before), TWO)));
     back_together(&mut cluster);
-    assert_eq!(values(&cluster.get(homes[2], DEFAULT, "k")), ["after"]);
+    assert_eq!(values(&cluster.get(replicas[2], DEFAULT, "k")), ["after"]);
 }
 
 #[test]
 fn a_last_writer_is_the_last_whoever_stamped() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(REDIS, "k");
-    cluster.put(homes[0], REDIS, "k", "one", None);
-    homes.iter().for_each(|&home| cluster.cut(home));
+    let (replicas, others) = cluster.preference_list(REDIS, "k");
+    cluster.put(replicas[0], REDIS, "k", "one", None);
+    replicas.iter().for_each(|&replica| cluster.cut(replica));
     for (node, value) in [(others[0], "two"), (others[1], "three"), (others[0], "four")] {
         let put = written(cluster.ask(node, put(REDIS, "k", value, None, TWO)));
         assert!(matches!(put.context, ClientContext::Clock(_)));
     }
     back_together(&mut cluster);
-    assert_eq!(values(&cluster.get(homes[1], REDIS, "k")), ["four"]);
-    cluster.put(homes[2], REDIS, "k", "five", None);
+    assert_eq!(values(&cluster.get(replicas[1], REDIS, "k")), ["four"]);
+    cluster.put(replicas[2], REDIS, "k", "five", None);
     assert_eq!(values(&cluster.get(others[0], REDIS, "k")), ["five"]);
 }
 
 #[test]
 fn strict_puts_and_more_answers_than_nodes_are_refused_before_anything_is_written() {
-    let (mut cluster, _, others) = without_homes(DEFAULT);
+    let (mut cluster, _, others) = without_replicas(DEFAULT);
     let strict = Options { strict: true, ..TWO };
     let three = Options {
         write: Some(QuorumSize::Count(3)),
@@ -123,8 +126,8 @@ fn strict_puts_and_more_answers_than_nodes_are_refused_before_anything_is_writte
 }
 
 #[test]
-fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by_the_homes() {
-    let (mut cluster, homes, others) = without_homes(DEFAULT);
+fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by_the_replicas() {
+    let (mut cluster, replicas, others) = without_replicas(DEFAULT);
     let repeat = || {
         let Command::Put(mut put) = put(DEFAULT, "k", "v", None, TWO) else {
             unreachable!()
@@ -136,9 +139,9 @@ fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by
     let again = written(cluster.ask(others[1], repeat()));
     assert_eq!(first.context, again.context);
     back_together(&mut cluster);
-    let at_home = written(cluster.ask(homes[2], repeat()));
-    assert_eq!(first.context, at_home.context);
-    assert_eq!(values(&cluster.get(homes[0], DEFAULT, "k")), ["v"]);
+    let at_replica = written(cluster.ask(replicas[2], repeat()));
+    assert_eq!(first.context, at_replica.context);
+    assert_eq!(values(&cluster.get(replicas[0], DEFAULT, "k")), ["v"]);
 }
 
 /// What was stamped before is delivered and forgotten here; the actor goes on all the same, or every outage would leave an entry
@@ -146,17 +149,17 @@ fn a_request_that_one_fallback_answered_is_answered_the_same_by_the_other_and_by
 #[test]
 fn a_fallback_goes_on_with_its_actor_after_it_has_handed_over() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k");
     let mut context = None;
     for outage in 0..3 {
-        homes.iter().for_each(|&home| cluster.cut(home));
+        replicas.iter().for_each(|&replica| cluster.cut(replica));
         let value = format!("v{outage}");
         let put = written(cluster.ask(others[0], put(DEFAULT, "k", &value, context, TWO)));
         context = Some(put.context);
         back_together(&mut cluster);
-        assert_eq!(values(&cluster.get(homes[1], DEFAULT, "k")), [value]);
+        assert_eq!(values(&cluster.get(replicas[1], DEFAULT, "k")), [value]);
     }
-    let record = cluster.disks[&homes[0]]
+    let record = cluster.disks[&replicas[0]]
         .records
         .values()
         .next()
@@ -168,7 +171,7 @@ fn a_fallback_goes_on_with_its_actor_after_it_has_handed_over() {
 
 #[test]
 fn a_fallback_without_room_leaves_it_to_the_next() {
-    let (mut cluster, _, others) = without_homes(DEFAULT);
+    let (mut cluster, _, others) = without_replicas(DEFAULT);
     let limits = HintLimits {
         bytes_max: 0,
         ..HintLimits::default()
@@ -186,15 +189,15 @@ fn a_fallback_without_room_leaves_it_to_the_next() {
 }
 
 #[test]
-fn where_all_homes_are_full_nobody_stands_in() {
+fn where_all_replicas_are_full_nobody_stands_in() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k");
-    for &home in &homes {
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k");
+    for &replica in &replicas {
         let full = StoreHealth {
             space: DiskSpace::Scarce,
             ..StoreHealth::default()
         };
-        cluster.step(home, Input::StoreHealth(full));
+        cluster.step(replica, Input::StoreHealth(full));
     }
     let failure = failed(cluster.ask(others[0], put(DEFAULT, "k", "v", None, TWO)));
     assert_eq!(
@@ -202,8 +205,8 @@ fn where_all_homes_are_full_nobody_stands_in() {
         (Cause::DiskFull, Certainty::NotApplied)
     );
     // Two that are away and a full one are another matter.
-    cluster.cut(homes[0]);
-    cluster.cut(homes[1]);
+    cluster.cut(replicas[0]);
+    cluster.cut(replicas[1]);
     let put = written(cluster.ask(others[0], put(DEFAULT, "k", "v", None, TWO)));
     assert!(put.answered.sloppy);
 }
@@ -211,25 +214,29 @@ fn where_all_homes_are_full_nobody_stands_in() {
 /// More than are looked at in one step.
 const HINTS: usize = 2_500;
 
-/// All hints of a home that holds them were looked through every second while the other homes were away.
+/// All hints of a replica that holds them were looked through every second while the other replicas were away.
 #[test]
-fn hints_that_wait_for_other_homes_are_seldom_looked_at() {
+fn hints_that_wait_for_other_replicas_are_seldom_looked_at() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k0");
-    cluster.cut(homes[1]);
-    cluster.cut(homes[2]);
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k0");
+    cluster.cut(replicas[1]);
+    cluster.cut(replicas[2]);
     let keys = keys_alike(&cluster, HINTS);
     let all = Options {
         write: Some(QuorumSize::Count(3)),
         ..TWO
     };
     for key in &keys {
-        written(cluster.ask(homes[0], put(DEFAULT, key, "v", None, all)));
+        written(cluster.ask(replicas[0], put(DEFAULT, key, "v", None, all)));
     }
-    cluster.cut(homes[0]);
-    cluster.bring_back(homes[2]);
+    cluster.cut(replicas[0]);
+    cluster.bring_back(replicas[2]);
     cluster.run_for_ms(10_000);
-    assert!(homes[2..].iter().all(|home| cluster.disks[home].records.len() == HINTS));
+    assert!(
+        replicas[2..]
+            .iter()
+            .all(|replica| cluster.disks[replica].records.len() == HINTS)
+    );
     let looked_at = |cluster: &Cluster| -> u64 {
         let fallbacks = others.iter().map(|node| cluster.nodes[node].stats().hints_looked_at);
         fallbacks.sum()
@@ -244,7 +251,7 @@ fn hints_that_wait_for_other_homes_are_seldom_looked_at() {
 /// It was to compare copies that it does not have, and `dirty_ranges` never fell to 0.
 #[test]
 fn a_node_that_stamped_for_others_knows_of_nothing_that_differs_once_they_are_back() {
-    let (mut cluster, _, others) = without_homes(DEFAULT);
+    let (mut cluster, _, others) = without_replicas(DEFAULT);
     written(cluster.ask(others[0], put(DEFAULT, "k", "v", None, TWO)));
     back_together(&mut cluster);
     cluster.run_for_ms(60_000);

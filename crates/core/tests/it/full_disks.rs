@@ -19,8 +19,8 @@ fn fill(cluster: &mut Cluster) {
     }
 }
 
-/// The other homes looked at the record that it left, not at what was asked for: beside a value a tombstone was refused,
-/// and stood at the home that had stamped it alone.
+/// The other replicas looked at the record that it left, not at what was asked for: beside a value a tombstone was refused,
+/// and stood at the replica that had stamped it alone.
 #[test]
 fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     let mut cluster = Cluster::new(3);
@@ -39,7 +39,7 @@ fn a_delete_that_leaves_a_value_passes_on_full_disks() {
     assert!(matches!(outcome, Outcome::Failed(failure) if failure.cause == Cause::DiskFull));
 }
 
-/// A strict read that finds homes to differ makes them equal before it answers, and was refused.
+/// A strict read that finds replicas to differ makes them equal before it answers, and was refused.
 #[test]
 fn a_strict_read_writes_back_on_full_disks() {
     let mut cluster = Cluster::new(3);

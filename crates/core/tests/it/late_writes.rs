@@ -1,4 +1,4 @@
-//! Writes that reach a home after another write that had seen them: they came first, and must not stand above it in the end.
+//! Writes that reach a replica after another write that had seen them: they came first, and must not stand above it in the end.
 
 use bytes::Bytes;
 use torc_core::base::id::NodeId;
@@ -16,25 +16,25 @@ const ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// What a write is answered at one home that all others hold, but for the last home, to which it comes when a delete at `deleted_at`
+/// What a write is answered at one replica that all others hold, but for the last replica, to which it comes when a delete at `deleted_at`
 /// is there already.
 fn overtaken(command: Command, deleted_at: impl Fn(&[NodeId]) -> NodeId) -> (Cluster, Outcome) {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
-    // The home stamps once its own copies of the key are read, and then the wire holds what it sends.
-    let asked = cluster.begin(homes[0], command);
-    let mut late = cluster.hold_back(homes[2]);
+    let replicas = cluster.preference_list(REDIS, "k").0;
+    // The replica stamps once its own copies of the key are read, and then the wire holds what it sends.
+    let asked = cluster.begin(replicas[0], command);
+    let mut late = cluster.hold_back(replicas[2]);
     while !cluster.wire.is_empty() {
         let (from, to, envelope) = cluster.wire.pop_front().expect("a message");
         cluster.step(to, torc_core::protocol::effect::Input::Message { from, envelope });
-        late.extend(cluster.hold_back(homes[2]));
+        late.extend(cluster.hold_back(replicas[2]));
     }
-    assert!(!cluster.is_answered(asked), "one home has not got it");
-    let deleted = cluster.ask(deleted_at(&homes), delete(REDIS, "k", PutContext::Blind));
+    assert!(!cluster.is_answered(asked), "one replica has not got it");
+    let deleted = cluster.ask(deleted_at(&replicas), delete(REDIS, "k", PutContext::Blind));
     assert!(matches!(deleted, Outcome::Written(_)), "{deleted:?}");
     cluster.wire.extend(late);
     cluster.deliver();
-    let outcome = cluster.outcome(asked).expect("all homes have answered");
+    let outcome = cluster.outcome(asked).expect("all replicas have answered");
     (cluster, outcome)
 }
 
@@ -50,7 +50,7 @@ fn assert_deleted(cluster: &mut Cluster) {
 fn a_put_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
     for deleted_at in [0, 1] {
         let command = put(REDIS, "k", "v", None, ALL);
-        let (mut cluster, outcome) = overtaken(command, |homes| homes[deleted_at]);
+        let (mut cluster, outcome) = overtaken(command, |replicas| replicas[deleted_at]);
         assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
         assert_deleted(&mut cluster);
     }
@@ -68,7 +68,7 @@ fn an_update_that_comes_late_does_not_undo_a_delete_that_had_seen_it() {
                 ..ALL
             },
         };
-        let (mut cluster, outcome) = overtaken(Command::Update(command), |homes| homes[deleted_at]);
+        let (mut cluster, outcome) = overtaken(Command::Update(command), |replicas| replicas[deleted_at]);
         let Outcome::Updated(reply, _) = outcome else {
             panic!("{outcome:?}")
         };

@@ -1,4 +1,4 @@
-//! Long values, and many fields: homes send them once there is room for all of them at the node that asks.
+//! Long values, and many fields: replicas send them once there is room for all of them at the node that asks.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, REDIS, get, target};
 
 const LONG: usize = 100_000;
 
-/// What the homes have sent to a node of records that were asked for.
+/// What the replicas have sent to a node of records that were asked for.
 fn bytes_on_their_way(cluster: &Cluster, to: NodeId) -> usize {
     let messages = cluster.wire.iter().filter(|message| message.1 == to);
     let weight = |message: &Message| match message {
@@ -37,7 +37,7 @@ fn outcomes(cluster: &mut Cluster, ids: &[RequestId]) -> (usize, usize) {
     (found, refused)
 }
 
-/// All homes sent their values at once, to each of the clients.
+/// All replicas sent their values at once, to each of the clients.
 #[test]
 fn of_many_reads_of_long_values_so_many_run_at_a_time_as_have_room() {
     let mut cluster = Cluster::new(3);

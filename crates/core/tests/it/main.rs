@@ -33,6 +33,6 @@ mod reading_first;
 mod repeats;
 mod ring_changes;
 mod shared_updates;
-mod silent_homes;
+mod silent_replicas;
 mod stories;
 mod walks;

@@ -1,4 +1,4 @@
-//! Partitions get other homes while clients write.
+//! Partitions get other replicas while clients write.
 
 use torc_core::base::id::{BucketId, NodeId, PartitionId};
 use torc_core::cluster::ring::Wanted;
@@ -20,11 +20,11 @@ const STRICT: Options = Options {
     timeout_ms: None,
 };
 
-/// The only partition is to have these homes.
-pub fn goal(homes: &[NodeId]) -> impl FnOnce(u64) -> Command {
+/// The only partition is to have these replicas.
+pub fn goal(replicas: &[NodeId]) -> impl FnOnce(u64) -> Command {
     let (placement, partition) = (PlacementId(1), PartitionId(0));
     let copies = Copies {
-        homes: homes.into(),
+        replicas: replicas.into(),
         ..Copies::default()
     };
     let goals = vec![(PartId { placement, partition }, copies)];
@@ -34,11 +34,11 @@ pub fn goal(homes: &[NodeId]) -> impl FnOnce(u64) -> Command {
 /// Five nodes, of which the last three have the only partition. Nothing but moves makes their copies equal.
 fn cluster() -> (Cluster, [NodeId; 3], NodeId) {
     let mut cluster = Cluster::with_partitions(5, 1);
-    let homes = [3, 4, 5].map(NodeId);
-    cluster.decide(goal(&homes));
+    let replicas = [3, 4, 5].map(NodeId);
+    cluster.decide(goal(&replicas));
     cluster.come_to_rest();
     cluster.loses_comparisons = true;
-    (cluster, homes, NodeId(2))
+    (cluster, replicas, NodeId(2))
 }
 
 fn stage(cluster: &Cluster) -> Option<Stage> {
@@ -49,15 +49,15 @@ fn held(cluster: &Cluster, node: NodeId) -> usize {
     cluster.disks[&node].records.len()
 }
 
-/// Writes a key that one home misses.
-fn put_without(cluster: &mut Cluster, home: NodeId, key: &str) {
+/// Writes a key that one replica misses.
+fn put_without(cluster: &mut Cluster, replica: NodeId, key: &str) {
     cluster.put(NodeId(1), DEFAULT, key, "v", None);
     let name = cluster.name(DEFAULT, key);
-    cluster.disks.get_mut(&home).expect("a disk").records.remove(&name);
+    cluster.disks.get_mut(&replica).expect("a disk").records.remove(&name);
 }
 
 #[test]
-fn a_home_hands_its_partition_to_another_node_and_each_record_is_sent_once() {
+fn a_replica_hands_its_partition_to_another_node_and_each_record_is_sent_once() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     for number in 0..600 {
         cluster.put(a, DEFAULT, &format!("k{number}"), "v", None);
@@ -103,7 +103,7 @@ fn a_read_that_outlasts_a_move_at_the_sources_disk_asks_the_target() {
     );
 }
 
-/// It can't note a new ring. The homes refused what it planned, and it let each client wait until the deadline.
+/// It can't note a new ring. The replicas refused what it planned, and it let each client wait until the deadline.
 #[test]
 fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_moved() {
     let (mut cluster, [gives, a, b], takes) = cluster();
@@ -127,9 +127,9 @@ fn a_node_whose_store_has_failed_sends_clients_away_when_their_partition_has_mov
     }
 }
 
-/// A home that does not know of the change may still acknowledge a write, behind the newcomer's last look.
+/// A replica that does not know of the change may still acknowledge a write, behind the newcomer's last look.
 #[test]
-fn a_newcomer_waits_until_the_home_whose_place_it_takes_knows_of_it() {
+fn a_newcomer_waits_until_the_replica_whose_place_it_takes_knows_of_it() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     cluster.uninformed = vec![gives];
     cluster.decide(goal(&[takes, a, b]));
@@ -140,7 +140,7 @@ fn a_newcomer_waits_until_the_home_whose_place_it_takes_knows_of_it() {
 }
 
 #[test]
-fn while_a_home_changes_a_write_needs_a_quorum_before_and_after() {
+fn while_a_replica_changes_a_write_needs_a_quorum_before_and_after() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     cluster.decide(goal(&[takes, a, b]));
     cluster.run_until(|cluster| stage(cluster).is_some());
@@ -157,7 +157,7 @@ fn while_a_home_changes_a_write_needs_a_quorum_before_and_after() {
 }
 
 #[test]
-fn the_home_that_stays_inherits_what_only_the_others_had() {
+fn the_replica_that_stays_inherits_what_only_the_others_had() {
     let (mut cluster, [stays, a, b], _) = cluster();
     put_without(&mut cluster, stays, "k");
     cluster.decide(goal(&[stays]));
@@ -222,12 +222,12 @@ fn one_node_grows_to_six() {
 fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped() {
     let mut cluster = Cluster::new(3);
     cluster.cut(NodeId(3));
-    let (bucket, homes) = (Bucket::available(BucketId(4), "carts", Conflict::Siblings), Vec::new());
+    let (bucket, replicas) = (Bucket::available(BucketId(4), "carts", Conflict::Siblings), Vec::new());
     cluster.decide(|expected| Command::Create {
         expected,
         wanted: Wanted::Copies(bucket.n),
         bucket,
-        homes,
+        replicas,
     });
     cluster.put(NodeId(1), BucketId(4), "k", "v", None);
     assert_eq!(cluster.get(NodeId(2), BucketId(4), "k").siblings.len(), 1);
@@ -265,19 +265,19 @@ fn a_source_that_can_not_read_its_copy_is_passed_over_after_a_minute() {
     assert_eq!(held(&cluster, takes), 1);
 }
 
-/// The hint waited for w homes, of which one lived; and its keeper could not become the second before the hint was gone.
+/// The hint waited for w replicas, of which one lived; and its keeper could not become the second before the hint was gone.
 #[test]
-fn a_hint_for_a_removed_home_does_not_keep_a_node_from_clearing_out() {
+fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
     let bucket = Bucket {
         n: 2,
         ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
-    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k");
-    cluster.cut(homes[1]);
-    cluster.put(homes[0], DEFAULT, "k", "v", None);
+    let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k");
+    cluster.cut(replicas[1]);
+    cluster.put(replicas[0], DEFAULT, "k", "v", None);
     cluster.control(fallbacks[0], Work::Transfers, PAUSE);
-    cluster.decide(|_| Command::Remove(homes[1]));
+    cluster.decide(|_| Command::Remove(replicas[1]));
     cluster.plan();
     cluster.decide(|expected| Command::CallOff { expected });
     cluster.come_to_rest();
@@ -312,7 +312,9 @@ fn quorums_by_number_do_not_fall_before_the_copies_have() {
         },
         Wanted::Copies(1),
     );
-    let refusal = cluster.apply(100, command).expect_err("three homes remain for a while");
+    let refusal = cluster
+        .apply(100, command)
+        .expect_err("three replicas remain for a while");
     assert!(refusal.to_string().contains("could miss writes"), "{refusal}");
 }
 
@@ -381,7 +383,7 @@ fn a_move_is_slower_while_the_source_has_clients() {
     );
 }
 
-/// Seed 1000020210. A wiped node got its ring from a peer on a restored disk, and was the only home by that ring. It answered a strict
+/// Seed 1000020210. A wiped node got its ring from a peer on a restored disk, and was the only replica by that ring. It answered a strict
 /// read with nothing, and acknowledged a write that it then cleared out.
 #[test]
 fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
@@ -390,11 +392,11 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
         ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
-    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k");
-    let (wiped, home, old) = (homes[0], fallbacks[0], cluster.newest().snapshot());
-    cluster.decide(goal(&[home]));
+    let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k");
+    let (wiped, replica, old) = (replicas[0], fallbacks[0], cluster.newest().snapshot());
+    cluster.decide(goal(&[replica]));
     cluster.come_to_rest();
-    cluster.put(home, DEFAULT, "k", "v", None);
+    cluster.put(replica, DEFAULT, "k", "v", None);
 
     cluster.cut(wiped);
     cluster.start(wiped, &old.log_of(wiped, 7));
@@ -409,7 +411,7 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
         matches!(&outcomes, [Some(Outcome::Found(found)), Some(Outcome::Written(_))] if found.siblings.len() == 1),
         "{outcomes:?}"
     );
-    assert_eq!(cluster.get(home, DEFAULT, "new").siblings.len(), 1);
+    assert_eq!(cluster.get(replica, DEFAULT, "new").siblings.len(), 1);
 }
 
 /// Whole partitions in one page, and fifty new rings a second, made the slowest requests five times slower.

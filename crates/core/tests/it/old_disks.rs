@@ -28,7 +28,7 @@ fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collecte
     }
 }
 
-/// One home knows that the disk is old, and another one, which holds what the first has missed, does not. What that one gave was removed
+/// One replica knows that the disk is old, and another one, which holds what the first has missed, does not. What that one gave was removed
 /// with the old records, and the copy was then taken for complete.
 #[test]
 fn what_comes_while_an_old_disk_is_cleared_stays() {

@@ -1,4 +1,4 @@
-//! Updates that a home outbids with something that their read had not seen: computed anew, they do not take what they
+//! Updates that a replica outbids with something that their read had not seen: computed anew, they do not take what they
 //! wrote before for somebody else's.
 
 use bytes::Bytes;
@@ -23,9 +23,9 @@ const ONE_AND_ALL: Options = Options {
     timeout_ms: None,
 };
 
-/// A home of the key `k`, when another one has acknowledged alone what a fast clock stamped under this sort key.
+/// A replica of the key `k`, when another one has acknowledged alone what a fast clock stamped under this sort key.
 fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster, NodeId) {
-    let [home, other, ..] = cluster.preference_list(REDIS, "k").0[..] else {
+    let [replica, other, ..] = cluster.preference_list(REDIS, "k").0[..] else {
         panic!("three homes")
     };
     let alone = Options {
@@ -41,43 +41,43 @@ fn with_a_greater_record(mut cluster: Cluster, sort: &'static [u8]) -> (Cluster,
     let outcome = cluster.ask(other, Command::Put(greater));
     assert!(matches!(outcome, Outcome::Written(_)), "{outcome:?}");
     cluster.repair();
-    (cluster, home)
+    (cluster, replica)
 }
 
-fn update(cluster: &mut Cluster, home: NodeId, update: Update, options: Options) -> UpdateReply {
+fn update(cluster: &mut Cluster, replica: NodeId, update: Update, options: Options) -> UpdateReply {
     let command = UpdateKey {
         target: target(REDIS, "k"),
         update,
         options,
     };
-    match cluster.ask(home, Command::Update(command)) {
+    match cluster.ask(replica, Command::Update(command)) {
         Outcome::Updated(reply, _) => reply,
         other => panic!("{other:?}"),
     }
 }
 
-fn string(cluster: &mut Cluster, home: NodeId) -> UpdateReply {
-    update(cluster, home, Update::Append(Bytes::new()), Options::default())
+fn string(cluster: &mut Cluster, replica: NodeId) -> UpdateReply {
+    update(cluster, replica, Update::Append(Bytes::new()), Options::default())
 }
 
 #[test]
 fn a_hash_set_counts_the_fields_that_others_had_not_set() {
-    let (mut cluster, home) = with_a_greater_record(Cluster::new(3), b"\x01a");
+    let (mut cluster, replica) = with_a_greater_record(Cluster::new(3), b"\x01a");
     let pair = |field: &'static str| (Bytes::from_static(field.as_bytes()), Bytes::from_static(b"v"));
     let set = Update::HashSet(vec![pair("a"), pair("b"), pair("c")]);
-    let reply = update(&mut cluster, home, set, ONE_AND_ALL);
+    let reply = update(&mut cluster, replica, set, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(3), "its own read had found none");
-    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
 }
 
 #[test]
 fn what_is_appended_is_appended_once() {
-    let (mut cluster, home) = with_a_greater_record(Cluster::new(3), b"");
+    let (mut cluster, replica) = with_a_greater_record(Cluster::new(3), b"");
     let append = Update::Append(Bytes::from_static(b"xy"));
-    let reply = update(&mut cluster, home, append, ONE_AND_ALL);
+    let reply = update(&mut cluster, replica, append, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(2));
-    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
-    assert_eq!(string(&mut cluster, home), UpdateReply::Integer(2));
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
+    assert_eq!(string(&mut cluster, replica), UpdateReply::Integer(2));
 }
 
 #[test]
@@ -86,9 +86,9 @@ fn a_delete_says_that_there_was_something() {
     let first = cluster.names[0];
     cluster.put(first, REDIS, "k", "old", None);
     cluster.run_for_ms(1_000);
-    let (mut cluster, home) = with_a_greater_record(cluster, b"");
-    let reply = update(&mut cluster, home, Update::Del, ONE_AND_ALL);
+    let (mut cluster, replica) = with_a_greater_record(cluster, b"");
+    let reply = update(&mut cluster, replica, Update::Del, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(1));
-    assert_eq!(cluster.nodes[&home].stats().restamps, 1, "it was outbid");
-    assert_eq!(string(&mut cluster, home), UpdateReply::Integer(0), "it is gone");
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
+    assert_eq!(string(&mut cluster, replica), UpdateReply::Integer(0), "it is gone");
 }

@@ -119,7 +119,7 @@ fn three_times_the_load_costs_nothing_of_what_can_be_done_and_leaves_nothing_beh
     let node = cluster.names[0];
     limit(&mut cluster, node, AT_ONCE);
     cluster.is_slow = true;
-    // A put takes two steps: to the other homes, and back.
+    // A put takes two steps: to the other replicas, and back.
     let (capacity, busy) = load(&mut cluster, AT_ONCE / 2);
     assert_eq!((capacity, busy), (500 * AT_ONCE / 2, 0));
     let (done, busy) = load(&mut cluster, 3 * AT_ONCE / 2);
@@ -161,7 +161,7 @@ fn a_node_that_says_that_its_syncs_are_slow_is_avoided_by_reads_and_does_not_sta
 
 /// A write is refused only if too few can take it.
 #[test]
-fn where_all_homes_are_slow_they_stamp() {
+fn where_all_replicas_are_slow_they_stamp() {
     for count in [1, 2, 3] {
         let mut cluster = Cluster::new(count);
         for node in cluster.names.clone() {
@@ -181,7 +181,7 @@ fn where_all_homes_are_slow_they_stamp() {
 }
 
 #[test]
-fn a_slow_home_is_asked_after_all_if_the_others_take_long() {
+fn a_slow_replica_is_asked_after_all_if_the_others_take_long() {
     let mut cluster = Cluster::new(3);
     let [slow, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     write(&mut cluster, other, "k");
@@ -227,11 +227,11 @@ fn a_peer_that_answers_no_reads_is_avoided_and_comes_back_by_a_read_that_tries_i
     );
 }
 
-/// An update at all homes, up to where its writes are on their way: the other home that is asked last, the operation, and
+/// An update at all replicas, up to where its writes are on their way: the other replica that is asked last, the operation, and
 /// the numbers of its read and of its write.
 fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::RequestId, NodeId, OpId, [u16; 2]) {
-    let (homes, _) = cluster.preference_list(REDIS, "k");
-    let node = homes[0];
+    let (replicas, _) = cluster.preference_list(REDIS, "k");
+    let node = replicas[0];
     let update = Command::Update(UpdateKey {
         target: target(REDIS, "k"),
         update: Update::Append(Bytes::from_static(b"x")),
@@ -258,7 +258,7 @@ fn update_that_writes(cluster: &mut Cluster) -> (NodeId, torc_core::base::id::Re
     }
 }
 
-/// A home that refused the read late, for a long queue, was taken to have refused the write that followed.
+/// A replica that refused the read late, for a long queue, was taken to have refused the write that followed.
 #[test]
 fn the_refusal_of_a_read_is_not_taken_for_one_of_the_write_that_follows() {
     for is_of_the_read in [true, false] {
@@ -266,7 +266,7 @@ fn the_refusal_of_a_read_is_not_taken_for_one_of_the_write_that_follows() {
         let (at, request, node, op, [read, write]) = update_that_writes(&mut cluster);
         assert!(read != 0 && write != 0 && read != write);
         let attempt = if is_of_the_read { read } else { write };
-        // The home does not get the write. It is sent again only if it is known to be refused.
+        // The replica does not get the write. It is sent again only if it is known to be refused.
         cluster.wire.retain(|(_, to, _)| *to != node);
         cluster.step(at, Input::Unsent { node, op, attempt });
         cluster.run_for_ms(100);

@@ -85,15 +85,15 @@ fn a_walk_that_was_slowed_down_goes_on_at_the_new_rate() {
 #[test]
 fn hints_that_were_slowed_down_go_on_at_the_new_rate() {
     let mut cluster = Cluster::new(5);
-    let (homes, others) = cluster.preference_list(DEFAULT, "k0");
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k0");
     for node in cluster.names.clone() {
         cluster.control(node, Work::AntiEntropy, PAUSE);
         cluster.control(node, Work::Hints, at(1));
     }
     let keys = keys_alike(&cluster, 200);
-    cluster.cut(homes[2]);
+    cluster.cut(replicas[2]);
     for key in &keys {
-        cluster.ask(homes[0], put(DEFAULT, key, "v", None, ALL));
+        cluster.ask(replicas[0], put(DEFAULT, key, "v", None, ALL));
     }
     cluster.repair();
     let pending = |cluster: &Cluster| cluster.nodes[&others[0]].hints().pending();

@@ -30,7 +30,7 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> Context {
     }
 }
 
-/// The answer named all that its home had found, and that to a repeat also what had been written since: whoever used it
+/// The answer named all that its replica had found, and that to a repeat also what had been written since: whoever used it
 /// dropped a value that nobody had been shown.
 #[test]
 fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
@@ -48,7 +48,7 @@ fn a_repeat_is_answered_as_the_first_was_and_names_nothing_that_came_since() {
     assert_eq!(values(&cluster.get(names[0], DEFAULT, "k")), ["beside", "next"]);
 }
 
-/// Looking for an earlier answer to the request, which takes one home where all were to write it, was taken for the read of
+/// Looking for an earlier answer to the request, which takes one replica where all were to write it, was taken for the read of
 /// what it replaces.
 #[test]
 fn a_request_id_does_not_make_the_read_smaller() {

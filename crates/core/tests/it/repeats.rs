@@ -1,4 +1,4 @@
-//! A request that is stamped at a home which nobody hears, and again at another when its client repeats it, is one write:
+//! A request that is stamped at a replica which nobody hears, and again at another when its client repeats it, is one write:
 //! what replaces it there replaces it everywhere.
 
 use torc_core::base::id::{ClientRequestId, NodeId};
@@ -29,7 +29,7 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> ClientConte
     }
 }
 
-/// The node stamps, and what it sends to `deaf` homes is lost. Then it is cut off, and its client can't tell.
+/// The node stamps, and what it sends to `deaf` replicas is lost. Then it is cut off, and its client can't tell.
 fn stamp_unheard(cluster: &mut Cluster, node: NodeId, deaf: &[NodeId], command: Command) {
     let id = cluster.begin(node, command);
     while let Some((from, to, envelope)) = cluster.wire.pop_front() {
@@ -69,7 +69,7 @@ fn assert_gone(cluster: &mut Cluster, key: &str) {
 #[test]
 fn a_put_that_waited_for_the_disk_does_not_undo_a_delete_of_its_repeat() {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
+    let replicas = cluster.preference_list(REDIS, "k").0;
     let order = || {
         let Command::Put(mut put) = put(REDIS, "k", "v", None, Options::default()) else {
             unreachable!()
@@ -77,12 +77,12 @@ fn a_put_that_waited_for_the_disk_does_not_undo_a_delete_of_its_repeat() {
         put.request = ClientRequestId::parse("order-1");
         Command::Put(put)
     };
-    cluster.asleep.push(homes[0]);
-    let first = cluster.begin(homes[0], order());
+    cluster.asleep.push(replicas[0]);
+    let first = cluster.begin(replicas[0], order());
     cluster.run_for_ms(6_000);
     assert!(matches!(cluster.outcome(first), Some(Outcome::Failed(_))));
-    written(&mut cluster, homes[1], order());
-    written(&mut cluster, homes[1], delete(REDIS, "k", PutContext::Blind));
+    written(&mut cluster, replicas[1], order());
+    written(&mut cluster, replicas[1], delete(REDIS, "k", PutContext::Blind));
     cluster.wake();
     cluster.run_for_ms(60_000);
     for node in cluster.names.clone() {
@@ -104,9 +104,9 @@ fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
     }
 }
 
-/// The home that stamped first does not know the name that the delete brings.
+/// The replica that stamped first does not know the name that the delete brings.
 #[test]
-fn a_delete_at_the_home_that_stamped_first_deletes_what_the_repeat_wrote() {
+fn a_delete_at_the_replica_that_stamped_first_deletes_what_the_repeat_wrote() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
         let others = cluster.names.clone();
@@ -121,7 +121,7 @@ fn a_delete_at_the_home_that_stamped_first_deletes_what_the_repeat_wrote() {
     }
 }
 
-/// A proxy repeats what was answered and deleted, at a home that has heard of neither.
+/// A proxy repeats what was answered and deleted, at a replica that has heard of neither.
 #[test]
 fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
     let mut cluster = Cluster::new(3);
@@ -140,7 +140,7 @@ fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
     }
 }
 
-/// The home was away while the key went on being written with ids: more of them than a record remembers whole.
+/// The replica was away while the key went on being written with ids: more of them than a record remembers whole.
 #[test]
 fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     let mut cluster = Cluster::new(3);
@@ -162,18 +162,18 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     }
 }
 
-/// The home that stamped was heard by those who stand in for the others, and they hand over what they keep when all is over.
+/// The replica that stamped was heard by those who stand in for the others, and they hand over what they keep when all is over.
 #[test]
 fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);
-    let (homes, fallbacks) = cluster.preference_list(DEFAULT, "k0");
+    let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k0");
     let keys = keys_alike(&cluster, 6);
-    for ((first, second, _), key) in pairs(&homes).into_iter().zip(keys) {
+    for ((first, second, _), key) in pairs(&replicas).into_iter().zip(keys) {
         for &node in &fallbacks {
             cluster.control(node, Work::Hints, PAUSE);
         }
-        let away: Vec<NodeId> = homes.iter().copied().filter(|home| *home != first).collect();
-        away.iter().for_each(|&home| cluster.cut(home));
+        let away: Vec<NodeId> = replicas.iter().copied().filter(|replica| *replica != first).collect();
+        away.iter().for_each(|&replica| cluster.cut(replica));
         cluster.silent = fallbacks.clone();
         let id = cluster.begin(first, order(&key, "order-1"));
         cluster.run_for_ms(6_000);
@@ -181,7 +181,7 @@ fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
         cluster.silent.clear();
         cluster.cut(first);
         fallbacks.iter().for_each(|&node| cluster.cut(node));
-        away.iter().for_each(|&home| cluster.bring_back(home));
+        away.iter().for_each(|&replica| cluster.bring_back(replica));
         let answer = written(&mut cluster, second, order(&key, "order-1"));
         written(&mut cluster, second, delete(DEFAULT, &key, PutContext::Seen(answer)));
         for &node in &fallbacks {

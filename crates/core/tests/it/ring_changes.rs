@@ -1,4 +1,4 @@
-//! The order of a key's homes changes, and nodes hear of it one after the other: what was planned before is refused by those who
+//! The order of a key's replicas changes, and nodes hear of it one after the other: what was planned before is refused by those who
 //! know it, and planned anew by whoever asked.
 
 use bytes::Bytes;
@@ -12,14 +12,14 @@ use torc_core::protocol::effect::Input;
 use crate::cluster::{Cluster, DEFAULT, REDIS, get, put, target};
 use crate::moves::goal;
 
-/// The cluster of one partition after `first` became its first home. Nodes hear of it only from the story.
+/// The cluster of one partition after `first` became its primary replica. Nodes hear of it only from the story.
 fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     cluster.uninformed = cluster.names.clone();
     let mut snapshot = cluster.newest().snapshot();
-    let mut homes = homes(cluster);
-    homes.sort_by_key(|home| *home != first);
+    let mut replicas = replicas(cluster);
+    replicas.sort_by_key(|replica| *replica != first);
     snapshot.start.at.index += 1;
-    let goal = goal(&homes)(snapshot.cluster.epoch());
+    let goal = goal(&replicas)(snapshot.cluster.epoch());
     snapshot
         .cluster
         .apply(snapshot.start.at.index, goal)
@@ -34,8 +34,8 @@ fn led_by(cluster: &mut Cluster, first: NodeId) -> Box<Snapshot> {
     Box::new(snapshot)
 }
 
-/// The homes of everything, the first one first.
-fn homes(cluster: &Cluster) -> Vec<NodeId> {
+/// The replicas of everything, the first one first.
+fn replicas(cluster: &Cluster) -> Vec<NodeId> {
     cluster.preference_list(REDIS, "k").0
 }
 
@@ -48,18 +48,18 @@ fn append(text: &'static str) -> Command {
 }
 
 #[test]
-fn a_read_waits_for_a_change_that_its_homes_know_already() {
+fn a_read_waits_for_a_change_that_its_replicas_know_already() {
     let mut cluster = Cluster::with_partitions(3, 1);
-    let homes = homes(&cluster);
-    cluster.put(homes[0], DEFAULT, "k", "v", None);
-    let ring = led_by(&mut cluster, homes[2]);
-    for &home in &homes[1..] {
-        cluster.step(home, Input::Snapshot(ring.clone()));
+    let replicas = replicas(&cluster);
+    cluster.put(replicas[0], DEFAULT, "k", "v", None);
+    let ring = led_by(&mut cluster, replicas[2]);
+    for &replica in &replicas[1..] {
+        cluster.step(replica, Input::Snapshot(ring.clone()));
     }
-    let read = cluster.begin(homes[0], get(DEFAULT, "k", Options::default()));
+    let read = cluster.begin(replicas[0], get(DEFAULT, "k", Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(read));
-    cluster.step(homes[0], Input::Snapshot(ring));
+    cluster.step(replicas[0], Input::Snapshot(ring));
     cluster.run_for_ms(20);
     let Some(Outcome::Found(found)) = cluster.outcome(read) else {
         panic!("an answer")
@@ -68,51 +68,51 @@ fn a_read_waits_for_a_change_that_its_homes_know_already() {
 }
 
 #[test]
-fn a_write_waits_for_homes_that_have_yet_to_hear_of_a_change() {
+fn a_write_waits_for_replicas_that_have_yet_to_hear_of_a_change() {
     let mut cluster = Cluster::with_partitions(3, 1);
-    let homes = homes(&cluster);
-    let ring = led_by(&mut cluster, homes[2]);
-    cluster.step(homes[0], Input::Snapshot(ring.clone()));
-    let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
+    let replicas = replicas(&cluster);
+    let ring = led_by(&mut cluster, replicas[2]);
+    cluster.step(replicas[0], Input::Snapshot(ring.clone()));
+    let write = cluster.begin(replicas[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.run_for_ms(200);
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[1], Input::Snapshot(ring));
+    cluster.step(replicas[1], Input::Snapshot(ring));
     // It goes on at once: no time passes.
     cluster.deliver();
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
 }
 
-/// Its record was being loaded when the home heard of the change: it would have come behind what others had compared by then.
+/// Its record was being loaded when the replica heard of the change: it would have come behind what others had compared by then.
 #[test]
 fn a_write_that_loads_while_the_ring_changes_is_not_taken_and_comes_again() {
     let mut cluster = Cluster::with_partitions(3, 1);
-    let homes = homes(&cluster);
-    let ring = led_by(&mut cluster, homes[2]);
-    cluster.silent = vec![homes[2]];
-    cluster.asleep = vec![homes[1]];
-    let write = cluster.begin(homes[0], put(DEFAULT, "k", "v", None, Options::default()));
+    let replicas = replicas(&cluster);
+    let ring = led_by(&mut cluster, replicas[2]);
+    cluster.silent = vec![replicas[2]];
+    cluster.asleep = vec![replicas[1]];
+    let write = cluster.begin(replicas[0], put(DEFAULT, "k", "v", None, Options::default()));
     cluster.deliver();
-    cluster.step(homes[1], Input::Snapshot(ring.clone()));
+    cluster.step(replicas[1], Input::Snapshot(ring.clone()));
     cluster.wake();
     let name = cluster.name(DEFAULT, "k");
-    assert!(!cluster.disks[&homes[1]].records.contains_key(&name));
+    assert!(!cluster.disks[&replicas[1]].records.contains_key(&name));
     assert!(!cluster.is_answered(write));
-    cluster.step(homes[0], Input::Snapshot(ring));
+    cluster.step(replicas[0], Input::Snapshot(ring));
     cluster.run_for_ms(40);
     assert!(matches!(cluster.outcome(write), Some(Outcome::Written(_))));
-    assert!(cluster.disks[&homes[1]].records.contains_key(&name));
+    assert!(cluster.disks[&replicas[1]].records.contains_key(&name));
 }
 
-/// The former first home had read, and would have written beside the one that is first by now.
+/// The former primary replica had read, and would have written beside the one that is first by now.
 #[test]
-fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
+fn an_update_is_run_by_the_replica_that_is_first_when_it_is_written() {
     let mut cluster = Cluster::with_partitions(3, 1);
-    let homes = homes(&cluster);
-    let ring = led_by(&mut cluster, homes[2]);
-    let first = cluster.begin(homes[0], append("a"));
-    cluster.step(homes[0], Input::Snapshot(ring.clone()));
-    for &home in &homes[1..] {
-        cluster.step(home, Input::Snapshot(ring.clone()));
+    let replicas = replicas(&cluster);
+    let ring = led_by(&mut cluster, replicas[2]);
+    let first = cluster.begin(replicas[0], append("a"));
+    cluster.step(replicas[0], Input::Snapshot(ring.clone()));
+    for &replica in &replicas[1..] {
+        cluster.step(replica, Input::Snapshot(ring.clone()));
     }
     cluster.run_for_ms(100);
     let appended = |outcome: Option<Outcome>| match outcome {
@@ -120,17 +120,17 @@ fn an_update_is_run_by_the_home_that_is_first_when_it_is_written() {
         other => panic!("{other:?}"),
     };
     assert_eq!(appended(cluster.outcome(first)), 1);
-    let second = cluster.ask(homes[1], append("b"));
+    let second = cluster.ask(replicas[1], append("b"));
     assert_eq!(appended(Some(second)), 2);
     let name = cluster.name(REDIS, "k");
-    let record = cluster.disks[&homes[2]].records[&name].as_lww().expect("a register");
-    assert_eq!(record.timestamp.dot.actor.node, homes[2]);
+    let record = cluster.disks[&replicas[2]].records[&name].as_lww().expect("a register");
+    assert_eq!(record.timestamp.dot.actor.node, replicas[2]);
 }
 
 /// Those that were being written at that moment ended `unknown`. And one that was planned on the new ring failed as unreadable if an
 /// older one had taken it along.
 #[test]
-fn no_update_fails_while_the_first_home_changes() {
+fn no_update_fails_while_the_primary_changes() {
     let mut cluster = Cluster::with_partitions(4, 1);
     let goals: [&[u32]; 6] = [&[1, 2, 3], &[4, 2, 3], &[2, 3, 4], &[1, 2, 3], &[3, 2, 1], &[2, 1]];
     let mut appends = Vec::new();
@@ -145,7 +145,7 @@ fn no_update_fails_while_the_first_home_changes() {
         let command = goal(&wanted)(cluster.ring().epoch().number);
         cluster.step(NodeId(1), Input::Propose(Box::new(command)));
         let give_up = cluster.now.time.plus_ms(if keeps_beat { 8_000 } else { 950 });
-        while homes(&cluster) != wanted || !cluster.ring().cluster().is_at_rest() {
+        while replicas(&cluster) != wanted || !cluster.ring().cluster().is_at_rest() {
             assert!(cluster.now.time < give_up, "somebody has waited in vain for {wanted:?}");
             appends.push(cluster.begin(cluster.names[appends.len() % 4], append("a")));
             cluster.run_in_steps(1, 3);

@@ -11,24 +11,24 @@ use crate::cluster::{Cluster, REDIS, target};
 
 fn cluster() -> (Cluster, NodeId) {
     let cluster = Cluster::new(3);
-    let home = cluster.preference_list(REDIS, "k").0[0];
-    (cluster, home)
+    let replica = cluster.preference_list(REDIS, "k").0[0];
+    (cluster, replica)
 }
 
-fn begin(cluster: &mut Cluster, home: NodeId, update: Update, options: Options) -> RequestId {
+fn begin(cluster: &mut Cluster, replica: NodeId, update: Update, options: Options) -> RequestId {
     let target = target(REDIS, "k");
     let command = UpdateKey {
         target,
         update,
         options,
     };
-    cluster.begin(home, Command::Update(command))
+    cluster.begin(replica, Command::Update(command))
 }
 
-fn begin_all(cluster: &mut Cluster, home: NodeId, updates: Vec<Update>) -> Vec<RequestId> {
+fn begin_all(cluster: &mut Cluster, replica: NodeId, updates: Vec<Update>) -> Vec<RequestId> {
     let begun = updates.into_iter();
     begun
-        .map(|update| begin(cluster, home, update, Options::default()))
+        .map(|update| begin(cluster, replica, update, Options::default()))
         .collect()
 }
 
@@ -53,68 +53,68 @@ fn failure(cluster: &mut Cluster, id: RequestId) -> Failure {
     }
 }
 
-fn carried(cluster: &Cluster, home: NodeId) -> u64 {
-    cluster.nodes[&home].stats().updates_carried
+fn carried(cluster: &Cluster, replica: NodeId) -> u64 {
+    cluster.nodes[&replica].stats().updates_carried
 }
 
 #[test]
 fn those_that_wait_share_one_commit_and_each_sees_the_one_before() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     // The first is alone with its read; the second takes the others along.
     let asked = begin_all(
         &mut cluster,
-        home,
+        replica,
         vec![set("a"), set("b"), set("b"), set("a"), set("c")],
     );
     cluster.run_for_ms(100);
     let expected = [1, 1, 0, 0, 1].map(UpdateReply::Integer);
     assert_eq!(replies(&mut cluster, &asked), expected);
-    assert_eq!(carried(&cluster, home), 3);
+    assert_eq!(carried(&cluster, replica), 3);
 }
 
 #[test]
 fn another_kind_keeps_its_turn_and_ends_the_company() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     let asked = begin_all(
         &mut cluster,
-        home,
+        replica,
         vec![set("a"), set("b"), set("c"), Update::Del, set("d")],
     );
     cluster.run_for_ms(100);
     let expected = [1, 1, 1, 1, 1].map(UpdateReply::Integer);
     assert_eq!(replies(&mut cluster, &asked), expected);
     let gone = ["a", "b", "c"].map(|field| Bytes::from_static(field.as_bytes()));
-    let asked = begin_all(&mut cluster, home, vec![Update::HashDel(gone.to_vec())]);
+    let asked = begin_all(&mut cluster, replica, vec![Update::HashDel(gone.to_vec())]);
     cluster.run_for_ms(100);
     assert_eq!(
         replies(&mut cluster, &asked),
         [UpdateReply::Integer(0)],
         "d alone came after"
     );
-    assert_eq!(carried(&cluster, home), 1);
+    assert_eq!(carried(&cluster, replica), 1);
 }
 
 #[test]
 fn one_that_is_refused_costs_the_others_nothing() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     let append = |bytes: usize| Update::Append(Bytes::from(vec![b'x'; bytes]));
     let most = 1 << 20;
-    let asked = begin_all(&mut cluster, home, vec![append(most - 2)]);
+    let asked = begin_all(&mut cluster, replica, vec![append(most - 2)]);
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &asked), [UpdateReply::Integer(most as i64 - 2)]);
-    let asked = begin_all(&mut cluster, home, vec![append(0), append(1), append(2), append(1)]);
+    let asked = begin_all(&mut cluster, replica, vec![append(0), append(1), append(2), append(1)]);
     cluster.run_for_ms(100);
     let refused = failure(&mut cluster, asked[2]);
     assert!(matches!(refused.cause, Cause::ValueTooLarge { .. }), "{refused:?}");
     assert_eq!(refused.certainty, Certainty::NotApplied);
     let expected = [2, 1, 0].map(|less| UpdateReply::Integer(most as i64 - less));
     assert_eq!(replies(&mut cluster, &[asked[0], asked[1], asked[3]]), expected);
-    assert_eq!(carried(&cluster, home), 2);
+    assert_eq!(carried(&cluster, replica), 2);
 }
 
 #[test]
 fn who_wants_to_be_surer_or_is_more_patient_waits_for_its_turn() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     let within = |timeout_ms| Options {
         timeout_ms: Some(timeout_ms),
         ..Options::default()
@@ -124,23 +124,23 @@ fn who_wants_to_be_surer_or_is_more_patient_waits_for_its_turn() {
         ..Options::default()
     };
     let asked = [
-        begin(&mut cluster, home, set("a"), Options::default()),
-        begin(&mut cluster, home, set("b"), Options::default()),
-        begin(&mut cluster, home, set("c"), sure),
-        begin(&mut cluster, home, set("d"), within(300)),
-        begin(&mut cluster, home, set("e"), within(1_400)),
-        begin(&mut cluster, home, set("f"), within(1_300)),
+        begin(&mut cluster, replica, set("a"), Options::default()),
+        begin(&mut cluster, replica, set("b"), Options::default()),
+        begin(&mut cluster, replica, set("c"), sure),
+        begin(&mut cluster, replica, set("d"), within(300)),
+        begin(&mut cluster, replica, set("e"), within(1_400)),
+        begin(&mut cluster, replica, set("f"), within(1_300)),
     ];
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &asked), [1; 6].map(UpdateReply::Integer));
     // f goes with e, which would wait more than a second longer than d.
-    assert_eq!(carried(&cluster, home), 1);
+    assert_eq!(carried(&cluster, replica), 1);
 }
 
 #[test]
 fn what_went_along_is_unknown_when_its_time_is_up_and_what_waits_was_not_applied() {
-    let (mut cluster, home) = cluster();
-    let others: Vec<NodeId> = cluster.names.iter().copied().filter(|&node| node != home).collect();
+    let (mut cluster, replica) = cluster();
+    let others: Vec<NodeId> = cluster.names.iter().copied().filter(|&node| node != replica).collect();
     cluster.silent.extend(others);
     let options = |timeout_ms| Options {
         read: Some(QuorumSize::Count(1)),
@@ -148,28 +148,28 @@ fn what_went_along_is_unknown_when_its_time_is_up_and_what_waits_was_not_applied
         timeout_ms: Some(timeout_ms),
         ..Options::default()
     };
-    let first = begin(&mut cluster, home, set("a"), options(200));
-    let [leads, coalesces] = ["b", "c"].map(|field| begin(&mut cluster, home, set(field), options(2_000)));
+    let first = begin(&mut cluster, replica, set("a"), options(200));
+    let [leads, coalesces] = ["b", "c"].map(|field| begin(&mut cluster, replica, set(field), options(2_000)));
     cluster.run_for_ms(1_000);
     assert_eq!(failure(&mut cluster, first).certainty, Certainty::Unknown);
-    let waits = begin(&mut cluster, home, set("d"), options(300));
+    let waits = begin(&mut cluster, replica, set("d"), options(300));
     cluster.run_for_ms(500);
     assert_eq!(failure(&mut cluster, waits).certainty, Certainty::NotApplied);
-    assert_eq!(carried(&cluster, home), 1);
+    assert_eq!(carried(&cluster, replica), 1);
     cluster.run_for_ms(1_000);
     for id in [leads, coalesces] {
         assert_eq!(failure(&mut cluster, id).certainty, Certainty::Unknown);
     }
-    assert_eq!(cluster.nodes[&home].in_flight(), 0);
+    assert_eq!(cluster.nodes[&replica].in_flight(), 0);
 }
 
 #[test]
 fn a_field_that_cannot_be_read_keeps_waiting_only_those_that_ask_for_it() {
-    let (mut cluster, home) = cluster();
-    let asked = begin_all(&mut cluster, home, vec![set("b")]);
+    let (mut cluster, replica) = cluster();
+    let asked = begin_all(&mut cluster, replica, vec![set("b")]);
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &asked), [UpdateReply::Integer(1)]);
-    let disk = cluster.disks.get_mut(&home).expect("its disk");
+    let disk = cluster.disks.get_mut(&replica).expect("its disk");
     let field = disk.records.keys().find(|key| key.sort_key() == b"\x01b").cloned();
     disk.unreadable.insert(field.expect("the field"));
     let of_all = Options {
@@ -177,55 +177,55 @@ fn a_field_that_cannot_be_read_keeps_waiting_only_those_that_ask_for_it() {
         ..Options::default()
     };
     let fields = ["a", "c", "b", "d", "e", "f"];
-    let asked = fields.map(|field| begin(&mut cluster, home, set(field), of_all));
+    let asked = fields.map(|field| begin(&mut cluster, replica, set(field), of_all));
     cluster.run_for_ms(100);
     assert_eq!(failure(&mut cluster, asked[2]).certainty, Certainty::NotApplied);
     let others = [0, 1, 3, 4, 5].map(|at| asked[at]);
     assert_eq!(replies(&mut cluster, &others), [1; 5].map(UpdateReply::Integer));
     // c went alone after all, for b could not be read; d took the last two along.
-    assert_eq!(carried(&cluster, home), 2);
+    assert_eq!(carried(&cluster, replica), 2);
 }
 
 #[test]
 fn few_go_along_where_each_copies_a_long_string() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     let append = |bytes: usize| Update::Append(Bytes::from(vec![b'x'; bytes]));
-    let asked = begin_all(&mut cluster, home, vec![append(1_000_000)]);
+    let asked = begin_all(&mut cluster, replica, vec![append(1_000_000)]);
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &asked), [UpdateReply::Integer(1_000_000)]);
-    let asked = begin_all(&mut cluster, home, vec![append(1); 10]);
+    let asked = begin_all(&mut cluster, replica, vec![append(1); 10]);
     cluster.run_for_ms(100);
     let lengths: Vec<UpdateReply> = (1..=10).map(|more| UpdateReply::Integer(1_000_000 + more)).collect();
     assert_eq!(replies(&mut cluster, &asked), lengths);
     // The first alone, the second with four, the seventh with the last three.
-    assert_eq!(carried(&cluster, home), 7);
+    assert_eq!(carried(&cluster, replica), 7);
 }
 
 /// Its place in the queue was given back to it although it had gone, and in the end it got the lock: nobody could update the
 /// key any more until a restart.
 #[test]
 fn who_goes_while_it_is_carried_never_gets_the_lock() {
-    let (mut cluster, home) = cluster();
+    let (mut cluster, replica) = cluster();
     let within = |timeout_ms| Options {
         timeout_ms: Some(timeout_ms),
         ..Options::default()
     };
-    begin(&mut cluster, home, set("a"), Options::default());
+    begin(&mut cluster, replica, set("a"), Options::default());
     cluster.run_for_ms(100);
-    let disk = cluster.disks.get_mut(&home).expect("a disk");
+    let disk = cluster.disks.get_mut(&replica).expect("a disk");
     disk.unreadable.extend(disk.records.keys().cloned());
-    cluster.asleep.push(home);
+    cluster.asleep.push(replica);
     // The second takes the third along once the first has given up.
-    let asked = [400, 4_000, 1_000].map(|timeout_ms| begin(&mut cluster, home, set("a"), within(timeout_ms)));
+    let asked = [400, 4_000, 1_000].map(|timeout_ms| begin(&mut cluster, replica, set("a"), within(timeout_ms)));
     cluster.run_for_ms(1_500);
-    assert_eq!(carried(&cluster, home), 1);
+    assert_eq!(carried(&cluster, replica), 1);
     assert_eq!(failure(&mut cluster, asked[2]).certainty, Certainty::Unknown);
     assert!(!cluster.is_answered(asked[1]), "it waits for the disk");
     cluster.wake();
     cluster.run_for_ms(100);
     assert_eq!(failure(&mut cluster, asked[1]).certainty, Certainty::NotApplied);
-    cluster.disks.get_mut(&home).expect("a disk").unreadable.clear();
-    let last = begin(&mut cluster, home, set("b"), Options::default());
+    cluster.disks.get_mut(&replica).expect("a disk").unreadable.clear();
+    let last = begin(&mut cluster, replica, set("b"), Options::default());
     cluster.run_for_ms(100);
     assert_eq!(replies(&mut cluster, &[last]), [UpdateReply::Integer(1)]);
 }

@@ -167,7 +167,7 @@ fn both_sides_of_a_cut_write_with_w_of_one_and_both_values_are_found_after_it() 
 }
 
 #[test]
-fn a_read_repairs_the_home_that_was_away() {
+fn a_read_repairs_the_replica_that_was_away() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.cut(c);
@@ -274,7 +274,7 @@ fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_l
         let Outcome::Written(first) = outcome else {
             panic!("{key}: {outcome:?}")
         };
-        // A second later, and at every node: some are homes, some forward.
+        // A second later, and at every node: some are replicas, some forward.
         cluster.run_for_ms(1_000);
         for &node in &names {
             for (ttl, context) in same.clone() {
@@ -295,10 +295,10 @@ fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_l
     }
 }
 
-/// Versions' timestamps at a home run ahead of the calendar once it has written above a timestamp from a fast clock: the age of
+/// Versions' timestamps at a replica run ahead of the calendar once it has written above a timestamp from a fast clock: the age of
 /// a request is not theirs.
 #[test]
-fn a_request_that_two_homes_stamped_stands_once_though_a_fast_clock_wrote_at_one_of_them() {
+fn a_request_that_two_replicas_stamped_stands_once_though_a_fast_clock_wrote_at_one_of_them() {
     let mut cluster = Cluster::new(2);
     let [a, b] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
     let one = Options {
@@ -469,7 +469,7 @@ fn nothing_is_in_flight_on_an_idle_cluster() {
     assert!(cluster.nodes.values().all(|node| node.readiness().is_ok()));
 }
 
-/// The simulator doubled a forward: its home stamped the put twice, and a key held one value two times.
+/// The simulator doubled a forward: its replica stamped the put twice, and a key held one value two times.
 #[test]
 fn a_forward_that_arrives_twice_is_run_once() {
     let mut cluster = Cluster::new(5);

@@ -100,8 +100,9 @@ pub struct RingView {
     pub partition: u16,
     /// The version of the ring.
     pub ring_epoch: u64,
-    /// Names of its homes, in order.
-    pub homes: Vec<String>,
+    /// Names of its replicas, in order.
+    #[serde(rename = "homes")]
+    pub replicas: Vec<String>,
     /// Names of its fallbacks, in order.
     pub fallbacks: Vec<String>,
     /// What moves in the partition.
@@ -109,7 +110,7 @@ pub struct RingView {
     pub moves: Vec<MoveView>,
 }
 
-/// One home of a partition that changes.
+/// One replica of a partition that changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct MoveView {
     stage: &'static str,
@@ -148,10 +149,10 @@ impl RingView {
             partition: partition.0,
             moves: MoveView::all((partition, bucket.id), ring).unwrap_or_default(),
             ring_epoch: ring.epoch().number,
-            homes: preference
-                .homes
+            replicas: preference
+                .replicas
                 .iter()
-                .map(|home| names::node(home.node, ring))
+                .map(|replica| names::node(replica.node, ring))
                 .collect(),
             fallbacks: preference
                 .fallbacks

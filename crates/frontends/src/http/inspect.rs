@@ -1,4 +1,4 @@
-//! What each home holds for a key, and what a context token says: for operators, and for doubting the rest.
+//! What each replica holds for a key, and what a context token says: for operators, and for doubting the rest.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,7 +16,7 @@ use crate::http::names::{self, NodeNames};
 use crate::http::reply::HttpReply;
 use crate::http::{dates, percent};
 
-/// Longer values are told by their length alone: an inspection may show a hundred of them for each home.
+/// Longer values are told by their length alone: an inspection may show a hundred of them for each replica.
 const VALUE_BYTES_SHOWN_MAX: usize = 4_096;
 
 /// `GET /v1/inspect?context=…`: what it says, whoever made it.
@@ -41,8 +41,8 @@ pub(crate) fn reply(
     seal: &Seal,
     nodes: &impl NodeNames,
 ) -> HttpReply {
-    let homes: Vec<Value> = inspected
-        .homes
+    let replicas: Vec<Value> = inspected
+        .replicas
         .iter()
         .map(|holding| {
             let (state, held) = match &holding.state {
@@ -59,7 +59,7 @@ pub(crate) fn reply(
         "bucket": &*bucket.name,
         "key": encoded(key),
         "sort": encoded(sort),
-        "homes": homes,
+        "homes": replicas,
         "merged": merged,
     }))
 }

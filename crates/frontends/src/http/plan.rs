@@ -157,7 +157,7 @@ pub(crate) fn inspect(bucket: &str, key: &str, query: Query, request: &Request<'
     })
 }
 
-/// `GET /v1/records/{bucket}/{key}`: what all homes together hold, whole.
+/// `GET /v1/records/{bucket}/{key}`: what all replicas together hold, whole.
 pub(crate) fn export(bucket: &str, key: &str, query: Query, request: &Request<'_>) -> Result<Planned, Problem> {
     let bucket = request.bucket(bucket)?;
     let options = query.options()?;
@@ -196,7 +196,7 @@ pub(crate) fn import(bucket: &str, key: &str, query: Query, request: &Request<'_
     })
 }
 
-/// The moment `seconds` from now: fixed here, once, so that every home and every retry of the forward stores the same.
+/// The moment `seconds` from now: fixed here, once, so that every replica and every retry of the forward stores the same.
 pub(crate) fn ttl_at(now: Wall, seconds: u64) -> Ttl {
     Ttl::counted(seconds.saturating_mul(1_000), now)
 }

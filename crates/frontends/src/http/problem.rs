@@ -58,7 +58,7 @@ pub enum Code {
     Unavailable,
     /// Somebody stayed silent until the deadline.
     Deadline,
-    /// All homes are full.
+    /// All replicas are full.
     DiskFull,
 }
 
@@ -339,7 +339,7 @@ impl From<Failure> for Problem {
             Cause::Deadline { needed, answered, n } => Self::of_quorum(Code::Deadline, needed, answered, n, certainty),
             Cause::DiskFull => Self::new(
                 Code::DiskFull,
-                "the disk of every home is full; deletes still work; free space, or add nodes",
+                "the disk of every replica is full; deletes still work; free space, or add nodes",
             ),
             Cause::RequestIdReused => Self::new(
                 Code::RequestIdReused,

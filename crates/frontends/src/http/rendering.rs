@@ -164,12 +164,16 @@ fn value(found: Found, wants_json: bool, seal: &Seal, nodes: &impl NodeNames) ->
     reply
 }
 
-/// The record that all homes hold together, in its stored form. More than half of them must have answered: an export of
+/// The record that all replicas hold together, in its stored form. More than half of them must have answered: an export of
 /// less could be an old state of the key.
 fn exported(inspected: &Inspected) -> HttpReply {
     let spoke = |state: &InspectedState| matches!(state, InspectedState::Record(_) | InspectedState::Absent);
-    let n = inspected.homes.len() as u8;
-    let answered = inspected.homes.iter().filter(|home| spoke(&home.state)).count() as u8;
+    let n = inspected.replicas.len() as u8;
+    let answered = inspected
+        .replicas
+        .iter()
+        .filter(|replica| spoke(&replica.state))
+        .count() as u8;
     let needed = n / 2 + 1;
     if answered < needed {
         return Problem::from(Failure::refused(Cause::NotEnoughReplicas { needed, answered, n })).reply();

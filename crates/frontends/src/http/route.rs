@@ -89,7 +89,7 @@ pub struct Planned {
 }
 
 /// What a request asks for. `target` is the raw path and query as they stood in the request line; contexts and cursors must have
-/// one of these `seals`; `now` fixes the expiry of what is written, so that every home and every retry stores the same.
+/// one of these `seals`; `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
 #[must_use]
 pub fn route(
     method: &Method,

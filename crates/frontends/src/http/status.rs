@@ -11,9 +11,9 @@ pub struct StatusView {
     pub name: String,
     /// Writes kept for other nodes.
     pub hints: HintsView,
-    /// Partitions known to differ from another home's, one for each such home and each group of buckets that share trees.
+    /// Partitions known to differ from another replica's, one for each such replica and each group of buckets that share trees.
     pub dirty_ranges: u64,
-    /// The comparison with other homes, in the background and for ever.
+    /// The comparison with other replicas, in the background and for ever.
     pub anti_entropy: AntiEntropyView,
     /// The verification of everything on disk.
     pub scrub: ScrubView,
@@ -62,7 +62,7 @@ pub struct ScalingView {
 pub struct HintsView {
     /// A run that an operator asked for is not over.
     pub run_going: bool,
-    /// Waiting for their home.
+    /// Waiting for their replica.
     pub pending: u64,
     /// Their bytes.
     pub bytes: u64,
@@ -70,15 +70,17 @@ pub struct HintsView {
     pub bytes_max: u64,
     /// Delivered since the start.
     pub delivered: u64,
-    /// The same by home; empty if nothing waits.
-    pub homes: Vec<HintsForView>,
+    /// The same by replica; empty if nothing waits.
+    #[serde(rename = "homes")]
+    pub replicas: Vec<HintsForView>,
 }
 
 /// What is kept for one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct HintsForView {
     /// Its name.
-    pub home: String,
+    #[serde(rename = "home")]
+    pub replica: String,
     /// Records.
     pub records: u64,
     /// When the oldest was taken.
@@ -94,7 +96,7 @@ pub struct AntiEntropyView {
     pub run_going: bool,
     /// Comparisons since the start, whole or broken off.
     pub exchanges: u64,
-    /// Records found to differ and merged, here or at the other home, since the start.
+    /// Records found to differ and merged, here or at the other replica, since the start.
     pub keys_repaired: u64,
     /// Bytes sent and read by comparisons that this node began.
     pub bytes: u64,
@@ -140,7 +142,7 @@ pub struct TombstoneGcView {
     /// Records forgotten here since the start.
     #[serde(rename = "reaped")]
     pub collected: u64,
-    /// Records removed since the start because this node's disk was older than what the other homes had forgotten.
+    /// Records removed since the start because this node's disk was older than what the other replicas had forgotten.
     pub quarantined: u64,
     /// Whole walks over the partitions that this node leads, since the start.
     pub walks: u64,

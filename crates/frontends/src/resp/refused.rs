@@ -107,7 +107,7 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::Deadline { needed, answered, n } => {
             format!("{needed} of {n} replicas are needed and {answered} answered before the deadline").into()
         }
-        Cause::DiskFull => "the disks of all homes of the key are full, or their memory buckets".into(),
+        Cause::DiskFull => "the disks of all replicas of the key are full, or their memory buckets".into(),
         Cause::RequestIdReused => "the request id was used for another request".into(),
         Cause::WrongType => "Operation against a key holding the wrong kind of value".into(),
         Cause::Siblings => "the key has several values".into(),
@@ -138,8 +138,8 @@ mod tests {
         assert!(line(late.clone(), Certainty::NotApplied).starts_with("NOREPLICAS "));
         assert!(line(late, Certainty::Unknown).starts_with("UNKNOWN "));
         assert_eq!(
-            line(Cause::Unavailable("no home can stamp".into()), Certainty::NotApplied),
-            "NOREPLICAS no home can stamp"
+            line(Cause::Unavailable("no replica can stamp".into()), Certainty::NotApplied),
+            "NOREPLICAS no replica can stamp"
         );
         assert!(line(Cause::WrongType, Certainty::NotApplied).starts_with("WRONGTYPE Operation"));
         assert!(line(Cause::DiskFull, Certainty::NotApplied).starts_with("DISKFULL "));

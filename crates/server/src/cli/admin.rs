@@ -12,9 +12,9 @@ use crate::config::ByteSize;
 /// A kind of background work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 enum Work {
-    /// Delivering hints to their homes
+    /// Delivering hints to their replicas
     Hints,
-    /// Comparing trees with the other homes
+    /// Comparing trees with the other replicas
     #[value(alias = "anti_entropy")]
     AntiEntropy,
     /// Verifying what is on disk

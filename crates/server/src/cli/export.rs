@@ -246,7 +246,7 @@ fn in_own_words(mut why: Failure, is_consistent: bool) -> Failure {
             format!(", or try --r {answered}, which may miss writes")
         };
         why.error["message"] =
-            format!("{needed} of its homes must answer, and {answered} did; start the nodes that are down{or_less}")
+            format!("{needed} of its replicas must answer, and {answered} did; start the nodes that are down{or_less}")
                 .into();
     }
     why

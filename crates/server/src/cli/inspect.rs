@@ -1,4 +1,4 @@
-//! `torc inspect`: what each home holds for a key, or what is inside a context.
+//! `torc inspect`: what each replica holds for a key, or what is inside a context.
 
 use clap::Args;
 use serde_json::Value;

@@ -105,7 +105,7 @@ pub enum Command {
     Status,
     /// Show or change how a node's background work goes
     Admin(admin::AdminArgs),
-    /// Show what each home holds for a key, or what is inside a context
+    /// Show what each replica holds for a key, or what is inside a context
     Inspect(inspect::InspectArgs),
     /// Write the records of a bucket, or of all, as JSON lines: a backup
     Export(export::ExportArgs),
@@ -237,7 +237,7 @@ pub fn run(command: Command, common: &Common) -> anyhow::Result<ExitCode> {
 /// How sure a read or write wants to be.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Sureness {
-    /// Count homes only, and fail clearly otherwise
+    /// Count replicas only, and fail clearly otherwise
     #[arg(long)]
     pub strict: bool,
 

@@ -140,7 +140,7 @@ impl Before {
         let answer = read(Method::HEAD).or_else(|_| read(Method::GET));
         let answer = answer.map_err(|failure| match (&self.r, &self.consistency) {
             (None, None) if failure.is_temporary() => failure.with_advice(
-                "that was the read of what the key holds now: --r asks fewer homes for it, and --blind does without",
+                "that was the read of what the key holds now: --r asks fewer replicas for it, and --blind does without",
             ),
             _ => failure,
         })?;

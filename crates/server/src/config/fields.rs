@@ -245,7 +245,7 @@ pub const FIELDS: &[Field] = &[
         "limits.in_flight_bytes_max",
         Kind::Size(1 << 20, 1 << 50),
         "256MiB",
-        "Bytes that all client connections hold beyond 16 KiB each: requests that are not answered, long answers on their way from the homes, and answers that are not read; a request without room is answered busy",
+        "Bytes that all client connections hold beyond 16 KiB each: requests that are not answered, long answers on their way from the replicas, and answers that are not read; a request without room is answered busy",
     ),
     field(
         "limits.idle_seconds_max",

@@ -39,7 +39,7 @@ impl Budget {
         BACKLOG_BYTES_MAX.min(self.pool / 8)
     }
 
-    /// What is kept for homes that are away.
+    /// What is kept for replicas that are away.
     pub fn hints(&self) -> HintLimits {
         HintLimits {
             bytes_max: HINTS_BYTES_MAX.min(self.pool / 6) as u64,

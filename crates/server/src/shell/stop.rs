@@ -102,7 +102,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     let engine = || shell.engine.borrow_mut();
     engine().leave();
     if engine().links.is_any_connected() {
-        // A command that comes meanwhile is refused, so that another home runs it.
+        // A command that comes meanwhile is refused, so that another replica runs it.
         wait_while(others_know, || !engine().node().is_known_to_leave()).await;
         wait_while(others_know, || has_a_group_to_hand_over(engine().node())).await;
         tokio::time::sleep(LEAVE_TIME).await;

@@ -8,12 +8,12 @@ use crate::harness::{Cluster, eventually};
 
 const KEYS: u32 = 200;
 
-/// What each home holds of a key, as the checksum of its record; `None` where it holds nothing.
+/// What each replica holds of a key, as the checksum of its record; `None` where it holds nothing.
 fn held(cluster: &Cluster, key: &str) -> Vec<Option<String>> {
     let shown = cluster[0].json(&format!("/v1/inspect/default/{key}"));
-    let homes = shown["homes"].as_array().cloned().unwrap_or_default();
-    let checksum = |home: &Value| home["record"]["checksum"].as_str().map(str::to_owned);
-    homes.iter().map(checksum).collect()
+    let replicas = shown["homes"].as_array().cloned().unwrap_or_default();
+    let checksum = |replica: &Value| replica["record"]["checksum"].as_str().map(str::to_owned);
+    replicas.iter().map(checksum).collect()
 }
 
 fn are_equal(held: &[Option<String>]) -> bool {

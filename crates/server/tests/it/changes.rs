@@ -166,7 +166,7 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
 #[test]
 fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
     let cluster = start(4);
-    // With an id the next home takes a write whose first one is starved.
+    // With an id the next replica takes a write whose first one is starved.
     let id = [("torc-request-id", "fill")];
     for key in 0..200 {
         cluster[0]
@@ -266,7 +266,7 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     assert!(told.contains("Writes that only n1 held are lost"), "{told}");
     wait(&cluster);
     assert_eq!(cluster[ASKED].members("name"), ["n2", "n3", "n4"]);
-    // Two homes make a quorum. So n4 alone must hold what it has copied, but not each write since.
+    // Two replicas make a quorum. So n4 alone must hold what it has copied, but not each write since.
     load.finish().check(&cluster[3], "strict=true");
     cluster[1].stop();
     cluster[2].stop();

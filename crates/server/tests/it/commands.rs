@@ -205,7 +205,7 @@ fn exit_codes_tell_refused_from_wrong_usage_from_unknown() {
     let error: Value = serde_json::from_str(&err(&refused)).expect("an error object on stderr");
     assert_eq!(error["error"], "no_such_bucket", "{error}");
 
-    // Nobody answers this home, and it has stamped: whether the write appears is unknown.
+    // Nobody answers this replica, and it has stamped: whether the write appears is unknown.
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
     let unknown = torc(
         &cluster,

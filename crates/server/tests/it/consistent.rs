@@ -147,12 +147,12 @@ fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
         run(cluster, 3, &format!("cluster leave {} --yes", cluster[leaver].name));
         run(cluster, 3, "cluster wait --timeout 40");
     });
-    let mut homes = cluster[3].json("/v1/ring?bucket=strong&key=k")["homes"].take();
+    let mut replicas = cluster[3].json("/v1/ring?bucket=strong&key=k")["homes"].take();
     let mut voters = group(&cluster[3])["voters"].take();
-    for names in [&mut homes, &mut voters] {
+    for names in [&mut replicas, &mut voters] {
         names.as_array_mut().expect("names").sort_by_key(Value::to_string);
     }
-    assert!(voters == homes && voters[2] == "n4", "{voters} {homes}");
+    assert!(voters == replicas && voters[2] == "n4", "{voters} {replicas}");
     refused(&cluster, 3, "cluster rescue --yes", "has a leader");
 
     let before = token(&cluster);

@@ -97,7 +97,7 @@ fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
     for at in 0..3 {
         assert_all_there(&cluster[at], &keys);
     }
-    // Read once by all homes, every key is on all of them.
+    // Read once by all replicas, every key is on all of them.
     let mut http = cluster[0].http();
     for key in &keys {
         let answer = http.send("GET", &format!("/v1/kv/default/{key}?r=3"), &[], b"");
@@ -105,13 +105,13 @@ fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
     }
     let mut lacking = keys.clone();
     eventually(
-        "every key that was read is on every home",
+        "every key that was read is on every replica",
         Duration::from_secs(30),
         || {
             lacking.retain(|key| {
                 let told = cluster[0].json(&format!("/v1/inspect/default/{key}"));
-                let homes = told["homes"].as_array().expect("homes");
-                !homes.iter().all(|home| home["state"] == "record")
+                let replicas = told["homes"].as_array().expect("homes");
+                !replicas.iter().all(|replica| replica["state"] == "record")
             });
             lacking.is_empty()
         },

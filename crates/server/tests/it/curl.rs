@@ -177,10 +177,10 @@ fn lists_batches_and_inspection_show_what_is_there() {
     );
 
     let inspected = curl(three, &[], "/v1/inspect/default/a").expect(200).json();
-    let homes = inspected["homes"].as_array().expect("homes");
-    assert_eq!(homes.len(), 3, "{inspected}");
+    let replicas = inspected["homes"].as_array().expect("homes");
+    assert_eq!(replicas.len(), 3, "{inspected}");
     assert!(
-        homes.iter().filter(|home| home["state"] == "record").count() >= 2,
+        replicas.iter().filter(|replica| replica["state"] == "record").count() >= 2,
         "{inspected}"
     );
     let token = results[0]["context"].as_str().expect("a context");

@@ -56,7 +56,7 @@ fn written() -> Cluster {
     cluster
 }
 
-/// Reads every key at one node, with answers of all homes: each is right or refused, never absent or another.
+/// Reads every key at one node, with answers of all replicas: each is right or refused, never absent or another.
 fn read_all(cluster: &Cluster, node: usize) -> usize {
     let mut http = cluster[node].http();
     let mut right = 0;
@@ -138,7 +138,7 @@ fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_repaired_from_the_o
     });
     assert!(metric(&cluster, 1, "torc_discarded_files_total") >= 1.0);
     assert!(cluster[1].log().contains("is damaged"), "the log tells which file");
-    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired home answers too");
+    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired replica answers too");
     // Never spread, and nothing comes back after a restart.
     cluster[1].stop();
     cluster[1].start();
@@ -420,7 +420,7 @@ fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
         let is_gone = tables.iter().all(|table| !table.exists());
         is_gone && metric(&cluster, 1, "torc_copied_bytes_total") > 0.0 && cluster[1].get("/readyz").status == 200
     });
-    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired home answers too");
+    assert_eq!(read_all(&cluster, 1), COUNT, "at r=3 the repaired replica answers too");
     let copied = (0..CONSISTENT_COUNT).map(|at| value(at).len()).sum::<usize>() as f64;
     eventually("the consistent bucket is copied", REPAIR_TIME_MAX, || {
         metric(&cluster, 1, "torc_copied_bytes_total") >= copied

@@ -1,4 +1,4 @@
-//! What clients of the other nodes notice when a node stops in order, or stands still: updates, which run at one home of their key.
+//! What clients of the other nodes notice when a node stops in order, or stands still: updates, which run at one replica of their key.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use crate::harness::{Cluster, Reply, Resp, Settings, eventually, quick_disk};
 
 const CLIENTS: usize = 16;
-/// Keys of each client: a third of them has the third node as its first home.
+/// Keys of each client: a third of them has the third node as its primary replica.
 const KEYS: usize = 30;
 /// No field is set twice: the answer would be another.
 static FIELDS: AtomicUsize = AtomicUsize::new(0);
@@ -138,7 +138,7 @@ fn nor_does_it_cost_those_an_answer_that_are_far_away() {
     });
 }
 
-/// Every client waited five seconds for the first key of that home that it came upon.
+/// Every client waited five seconds for the first key of that replica that it came upon.
 #[test]
 fn clients_pass_a_node_that_stands_still_before_it_is_suspected() {
     // On a busy machine the other nodes may stand still too: but not three times in a row.

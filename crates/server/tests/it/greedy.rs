@@ -135,7 +135,7 @@ fn long_answers_that_nobody_reads_hold_no_more_than_all_clients_may() {
     drop(deaf);
 }
 
-/// What the homes sent for an answer was counted by nobody: each client had the next part on its way from all of them, and most
+/// What the replicas sent for an answer was counted by nobody: each client had the next part on its way from all of them, and most
 /// were told that replicas were missing, because the queues between the nodes were full.
 #[test]
 fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
@@ -154,7 +154,7 @@ fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     all_ask_at_once(node, 100, b"HGETALL hash\r\n");
 }
 
-/// The homes' answers to GET and MGET were counted by nobody until all of them had come.
+/// The replicas' answers to GET and MGET were counted by nobody until all of them had come.
 #[test]
 fn large_values_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     let cluster = with_little_room();
@@ -189,7 +189,7 @@ fn with_little_room() -> Cluster {
 }
 
 /// Many clients ask for the same long answer: together they want far more than all may hold. On a starved machine most may be told
-/// that homes answer too late; then they ask again.
+/// that replicas answer too late; then they ask again.
 fn all_ask_at_once(node: &Node, count: usize, command: &[u8]) {
     let are_answered = (0..3).any(|_| has_answered_in_time(node, count, command));
     assert!(are_answered, "most were told that replicas were missing");

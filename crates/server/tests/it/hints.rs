@@ -1,4 +1,4 @@
-//! Writes for homes that are away: others take them, say so, and hand them over.
+//! Writes for replicas that are away: others take them, say so, and hand them over.
 
 use std::time::Duration;
 
@@ -15,20 +15,23 @@ fn of_five() -> Cluster {
     })
 }
 
-/// The homes of the key, as positions in the cluster, and the others.
-fn homes(cluster: &Cluster) -> (Vec<usize>, Vec<usize>) {
+/// The replicas of the key, as positions in the cluster, and the others.
+fn replicas(cluster: &Cluster) -> (Vec<usize>, Vec<usize>) {
     let shown = cluster[0].json("/v1/ring?key=cart&bucket=default");
-    let is_home = |at: &usize| {
+    let is_replica = |at: &usize| {
         let name = Value::from(cluster[*at].name.clone());
         shown["homes"].as_array().expect("homes").contains(&name)
     };
-    (0..5).partition(is_home)
+    (0..5).partition(is_replica)
 }
 
 fn checksums(cluster: &Cluster, asked: usize) -> Vec<Value> {
     let shown = cluster[asked].json("/v1/inspect/default/cart");
-    let homes = shown["homes"].as_array().cloned().unwrap_or_default();
-    homes.iter().map(|home| home["record"]["checksum"].clone()).collect()
+    let replicas = shown["homes"].as_array().cloned().unwrap_or_default();
+    replicas
+        .iter()
+        .map(|replica| replica["record"]["checksum"].clone())
+        .collect()
 }
 
 fn pending(cluster: &Cluster, node: usize) -> u64 {
@@ -38,18 +41,18 @@ fn pending(cluster: &Cluster, node: usize) -> u64 {
 }
 
 #[test]
-fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
+fn with_two_of_three_replicas_dead_writes_go_on_and_reach_them_when_they_return() {
     let mut cluster = of_five();
-    let (homes, others) = homes(&cluster);
-    assert_eq!((homes.len(), others.len()), (3, 2));
-    cluster[homes[1]].kill();
-    cluster[homes[2]].kill();
-    // A write that learns of them one by one may pair homes and fallbacks otherwise, and leave more hints than are counted below.
+    let (replicas, others) = replicas(&cluster);
+    assert_eq!((replicas.len(), others.len()), (3, 2));
+    cluster[replicas[1]].kill();
+    cluster[replicas[2]].kill();
+    // A write that learns of them one by one may pair replicas and fallbacks otherwise, and leave more hints than are counted below.
     eventually("their connections have ended", Duration::from_secs(20), || {
-        let status = cluster[homes[0]].json("/v1/status");
+        let status = cluster[replicas[0]].json("/v1/status");
         let peers = status["queues"]["peers"].as_array().expect("peers");
         let is_up = |name: &str| peers.iter().any(|peer| peer["node"] == name && peer["up"] == true);
-        !homes[1..].iter().any(|&home| is_up(&cluster[home].name))
+        !replicas[1..].iter().any(|&replica| is_up(&cluster[replica].name))
     });
     let asked = others[0];
     eventually("both are known to be away", Duration::from_secs(20), || {
@@ -73,7 +76,7 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
         .ask("PUT", &format!("{KEY}?w=3"), &[], b"sugar")
         .expect(204);
     let kept: u64 = others.iter().map(|&node| pending(&cluster, node)).sum();
-    assert_eq!(kept, 2, "one record for each home that is away");
+    assert_eq!(kept, 2, "one record for each replica that is away");
 
     // What is kept survives its keeper.
     for &node in &others {
@@ -88,11 +91,11 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
     assert!(!refused.status.success() && why.contains("records for"), "{why}");
 
     // Nobody compares: what arrives are the hints.
-    for node in homes[..1].iter().chain(&others) {
+    for node in replicas[..1].iter().chain(&others) {
         cluster[*node].admin("anti_entropy", r#"{"paused":true}"#);
     }
-    cluster[homes[1]].start();
-    cluster[homes[2]].start();
+    cluster[replicas[1]].start();
+    cluster[replicas[2]].start();
     cluster.await_ready();
     let waited = torc_with(&cluster, asked, &["cluster", "wait", "--hints", "--timeout", "60"], b"");
     assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
@@ -108,11 +111,11 @@ fn with_two_of_three_homes_dead_writes_go_on_and_reach_them_when_they_return() {
 }
 
 #[test]
-fn with_all_homes_dead_the_others_stamp_and_hand_over() {
+fn with_all_replicas_dead_the_others_stamp_and_hand_over() {
     let mut cluster = of_five();
-    let (homes, others) = homes(&cluster);
-    for &home in &homes {
-        cluster[home].kill();
+    let (replicas, others) = replicas(&cluster);
+    for &replica in &replicas {
+        cluster[replica].kill();
     }
     eventually("all three are known to be away", Duration::from_secs(30), || {
         let mut puts = others.iter().map(|&node| cluster[node].ask("PUT", KEY, &[], b"tea"));
@@ -136,8 +139,8 @@ fn with_all_homes_dead_the_others_stamp_and_hand_over() {
         cluster[node].kill();
         cluster[node].start();
     }
-    for &home in &homes {
-        cluster[home].start();
+    for &replica in &replicas {
+        cluster[replica].start();
     }
     cluster.await_ready();
     let waited = torc_with(
@@ -147,29 +150,29 @@ fn with_all_homes_dead_the_others_stamp_and_hand_over() {
         b"",
     );
     assert!(waited.status.success(), "{}", String::from_utf8_lossy(&waited.stderr));
-    // Two nodes keep it for two of the three homes; the third is given it by a comparison.
-    eventually("all homes hold the same", Duration::from_secs(30), || {
+    // Two nodes keep it for two of the three replicas; the third is given it by a comparison.
+    eventually("all replicas hold the same", Duration::from_secs(30), || {
         let held = checksums(&cluster, others[0]);
         held.len() == 3 && held.iter().all(|sum| sum.is_string() && *sum == held[0])
     });
-    let got = cluster[homes[0]].get(&format!("{KEY}?r=3&strict=true")).expect(200);
+    let got = cluster[replicas[0]].get(&format!("{KEY}?r=3&strict=true")).expect(200);
     assert_eq!((got.text().as_str(), got.header("torc-sloppy")), ("milk", None));
 }
 
 #[test]
 fn paused_hints_wait_until_a_run_is_asked_for() {
     let mut cluster = of_five();
-    let (homes, others) = homes(&cluster);
+    let (replicas, others) = replicas(&cluster);
     for &node in &others {
         cluster[node].admin("hints", r#"{"paused":true}"#);
     }
-    cluster[homes[2]].kill();
+    cluster[replicas[2]].kill();
     eventually("the write is kept", Duration::from_secs(20), || {
-        cluster[homes[0]].ask("PUT", KEY, &[], b"tea").expect(204);
+        cluster[replicas[0]].ask("PUT", KEY, &[], b"tea").expect(204);
         others.iter().map(|&node| pending(&cluster, node)).sum::<u64>() == 1
     });
-    cluster[homes[2]].start();
-    cluster[homes[2]].await_ready();
+    cluster[replicas[2]].start();
+    cluster[replicas[2]].await_ready();
     std::thread::sleep(Duration::from_secs(2));
     assert_eq!(others.iter().map(|&node| pending(&cluster, node)).sum::<u64>(), 1);
     eventually("a run that was asked for delivers", Duration::from_secs(20), || {

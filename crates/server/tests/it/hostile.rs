@@ -179,7 +179,7 @@ fn forged_contexts_move_no_clock_and_make_no_node_doubt_itself() {
         assert_eq!(node.get("/readyz").status, 200);
         let log = node.log();
         // A new node begins by asking the others for both buckets.
-        let rebuilds = log.matches("asks the other homes for their records").count();
+        let rebuilds = log.matches("asks the other replicas for their records").count();
         assert!(!log.contains("panicked") && rebuilds == 2, "{log}");
     }
 }

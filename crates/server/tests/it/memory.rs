@@ -111,14 +111,14 @@ fn three_small_nodes() -> Cluster {
 
 /// It took every write that it was sent, and kept them all in memory until its disk had them.
 #[test]
-fn a_slow_home_falls_behind_within_its_memory_and_catches_up() {
+fn a_slow_replica_falls_behind_within_its_memory_and_catches_up() {
     let cluster = three_small_nodes();
     overwrite_beside_a_slow_disk(&cluster[0], &cluster[2], "redis");
     assert!(cluster[2].get("/metrics").metric("torc_merges_refused_total") > 0.0);
-    eventually("all homes hold the same", Duration::from_secs(90), || {
+    eventually("all replicas hold the same", Duration::from_secs(90), || {
         (0..KEYS).all(|key| {
             let shown = cluster[0].json(&format!("/v1/inspect/redis/k{key}"));
-            let checksum = |home: usize| shown["homes"][home]["record"]["checksum"].as_str();
+            let checksum = |replica: usize| shown["homes"][replica]["record"]["checksum"].as_str();
             checksum(0).is_some() && checksum(0) == checksum(1) && checksum(1) == checksum(2)
         })
     });

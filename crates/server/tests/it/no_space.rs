@@ -16,7 +16,7 @@ fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
         });
     };
     fill(0);
-    // The full node takes the request and gives it to a home that has room.
+    // The full node takes the request and gives it to a replica that has room.
     cluster[0].ask("PUT", "/v1/kv/default/one?w=2", &[], b"v").expect(204);
     assert_eq!(cluster[1].get("/v1/kv/default/one").expect(200).text(), "v");
 
@@ -117,8 +117,8 @@ fn a_small_disk_that_is_full_refuses_writes_and_takes_them_again_and_loses_nothi
         || {
             let is_everywhere = |key: &String| {
                 let shown = cluster[1].json(&format!("/v1/inspect/default/{key}"));
-                let homes = shown["homes"].as_array().expect("homes");
-                homes.len() == 3 && homes.iter().all(|home| home["state"] == "record")
+                let replicas = shown["homes"].as_array().expect("homes");
+                replicas.len() == 3 && replicas.iter().all(|replica| replica["state"] == "record")
             };
             missed.iter().all(is_everywhere)
         },

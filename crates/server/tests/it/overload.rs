@@ -44,7 +44,7 @@ fn ask(address: &str, number: usize, requests: usize, tally: &Endings) {
         // Whoever begins is served, however busy this machine is.
         let key = format!("/v1/kv/redis/{number}-{}?timeout_ms=60000", at / 10);
         let answer = if at % 10 < 7 {
-            // The slow node forwards its writes. With an id the next home takes one whose first home is starved.
+            // The slow node forwards its writes. With an id the next replica takes one whose primary replica is starved.
             let id = at.to_string();
             http.send("PUT", &key, &[("torc-request-id", &id)], &[b'v'; 200])
         } else {

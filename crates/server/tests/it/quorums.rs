@@ -32,7 +32,7 @@ fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
     let written = cluster[0].ask("PUT", "/v1/kv/default/one?w=1", &[], b"1").expect(204);
     assert!(written.header("torc-answered").is_some());
     assert_eq!(cluster[1].get("/v1/kv/default/k?r=1").expect(200).text(), "v");
-    // The home that answers first need not be the one that has acknowledged.
+    // The replica that answers first need not be the one that has acknowledged.
     eventually("one answer shows the write", Duration::from_secs(10), || {
         let answer = cluster[0].get("/v1/kv/default/one?r=1");
         answer.status != 404 && answer.expect(200).text() == "1"
@@ -94,7 +94,7 @@ fn a_cut_off_node_answers_in_time_and_says_that_the_outcome_is_unknown() {
         answer.text()
     );
     let error = answer.json();
-    // This node is a home and has stamped: nobody can promise that the write never appears.
+    // This node is a replica and has stamped: nobody can promise that the write never appears.
     assert_eq!(error["outcome"], "unknown", "{error}");
     assert_eq!(
         (&error["needed"], &error["answered"]),

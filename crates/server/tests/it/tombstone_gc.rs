@@ -1,4 +1,4 @@
-//! Deleted data is forgotten when every home agrees, not before; it stays deleted, and its space comes back.
+//! Deleted data is forgotten when every replica agrees, not before; it stays deleted, and its space comes back.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Reply, Settings, eventually};
 
-/// Makes the time for which all homes must have held a deletion short enough for a test.
+/// Makes the time for which all replicas must have held a deletion short enough for a test.
 fn make_quick(cluster: &Cluster, nodes: usize) {
     for node in 0..nodes {
         cluster[node].faults(r#"{"reap_age_ms":1000}"#);
@@ -28,11 +28,11 @@ fn delete(cluster: &Cluster, key: &str) {
     cluster[0].ask("DELETE", &path, &headers, b"").expect(204);
 }
 
-/// How many homes hold anything of a key.
+/// How many replicas hold anything of a key.
 fn holders(cluster: &Cluster, bucket: &str, key: &str) -> usize {
     let shown = cluster[0].json(&format!("/v1/inspect/{bucket}/{key}"));
-    let homes = shown["homes"].as_array().expect("homes");
-    homes.iter().filter(|home| !home["record"].is_null()).count()
+    let replicas = shown["homes"].as_array().expect("homes");
+    replicas.iter().filter(|replica| !replica["record"].is_null()).count()
 }
 
 fn tombstone_gc(cluster: &Cluster, node: usize) -> Value {
@@ -40,7 +40,7 @@ fn tombstone_gc(cluster: &Cluster, node: usize) -> Value {
 }
 
 #[test]
-fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() {
+fn what_is_deleted_or_expired_is_forgotten_by_all_replicas_and_what_lives_is_not() {
     let mut cluster = Cluster::of_three();
     make_quick(&cluster, 3);
     for number in 0..20 {
@@ -60,7 +60,7 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
     resp.call("DEL string hash");
     resp.call("HDEL kept f");
     let dead = ["k0", "k5", "k9", "brief"];
-    eventually("all homes have forgotten", Duration::from_secs(60), || {
+    eventually("all replicas have forgotten", Duration::from_secs(60), || {
         look_now(&cluster, 0..3);
         dead.iter().all(|key| holders(&cluster, "default", key) == 0)
             && ["string", "hash"]
@@ -93,19 +93,23 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_homes_and_what_lives_is_not() 
         })
     });
     std::thread::sleep(Duration::from_secs(3));
-    assert!(holders(&cluster, "default", "k10") >= 2, "one home is away");
+    assert!(holders(&cluster, "default", "k10") >= 2, "one replica is away");
     cluster[2].start();
     cluster[2].await_ready();
     make_quick(&cluster, 3);
-    eventually("all homes have forgotten this as well", Duration::from_secs(60), || {
-        look_now(&cluster, 0..3);
-        holders(&cluster, "default", "k10") == 0
-    });
+    eventually(
+        "all replicas have forgotten this as well",
+        Duration::from_secs(60),
+        || {
+            look_now(&cluster, 0..3);
+            holders(&cluster, "default", "k10") == 0
+        },
+    );
     assert_eq!(cluster[2].get("/v1/kv/default/k10").status, 404);
 }
 
 #[test]
-fn an_old_backup_of_a_node_does_not_bring_back_what_all_homes_have_forgotten() {
+fn an_old_backup_of_a_node_does_not_bring_back_what_all_replicas_have_forgotten() {
     let mut cluster = Cluster::of_three();
     // The backup of the third node must have it.
     cluster[0]
@@ -120,7 +124,7 @@ fn an_old_backup_of_a_node_does_not_bring_back_what_all_homes_have_forgotten() {
     cluster[2].await_ready();
     make_quick(&cluster, 3);
     delete(&cluster, "deleted");
-    eventually("all homes have forgotten", Duration::from_secs(60), || {
+    eventually("all replicas have forgotten", Duration::from_secs(60), || {
         look_now(&cluster, 0..3);
         holders(&cluster, "default", "deleted") == 0
     });

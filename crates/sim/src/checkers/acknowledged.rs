@@ -1,6 +1,6 @@
-//! Acknowledged means there: when a put is answered, w homes have said that they hold it durably (in buffered and memory
+//! Acknowledged means there: when a put is answered, w replicas have said that they hold it durably (in buffered and memory
 //! buckets: that they applied it), and what they said is so as far as their disks can be believed. Unless the put was
-//! strict, a node that keeps it durably for a home stands in for that home. Where a quorum counts by data centre, so does this.
+//! strict, a node that keeps it durably for a replica stands in for that replica. Where a quorum counts by data centre, so does this.
 
 use std::collections::BTreeSet;
 
@@ -15,26 +15,26 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
     if key.lost_at_us.is_some_and(|at| at >= put.started_us) {
         return Ok(());
     }
-    let held = |home: usize| {
-        let disk = &world.hosts[home].disk;
-        disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(home, &key.name).map(AsRef::as_ref))
+    let held = |replica: usize| {
+        let disk = &world.hosts[replica].disk;
+        disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
     };
     // What was replaced and pruned before its client heard of it does not show any more.
     if history.was_pruned(id) {
         return Ok(());
     }
     let dcs = world.setup.dcs;
-    // Any home that took part would have refused an old ring. Without one, nobody can tell a node that the key has more homes now.
-    let is_without_homes = !put.strict && !key.homes.iter().any(|home| held(*home));
+    // Any replica that took part would have refused an old ring. Without one, nobody can tell a node that the key has more replicas now.
+    let is_without_replicas = !put.strict && !key.replicas.iter().any(|replica| held(*replica));
     let known = key
-        .homes_known_to(asked, world)
-        .filter(|known| is_without_homes && known.len() < key.homes.len());
-    // A batch is answered when its last part ends. This part may have ended before the key got more homes.
+        .replicas_known_to(asked, world)
+        .filter(|known| is_without_replicas && known.len() < key.replicas.len());
+    // A batch is answered when its last part ends. This part may have ended before the key got more replicas.
     let mut grown = key.grown.iter().filter(|grown| grown.0 >= put.started_us);
     let then = grown
         .find(|grown| Some(grown.1.len() as u8) == part_n)
         .map(|grown| &grown.1);
-    let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.homes), asked, dcs);
+    let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.replicas), asked, dcs);
     if asks.is_empty() {
         let what = format!(
             "put {id} of {:?} was acknowledged by host {asked}, where no copy is",
@@ -44,19 +44,23 @@ pub fn check(history: &History, id: PutId, asked: usize, part_n: Option<u8>, wor
     }
     for (dc, count) in asks {
         let is_there = |host: &usize| dc.is_none_or(|dc| data_centres::dc_of(*host, dcs) == dc);
-        // By the end of such a batch the key may have fewer homes than the part needed. Then each of them must hold it.
-        let left = key.homes.iter().filter(|home| is_there(home)).count() as u8;
+        // By the end of such a batch the key may have fewer replicas than the part needed. Then each of them must hold it.
+        let left = key.replicas.iter().filter(|replica| is_there(replica)).count() as u8;
         let count = if then.is_some() { count.min(left) } else { count };
-        let homes = key.homes.iter().filter(|home| is_there(home) && held(**home)).count();
-        // By data centre, who stands in counts for a home of its own alone.
-        let fallbacks = history.keepers_for(id, world, |home| is_there(&home));
-        // By the end of a batch a fallback for a removed home may have handed the put to the others.
+        let replicas = key
+            .replicas
+            .iter()
+            .filter(|replica| is_there(replica) && held(**replica))
+            .count();
+        // By data centre, who stands in counts for a replica of its own alone.
+        let fallbacks = history.keepers_for(id, world, |replica| is_there(&replica));
+        // By the end of a batch a fallback for a removed replica may have handed the put to the others.
         let earlier = key
             .handed_over
             .iter()
-            .filter(|(host, hint)| !key.homes.contains(host) && history.holds(id, Some(hint)));
+            .filter(|(host, hint)| !key.replicas.contains(host) && history.holds(id, Some(hint)));
         let fallbacks = BTreeSet::from_iter(fallbacks.chain(earlier.map(|hint| hint.0)));
-        let holders = homes + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
+        let holders = replicas + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(
                 "acknowledged",

@@ -21,7 +21,7 @@ pub fn check(history: &History, host: usize, changed: &Changed, world: &World) -
             continue;
         }
         let Some(put) = history.puts.get(id) else { continue };
-        // One request at two homes leaves two dots, of which one goes.
+        // One request at two replicas leaves two dots, of which one goes.
         let is_repeated =
             put.request.is_some() && put.dots.iter().any(|other| other != dot && covers(&after.seen, *other));
         // A reader is not shown what has expired, and replaces it all the same.

@@ -1,5 +1,5 @@
 //! A clear of the whole bucket hides what was acknowledged before it began, whatever clock that was stamped by, and nothing
-//! that begins after it was acknowledged, where the quorums of homes meet.
+//! that begins after it was acknowledged, where the quorums of replicas meet.
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
@@ -76,7 +76,7 @@ pub fn may_be_cleared(history: &History, id: PutId) -> bool {
     })
 }
 
-/// True if the put was acknowledged before the clear began, by homes of which the clear has heard.
+/// True if the put was acknowledged before the clear began, by replicas of which the clear has heard.
 fn hides(flush: &Flush, put: &PutTrace, n: u8, lost_at_us: Option<u64>) -> bool {
     flush.fate == Fate::Acknowledged
         && flush.is_strict
@@ -84,7 +84,7 @@ fn hides(flush: &Flush, put: &PutTrace, n: u8, lost_at_us: Option<u64>) -> bool 
         && put.fate == Fate::Acknowledged
         && put.strict
         && put.ended_us < flush.started_us
-        // A request that is asked again may be applied again, later, by a home that knows of no answer to it.
+        // A request that is asked again may be applied again, later, by a replica that knows of no answer to it.
         && put.attempts == 1
         && put.w + flush.r > n
         && lost_at_us.is_none_or(|at| at < put.started_us)

@@ -1,4 +1,4 @@
-//! At rest each record is on exactly its homes, as the same bytes; after every key was read at all homes, nothing is damaged.
+//! At rest each record is on exactly its replicas, as the same bytes; after every key was read at all replicas, nothing is damaged.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +12,12 @@ use crate::world::World;
 /// Judges a cluster whose every key was read.
 pub fn check_repaired(history: &History, world: &World) -> Result<(), Violation> {
     for key in &history.keys {
-        if let Some(home) = key
-            .homes
+        if let Some(replica) = key
+            .replicas
             .iter()
-            .find(|&&home| world.hosts[home].disk.is_damaged(&key.name))
+            .find(|&&replica| world.hosts[replica].disk.is_damaged(&key.name))
         {
-            let words = format!("{:?} is damaged at host {home} after it was read", key.name);
+            let words = format!("{:?} is damaged at host {replica} after it was read", key.name);
             return Violation::new("convergence", words);
         }
     }
@@ -28,35 +28,35 @@ pub fn check_repaired(history: &History, world: &World) -> Result<(), Violation>
 pub fn check(world: &World) -> Result<(), Violation> {
     let names: BTreeSet<RecordKey> = world.hosts.iter().flat_map(|host| host.disk.all_names()).collect();
     for name in names {
-        let homes = world.ring.homes(world.ring.partitions().place_of(&name));
-        let homes: Vec<usize> = homes.iter().map(|home| world.index_of(home.node)).collect();
-        are_equal(&name, &homes, world)?;
+        let replicas = world.ring.replicas(world.ring.partitions().place_of(&name));
+        let replicas: Vec<usize> = replicas.iter().map(|replica| world.index_of(replica.node)).collect();
+        are_equal(&name, &replicas, world)?;
     }
     Ok(())
 }
 
-fn are_equal(name: &RecordKey, homes: &[usize], world: &World) -> Result<(), Violation> {
-    let others = (0..world.hosts.len()).filter(|host| !homes.contains(host));
+fn are_equal(name: &RecordKey, replicas: &[usize], world: &World) -> Result<(), Violation> {
+    let others = (0..world.hosts.len()).filter(|host| !replicas.contains(host));
     if let Some(other) = others.into_iter().find(|host| world.current(*host, name).is_some()) {
-        let words = format!("host {other} holds {name:?}, whose homes are {homes:?}");
+        let words = format!("host {other} holds {name:?}, whose replicas are {replicas:?}");
         return Violation::new("convergence", words);
     }
     let mut first: Option<(usize, Vec<u8>)> = None;
     // Of a damaged record nobody knows until it is read or scrubbed.
-    let readable = |home: &&usize| !world.hosts[**home].disk.is_damaged(name);
-    for &home in homes.iter().filter(readable) {
+    let readable = |replica: &&usize| !world.hosts[**replica].disk.is_damaged(name);
+    for &replica in replicas.iter().filter(readable) {
         let bytes = world
-            .current(home, name)
+            .current(replica, name)
             .map_or_else(Vec::new, |record| codec::encode(record));
         match &first {
-            None => first = Some((home, bytes)),
+            None => first = Some((replica, bytes)),
             Some((other, expected)) if *expected != bytes => {
                 return Violation::new(
                     "convergence",
                     format!(
-                        "hosts {other} and {home} hold different records of {name:?}:\n  {:?}\n  {:?}",
+                        "hosts {other} and {replica} hold different records of {name:?}:\n  {:?}\n  {:?}",
                         world.current(*other, name),
-                        world.current(home, name)
+                        world.current(replica, name)
                     ),
                 );
             }

@@ -1,4 +1,4 @@
-//! A read of a synced bucket answers durable state: what it shows is on the disk of some home, or of a node that keeps it
+//! A read of a synced bucket answers durable state: what it shows is on the disk of some replica, or of a node that keeps it
 //! for one, as far as disks can be believed.
 
 use crate::checkers::Violation;
@@ -13,9 +13,9 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
         return Ok(());
     }
     for &id in &shown.puts {
-        // The home that answered may be none any more.
-        let is_durable = (0..world.hosts.len()).any(|home| {
-            let disk = &world.hosts[home].disk;
+        // The replica that answered may be none any more.
+        let is_durable = (0..world.hosts.len()).any(|replica| {
+            let disk = &world.hosts[replica].disk;
             let record = disk.believed(&key.name).map(AsRef::as_ref);
             disk.is_damaged(&key.name) || holds(history, id, record)
         });
@@ -41,7 +41,7 @@ pub fn check(history: &History, key: KeyId, shown: &Shown, sent_us: u64, world: 
 }
 
 /// As `History::holds`, but a put that was never answered is known by its value alone: which dot it has is learned when a
-/// home applies it, and a fallback may keep it durably before its slow home does.
+/// replica applies it, and a fallback may keep it durably before its slow replica does.
 fn holds(history: &History, id: usize, record: Option<&torc_core::model::causality::Record>) -> bool {
     use torc_core::model::causality::Record;
     match record {

@@ -1,4 +1,4 @@
-//! The last questions to a cluster at rest: every key at one home, which repairs the others, then at all homes, then
+//! The last questions to a cluster at rest: every key at one replica, which repairs the others, then at all replicas, then
 //! listings. They are asked as clients ask, again if they fail: at rest, they must be answered in the end.
 
 use std::collections::BTreeSet;
@@ -22,9 +22,9 @@ const TIMEOUT_MS: u32 = 2_000;
 const PAGE: u32 = 2;
 
 impl Run {
-    /// What each key shows, read at all homes.
+    /// What each key shows, read at all replicas.
     pub(crate) fn read_everything(&mut self) -> Result<Vec<Shown>, Violation> {
-        // Repairing a damaged record may show its home that it has forgotten something: then it rebuilds.
+        // Repairing a damaged record may show its replica that it has forgotten something: then it rebuilds.
         for _ in 0..2 {
             for key in 0..self.history.keys.len() {
                 self.read(key, QuorumSize::One)?;

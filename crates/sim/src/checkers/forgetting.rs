@@ -1,5 +1,5 @@
 //! What a record has seen it goes on having seen, with two exceptions. A client's put may prune the context,
-//! never of an actor with a sibling, and says so. And what all homes hold may lose the entries of lives that are over, when
+//! never of an actor with a sibling, and says so. And what all replicas hold may lose the entries of lives that are over, when
 //! nothing is left anywhere that they had replaced.
 
 use std::collections::BTreeSet;
@@ -102,11 +102,11 @@ fn check_folded(
             .any(|(dot, version)| gone.contains(&dot.actor) && matches!(version.payload, Payload::Value(_))),
         Record::Lww(_) => false,
     };
-    let readable = |home: &&usize| !world.hosts[**home].disk.is_damaged(&key.name);
-    for &home in key.homes.iter().filter(readable) {
-        if let Some(held) = world.current(home, &key.name).filter(|held| revives(held)) {
+    let readable = |replica: &&usize| !world.hosts[**replica].disk.is_damaged(&key.name);
+    for &replica in key.replicas.iter().filter(readable) {
+        if let Some(held) = world.current(replica, &key.name).filter(|held| revives(held)) {
             let words = format!(
-                "host {host} has forgotten {gone:?} of {:?}, of which home {home} still holds {held:?}",
+                "host {host} has forgotten {gone:?} of {:?}, of which replica {replica} still holds {held:?}",
                 key.name
             );
             return Violation::new("forgetting", words);
@@ -115,7 +115,7 @@ fn check_folded(
     for &keeper in &key.fallbacks {
         if let Some(kept) = world.kept(keeper, &key.name).find(|kept| revives(kept)) {
             let words = format!(
-                "host {host} has forgotten {gone:?} of {:?}, of which host {keeper} still keeps {kept:?} for a home",
+                "host {host} has forgotten {gone:?} of {:?}, of which host {keeper} still keeps {kept:?} for a replica",
                 key.name
             );
             return Violation::new("forgetting", words);

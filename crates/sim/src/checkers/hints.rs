@@ -1,4 +1,4 @@
-//! A hint goes only when its home holds what it said, and w homes do; and when everybody is back, none is left.
+//! A hint goes only when its replica holds what it said, and w replicas do; and when everybody is back, none is left.
 
 use std::sync::Arc;
 
@@ -15,33 +15,37 @@ pub fn check_delivered(history: &History, host: usize, hint: &HintMemory, world:
         return Ok(());
     };
     let key = &history.keys[key];
-    // What a home has lost since it confirmed it, or forgot when its context was pruned, it cannot show.
+    // What a replica has lost since it confirmed it, or forgot when its context was pruned, it cannot show.
     // A host on an older disk drops what it finds there: it may long have been delivered, deleted and forgotten.
     if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
         return Ok(());
     }
-    let holds = |home: usize| {
-        let is_damaged = world.hosts[home].disk.is_damaged(&key.name);
+    let holds = |replica: usize| {
+        let is_damaged = world.hosts[replica].disk.is_damaged(&key.name);
         is_damaged
             || world
-                .believed(home, &key.name)
+                .believed(replica, &key.name)
                 .is_some_and(|held| covers(held, &hint.record))
     };
-    let home = world.index_of(hint.home);
-    let holders = key.homes.iter().filter(|&&home| holds(home)).count();
-    // A home that has left since is not waited for.
-    let is_served = holds(home) || !key.homes.contains(&home) || world.is_removed(home);
-    let living = key.homes.iter().filter(|home| !world.is_removed(**home)).count();
-    let w = answers_of(key.bucket.w, key.homes.len() as u8).min(living as u8);
+    let replica = world.index_of(hint.replica);
+    let holders = key.replicas.iter().filter(|&&replica| holds(replica)).count();
+    // A replica that has left since is not waited for.
+    let is_served = holds(replica) || !key.replicas.contains(&replica) || world.is_removed(replica);
+    let living = key
+        .replicas
+        .iter()
+        .filter(|replica| !world.is_removed(**replica))
+        .count();
+    let w = answers_of(key.bucket.w, key.replicas.len() as u8).min(living as u8);
     if is_served && holders >= usize::from(w) {
         return Ok(());
     }
     Violation::new(
         "hints",
         format!(
-            "host {host} dropped its hint of {:?} for host {home}, which {} it; {holders} homes do, w={w}",
+            "host {host} dropped its hint of {:?} for host {replica}, which {} it; {holders} replicas do, w={w}",
             key.name,
-            if holds(home) { "holds" } else { "does not hold" }
+            if holds(replica) { "holds" } else { "does not hold" }
         ),
     )
 }

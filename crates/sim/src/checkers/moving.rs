@@ -1,4 +1,4 @@
-//! Homes change, and what was acknowledged does not: as soon as reads ask other homes, w of these hold it. In the end every
+//! Replicas change, and what was acknowledged does not: as soon as reads ask other replicas, w of these hold it. In the end every
 //! change is over.
 
 use crate::checkers::Violation;
@@ -6,30 +6,31 @@ use crate::history::{Fate, History, KeyId};
 use crate::world::membership::Standing;
 use crate::world::{World, data_centres};
 
-/// Judges a key whose homes have just changed.
+/// Judges a key whose replicas have just changed.
 pub fn check(history: &History, key: KeyId, world: &World) -> Result<(), Violation> {
     let key = &history.keys[key];
     for &id in &key.puts {
         let put = &history.puts[id];
-        let is_at_homes = put.strict || world.setup.is_about_the_ring();
+        let is_at_replicas = put.strict || world.setup.is_about_the_ring();
         let is_unharmed = key.lost_at_us.is_none_or(|at| at < put.started_us) && !put.is_void;
-        if put.fate != Fate::Acknowledged || !is_at_homes || !is_unharmed || history.was_pruned(id) {
+        if put.fate != Fate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
             continue;
         }
-        // The same ring may have removed a home. That loss is told only after the change.
-        let removed = key.homes.iter().filter(|home| world.is_removed(**home));
-        let had_it = |home: &&usize| history.holds(id, world.hosts[**home].disk.believed(&key.name).map(AsRef::as_ref));
+        // The same ring may have removed a replica. That loss is told only after the change.
+        let removed = key.replicas.iter().filter(|replica| world.is_removed(**replica));
+        let had_it =
+            |replica: &&usize| history.holds(id, world.hosts[**replica].disk.believed(&key.name).map(AsRef::as_ref));
         let holders = history.holders(id, world).len() + removed.filter(had_it).count();
-        let stays = |home: &&usize| world.hosts[**home].standing == Standing::Wanted;
+        let stays = |replica: &&usize| world.hosts[**replica].standing == Standing::Wanted;
         if holders
-            < usize::from(data_centres::least(put.size, &key.homes, world.setup.dcs))
-                .min(key.homes.iter().filter(stays).count())
+            < usize::from(data_centres::least(put.size, &key.replicas, world.setup.dcs))
+                .min(key.replicas.iter().filter(stays).count())
         {
             let words = format!(
-                "put {id} of {:?} was acknowledged at w={}, and of its homes {:?} only {holders} hold it",
+                "put {id} of {:?} was acknowledged at w={}, and of its replicas {:?} only {holders} hold it",
                 key.name,
                 put.size.as_text(),
-                key.homes
+                key.replicas
             );
             return Violation::new("moving", words);
         }

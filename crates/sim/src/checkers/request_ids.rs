@@ -34,11 +34,11 @@ pub fn check_once(history: &History, id: PutId) -> Result<(), Violation> {
     )
 }
 
-/// Judges the answers of one request. A later one may name the put under more dots, if several homes had stamped it.
+/// Judges the answers of one request. A later one may name the put under more dots, if several replicas had stamped it.
 pub fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
-    // Fallbacks are not asked for the request while their home is there.
+    // Fallbacks are not asked for the request while their replica is there.
     let is_promised = put.strict && 2 * put.w > key.n && key.lost_at_us.is_none() && put.request.is_some();
     let is_told_again = |pair: &[ClientContext]| match &pair[1] {
         ClientContext::Dots(again) => own_dots(put.sent.as_ref(), &pair[0])

@@ -1,4 +1,4 @@
-//! What an acknowledged put or delete had seen does not come back, unless a home has said that it pruned it.
+//! What an acknowledged put or delete had seen does not come back, unless a replica has said that it pruned it.
 
 use crate::checkers::Violation;
 use crate::history::shown::Shown;

@@ -43,14 +43,14 @@ pub fn check_removed(
         return Ok(());
     }
     // Also a node that copies the partition, or has yet to clear it out.
-    for home in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
-        if let Some(held) = world.current(home, name)
-            && !world.hosts[home].disk.is_damaged(name)
+    for replica in (0..world.hosts.len()).filter(|other| !world.is_removed(*other)) {
+        if let Some(held) = world.current(replica, name)
+            && !world.hosts[replica].disk.is_damaged(name)
             && would_revive(held, record)
         {
             return Violation::new(
                 "reaping",
-                format!("host {host} forgets {name:?}, of which host {home} still holds {held:?}"),
+                format!("host {host} forgets {name:?}, of which host {replica} still holds {held:?}"),
             );
         }
     }
@@ -58,7 +58,7 @@ pub fn check_removed(
         if let Some(kept) = world.kept(keeper, name).find(|kept| would_revive(kept, record)) {
             return Violation::new(
                 "reaping",
-                format!("host {host} forgets {name:?}, of which host {keeper} still keeps {kept:?} for a home"),
+                format!("host {host} forgets {name:?}, of which host {keeper} still keeps {kept:?} for a replica"),
             );
         }
     }

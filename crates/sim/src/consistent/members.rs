@@ -171,18 +171,18 @@ impl Members {
         )
     }
 
-    /// Why the group is not at its full strength: the voters are the homes, are whole, and know this entry as committed.
+    /// Why the group is not at its full strength: the voters are the replicas, are whole, and know this entry as committed.
     pub fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(BUCKET)?)?;
         // Its successor may vote already, but the operator can still call that off.
-        if let Some(home) = part.homes.iter().find(|home| cluster.was_removed(**home)) {
-            return Some(format!("{home:?} was removed, and is still a home"));
+        if let Some(replica) = part.replicas.iter().find(|replica| cluster.was_removed(**replica)) {
+            return Some(format!("{replica:?} was removed, and is still a replica"));
         }
-        let mut homes = part.next_homes().to_vec();
-        homes.sort_unstable();
-        if homes != self.voters.1 {
-            return Some(format!("the voters are {:?}, the homes {homes:?}", self.voters.1));
+        let mut replicas = part.next_replicas().to_vec();
+        replicas.sort_unstable();
+        if replicas != self.voters.1 {
+            return Some(format!("the voters are {:?}, the replicas {replicas:?}", self.voters.1));
         }
         if let Some(member_id) = self.member_ids.iter().find(|member_id| self.lost.contains(member_id)) {
             return Some(format!("{member_id:?} was lost, and still votes"));
@@ -190,10 +190,10 @@ impl Members {
         let is_sound =
             |copy: MemberView| copy.is_caught_up && copy.is_voter && copy.committed >= index.max(self.voters.0);
         let is_weak = |host: &usize| {
-            let view = view(*host, world).filter(|view| view.voters.len() == homes.len());
+            let view = view(*host, world).filter(|view| view.voters.len() == replicas.len());
             world.hosts[*host].standing != Standing::Wanted || !view.and_then(|view| view.copy).is_some_and(is_sound)
         };
-        let weak = homes.iter().map(|home| world.index_of(*home)).find(is_weak);
+        let weak = replicas.iter().map(|replica| world.index_of(*replica)).find(is_weak);
         let damaged = world
             .standing(Standing::Wanted)
             .find(|host| world.hosts[*host].disk.has_damage());

@@ -204,7 +204,7 @@ impl Run {
                 }
                 None if !has_log && disk.applied().is_empty() => {}
                 _ if is_voter => return Violation::new("rest", format!("host {host} has not applied its log")),
-                _ => return Violation::new("rest", format!("host {host} is no home, and keeps a log or records")),
+                _ => return Violation::new("rest", format!("host {host} is no replica, and keeps a log or records")),
             }
         }
         Ok(())

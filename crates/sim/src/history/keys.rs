@@ -1,4 +1,4 @@
-//! A key of the history: its homes, its puts, and what has befallen its copies.
+//! A key of the history: its replicas, its puts, and what has befallen its copies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,23 +25,23 @@ pub struct Key {
     pub name: RecordKey,
     /// As commands name it.
     pub target: Target,
-    /// Hosts of its homes.
-    pub homes: Vec<usize>,
+    /// Hosts of its replicas.
+    pub replicas: Vec<usize>,
     /// Who may stand in for them. Where the ring changes, any host may still keep a hint.
     pub fallbacks: Vec<usize>,
-    /// When it got one home more, and its homes before that.
+    /// When it got one replica more, and its replicas before that.
     pub grown: Vec<(u64, Vec<usize>)>,
-    /// Since when one of its homes is changing.
+    /// Since when one of its replicas is changing.
     pub changing_since_us: Option<u64>,
     /// All puts and deletes.
     pub puts: Vec<PutId>,
     /// Ways to some of them.
     pub lookup: Lookup,
-    /// When a home last lost something of it.
+    /// When a replica last lost something of it.
     pub lost_at_us: Option<u64>,
-    /// Copies that hosts have cleared out because they were no homes, and when.
+    /// Copies that hosts have cleared out because they were no replicas, and when.
     pub cleared_out: Vec<(u64, Arc<Record>)>,
-    /// Hints for removed homes that these hosts have handed to the other homes.
+    /// Hints for removed replicas that these hosts have handed to the other replicas.
     pub handed_over: Vec<(usize, Arc<Record>)>,
     /// Client request ids used so far.
     pub request_ids: usize,

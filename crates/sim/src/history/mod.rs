@@ -1,9 +1,9 @@
 //! What the clients know: every put with what its client had seen, how it ended, and what is promised of it. Built from
 //! commands and outcomes; of the core's own reasoning it uses nothing.
 
-pub(crate) mod homes;
 pub mod keys;
 pub mod lookup;
+pub(crate) mod replicas;
 pub mod shown;
 pub mod stamps;
 
@@ -67,7 +67,7 @@ pub struct PutTrace {
     pub key: KeyId,
     /// Writes a tombstone.
     pub is_delete: bool,
-    /// It replaces what a quorum read at its home finds.
+    /// It replaces what a quorum read at its replica finds.
     pub reads_first: bool,
     /// No record is left that has seen what it replaced.
     pub is_cover_void: bool,
@@ -86,7 +86,7 @@ pub struct PutTrace {
     pub w: u8,
     /// By which name or number.
     pub size: QuorumSize,
-    /// Homes only.
+    /// Replicas only.
     pub strict: bool,
     /// When its first attempt was sent.
     pub started_us: u64,
@@ -106,11 +106,11 @@ pub struct PutTrace {
     pub timestamps: BTreeSet<Order>,
     /// Every copy that was promised is gone by a fault that no store can survive.
     pub is_void: bool,
-    /// It was dead, and a home has forgotten it for good.
+    /// It was dead, and a replica has forgotten it for good.
     pub is_collected: bool,
-    /// More homes have forgotten it than a read quorum can bridge.
+    /// More replicas have forgotten it than a read quorum can bridge.
     pub is_quorum_void: bool,
-    /// Homes that held it, lost it and knew that they had lost something.
+    /// Replicas that held it, lost it and knew that they had lost something.
     pub lost_by: BTreeSet<usize>,
     /// Puts whose clients had been shown this one.
     pub seen_by: Vec<PutId>,
@@ -179,13 +179,13 @@ pub struct Flush {
     pub ended_us: u64,
     /// How it ended.
     pub fate: Fate,
-    /// Homes that it asks for what they hold.
+    /// Replicas that it asks for what they hold.
     pub r: u8,
-    /// Homes that hold it.
+    /// Replicas that hold it.
     pub w: u8,
-    /// Homes only.
+    /// Replicas only.
     pub is_strict: bool,
-    /// A home lost what had cleared a partition.
+    /// A replica lost what had cleared a partition.
     pub is_void: bool,
 }
 
@@ -237,7 +237,7 @@ impl History {
                 key: Bytes::copy_from_slice(key.as_bytes()),
                 sort: Bytes::copy_from_slice(sort.as_bytes()),
             },
-            homes: Vec::new(),
+            replicas: Vec::new(),
             fallbacks: Vec::new(),
             grown: Vec::new(),
             changing_since_us: None,
@@ -286,7 +286,7 @@ impl History {
             _ => Fate::Unknown,
         };
         let Some(answer) = answer else { return };
-        // No home may have it yet: others may have taken it for them.
+        // No replica may have it yet: others may have taken it for them.
         let dots = own_dots(put.sent.as_ref(), &answer);
         put.answers.push(answer);
         let key = &self.keys[put.key];
@@ -341,7 +341,7 @@ impl History {
         }
     }
 
-    /// A home lost what had cleared a partition: what that hides is as if the home had lost it.
+    /// A replica lost what had cleared a partition: what that hides is as if the replica had lost it.
     fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
         self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
         let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
@@ -353,7 +353,7 @@ impl History {
 
     /// The only copy of some keys is an older one: nobody else remembers what had been forgotten of them.
     fn on_rolled_back(&mut self, host: usize, world: &World) {
-        for key in self.keys.iter_mut().filter(|key| key.homes == [host]) {
+        for key in self.keys.iter_mut().filter(|key| key.replicas == [host]) {
             key.lost_at_us = Some(world.now_us);
             for &id in &key.puts {
                 self.puts[id].is_collected = false;
@@ -361,7 +361,7 @@ impl History {
         }
     }
 
-    /// A home has forgotten a dead record: nothing of it is promised any more, but that it does not come back.
+    /// A replica has forgotten a dead record: nothing of it is promised any more, but that it does not come back.
     pub fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
@@ -374,7 +374,7 @@ impl History {
         }
     }
 
-    /// A home has taken entries out of a context because all homes hold the same. What they stood for is promised no more,
+    /// A replica has taken entries out of a context because all replicas hold the same. What they stood for is promised no more,
     /// but that it does not come back.
     pub fn on_folded(&mut self, changed: &Changed) {
         let Some(key) = self.key_of(&changed.key) else { return };
@@ -394,7 +394,7 @@ impl History {
         self.keys[key].pruned.extend(dropped.iter().map(|actor| (host, *actor)));
     }
 
-    /// True if some home has pruned a dot of this put: whether others hold it does not show any more.
+    /// True if some replica has pruned a dot of this put: whether others hold it does not show any more.
     #[must_use]
     pub fn was_pruned(&self, id: PutId) -> bool {
         let put = &self.puts[id];
@@ -414,7 +414,7 @@ impl History {
         self.void_what_is_gone(key, world);
     }
 
-    /// A host keeps a hint no longer. Where the homes have lost the record since, that was all there was: a host on an older
+    /// A host keeps a hint no longer. Where the replicas have lost the record since, that was all there was: a host on an older
     /// disk delivers nothing that it finds there.
     pub fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
@@ -453,8 +453,12 @@ impl History {
                 continue;
             }
             let key = &self.keys[key_id];
-            let holders = self.holders(id, world).into_iter().filter(|&home| home != host).count();
-            // A rebuild reads n−w+1 complete homes, or all others. If w homes had it, those who have lost it are rebuilding,
+            let holders = self
+                .holders(id, world)
+                .into_iter()
+                .filter(|&replica| replica != host)
+                .count();
+            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had it, those who have lost it are rebuilding,
             // and of the others fewer than n−w+1 never had it. A put of its own, smaller w leaves more of those: then the
             // rebuild is sure to meet w−1 holders.
             let had_w = self.puts[id].w >= key.w;
@@ -472,20 +476,20 @@ impl History {
         }
     }
 
-    /// The homes that hold a put, or something that replaced it.
+    /// The replicas that hold a put, or something that replaced it.
     #[must_use]
     pub fn holders(&self, id: PutId, world: &World) -> Vec<usize> {
         let key = &self.keys[self.puts[id].key];
-        let holds = |&&home: &&usize| self.holds(id, world.believed(home, &key.name).map(AsRef::as_ref));
-        key.homes.iter().filter(holds).copied().collect()
+        let holds = |&&replica: &&usize| self.holds(id, world.believed(replica, &key.name).map(AsRef::as_ref));
+        key.replicas.iter().filter(holds).copied().collect()
     }
 
-    /// The fallbacks that keep a put, or something that replaced it, for some home.
+    /// The fallbacks that keep a put, or something that replaced it, for some replica.
     pub fn keepers<'a>(&'a self, id: PutId, world: &'a World) -> impl Iterator<Item = usize> + 'a {
         self.keepers_for(id, world, |_| true)
     }
 
-    /// Those that keep it for homes of a kind.
+    /// Those that keep it for replicas of a kind.
     pub fn keepers_for<'a>(
         &'a self,
         id: PutId,
@@ -495,7 +499,7 @@ impl History {
         let key = &self.keys[self.puts[id].key];
         let keeps = move |&host: &usize| {
             let mut kept = world.kept_for(host, &key.name);
-            kept.any(|(home, record)| is_for(home) && self.holds(id, Some(record)))
+            kept.any(|(replica, record)| is_for(replica) && self.holds(id, Some(record)))
         };
         key.fallbacks.iter().copied().filter(keeps)
     }
@@ -519,8 +523,8 @@ impl History {
     #[must_use]
     pub fn trace_of(&self, key: KeyId) -> String {
         let mut trace = format!(
-            "{:?}, n={}, homes {:?}:",
-            self.keys[key].name, self.keys[key].n, self.keys[key].homes
+            "{:?}, n={}, replicas {:?}:",
+            self.keys[key].name, self.keys[key].n, self.keys[key].replicas
         );
         for &id in &self.keys[key].puts {
             let put = &self.puts[id];

@@ -1,5 +1,5 @@
 //! What a put that reads first has seen: its client does not know. What its new version replaced shows when it is stamped, and
-//! of that it is taken to have seen what a read of some home could find at that moment.
+//! of that it is taken to have seen what a read of some replica could find at that moment.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ impl History {
         let mut stamp = Stamp::default();
         for &id in &self.keys[key].puts {
             let dots = &self.puts[id].dots;
-            // Of a put that several homes have stamped one version is shown, if the record knows that they are one.
+            // Of a put that several replicas have stamped one version is shown, if the record knows that they are one.
             let is_shown_marked = dots.iter().any(|dot| is_shown(dot) && is_marked(dot));
             let is_replaced =
                 |dot: &&Dot| covers(&record.seen, **dot) && !is_shown(dot) && !(is_shown_marked && is_marked(dot));
@@ -43,13 +43,16 @@ impl History {
         stamp
     }
 
-    /// The versions that a read of some home, or of who stands in for one, can find: it answers what is durable.
+    /// The versions that a read of some replica, or of who stands in for one, can find: it answers what is durable.
     fn findable(&self, key: KeyId, world: &World) -> BTreeSet<Dot> {
         let key = &self.keys[key];
-        // A node that has not heard of a change still reads the home that goes.
-        let at_homes = (0..world.hosts.len()).filter_map(|home| world.vouched_for(home, &key.name));
+        // A node that has not heard of a change still reads the replica that goes.
+        let at_replicas = (0..world.hosts.len()).filter_map(|replica| world.vouched_for(replica, &key.name));
         let kept = key.fallbacks.iter().flat_map(|&host| world.kept(host, &key.name));
-        let records = at_homes.map(AsRef::as_ref).chain(kept).filter_map(Record::as_siblings);
+        let records = at_replicas
+            .map(AsRef::as_ref)
+            .chain(kept)
+            .filter_map(Record::as_siblings);
         records
             .flat_map(|record| &record.siblings)
             .map(|sibling| sibling.0)
@@ -73,9 +76,9 @@ impl History {
     fn is_marked(&self, key: KeyId, dot: Dot, world: &World) -> bool {
         let key = &self.keys[key];
         let marks = |record: &Record| record.marks().as_slice().iter().any(|mark| mark.dot == dot);
-        let at_home = |&home: &usize| world.believed(home, &key.name).is_some_and(|record| marks(record));
+        let at_replica = |&replica: &usize| world.believed(replica, &key.name).is_some_and(|record| marks(record));
         let kept = |&host: &usize| world.kept(host, &key.name).any(marks);
-        key.homes.iter().any(at_home) || key.fallbacks.iter().any(kept)
+        key.replicas.iter().any(at_replica) || key.fallbacks.iter().any(kept)
     }
 
     fn is_cover_held(&self, id: PutId, world: &World) -> bool {
@@ -87,9 +90,13 @@ impl History {
             let mut dots = put.saw.iter().flat_map(|&old| &self.puts[old].dots);
             dots.all(|dot| covers(&record.seen, *dot) && record.siblings.iter().all(|shown| shown.0 != *dot))
         };
-        let at_home = |&home: &usize| world.believed(home, &key.name).is_some_and(|record| covers_all(record));
+        let at_replica = |&replica: &usize| {
+            world
+                .believed(replica, &key.name)
+                .is_some_and(|record| covers_all(record))
+        };
         let kept = |&host: &usize| world.kept(host, &key.name).any(covers_all);
-        key.homes.iter().any(at_home) || key.fallbacks.iter().any(kept)
+        key.replicas.iter().any(at_replica) || key.fallbacks.iter().any(kept)
     }
 
     /// A put that read first has replaced these.

@@ -102,7 +102,7 @@ impl Calm {
     fn connect(&mut self) {
         let mut pairs = BTreeSet::new();
         for part in self.ring.cluster().parts() {
-            let concerned = || part.homes.iter().chain(&self.ids[..NODES]).copied();
+            let concerned = || part.replicas.iter().chain(&self.ids[..NODES]).copied();
             pairs.extend(concerned().flat_map(|a| concerned().map(move |b| (a, b))));
         }
         for (own, node) in pairs.into_iter().filter(|(a, b)| a != b) {

@@ -49,7 +49,7 @@ pub fn the_source_is_wanted_back_at_once(seed: u64) {
 }
 
 /// The copy shows the first write that the target has stamped. The second one is still a hint when it stamps the third.
-pub fn a_fallback_that_has_stamped_becomes_the_home(seed: u64) {
+pub fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
     set.decide(goal(&[SOURCE], &[TARGET]));
@@ -66,9 +66,9 @@ pub fn a_fallback_that_has_stamped_becomes_the_home(seed: u64) {
     assert_eq!(set.get(TARGET, All, &[]), ["1", "2", "3"]);
 }
 
-/// The source can't reach the home from which it could repair the record.
+/// The source can't reach the replica from which it could repair the record.
 pub fn a_record_of_the_source_is_damaged(seed: u64) {
-    move_what_one_home_has_missed(seed, |set| {
+    move_what_one_replica_has_missed(seed, |set| {
         let name = set.name();
         assert!(set.world.hosts[SOURCE].disk.flip_bit(&name));
         set.world.network.sever(SOURCE, B);
@@ -76,11 +76,11 @@ pub fn a_record_of_the_source_is_damaged(seed: u64) {
 }
 
 pub fn the_source_is_lost(seed: u64) {
-    move_what_one_home_has_missed(seed, |set| set.lose(SOURCE));
+    move_what_one_replica_has_missed(seed, |set| set.lose(SOURCE));
 }
 
-/// The target must get the write from the third home.
-fn move_what_one_home_has_missed(seed: u64, harm_source: fn(&mut Set)) {
+/// The target must get the write from the third replica.
+fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Set)) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.put(B, "v", Quorum, &[A]);
     harm_source(&mut set);
@@ -116,7 +116,7 @@ pub fn the_disk_of_the_target_fills(seed: u64) {
     assert_eq!(set.get(TARGET, All, &[]), ["v", "w"]);
 }
 
-/// One home hears of both at once.
+/// One replica hears of both at once.
 pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
     let mut set = Set::new(seed, &[A, B]);
     let create = |set: &mut Set| {
@@ -136,26 +136,26 @@ pub fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(set.get(A, All, &[]), ["new"]);
 }
 
-/// The plan dismissed fallbacks at once, while the homes that they stood in for could not go. Requests failed.
-pub fn n_is_lowered_while_homes_are_down(seed: u64) {
+/// The plan dismissed fallbacks at once, while the replicas that they stood in for could not go. Requests failed.
+pub fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.is_strict = false;
     set.replan();
     set.come_to_rest();
-    let homes: Vec<usize> = (0..=TARGET)
-        .filter(|host| set.part().homes.contains(&id(*host)))
+    let replicas: Vec<usize> = (0..=TARGET)
+        .filter(|host| set.part().replicas.contains(&id(*host)))
         .collect();
-    homes[1..].iter().for_each(|home| set.kill(*home));
-    set.put(homes[0], "v", All, &[]);
+    replicas[1..].iter().for_each(|replica| set.kill(*replica));
+    set.put(replicas[0], "v", All, &[]);
     let command = set.cluster().to_resize(set.bucket, Wanted::Copies(1));
     set.decide(|_| command.expect("the bucket is there"));
     set.replan();
     set.pass_ms(1_000);
-    assert_eq!(set.get(homes[0], All, &[]), ["v"]);
-    homes[1..].iter().for_each(|home| set.start(*home));
+    assert_eq!(set.get(replicas[0], All, &[]), ["v"]);
+    replicas[1..].iter().for_each(|replica| set.start(*replica));
     set.come_to_rest();
     set.replan();
-    assert_eq!((set.part().homes.len(), set.part().fallbacks.len()), (1, 1));
+    assert_eq!((set.part().replicas.len(), set.part().fallbacks.len()), (1, 1));
 }
 
 /// The source switched as soon as the empty target was back, and cleared out the only copy.

@@ -7,8 +7,8 @@ use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use crate::scenarios::set::{A, B, PLACE, SOURCE, Set, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
-/// The source acknowledges, leaves, and returns in the place of a home that the write has not reached yet.
-pub fn a_home_leaves_and_returns_within_a_put(seed: u64) {
+/// The source acknowledges, leaves, and returns in the place of a replica that the write has not reached yet.
+pub fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.world.network.slow_down(A, 6_000_000);
     let put = set.world.request(B, set.to_write(Some("v"), All)).expect("it runs");
@@ -19,7 +19,7 @@ pub fn a_home_leaves_and_returns_within_a_put(seed: u64) {
     assert!(!set.holds(SOURCE));
     set.world.hosts[SOURCE].disk.is_full = true;
     set.pass_ms(6_000);
-    assert_eq!(set.outcomes.get(&put), None, "one home lacks it");
+    assert_eq!(set.outcomes.get(&put), None, "one replica lacks it");
     set.world.heal(SOURCE);
     set.pass_ms(500);
     assert!(matches!(set.outcomes[&put], Outcome::Written(_)) && set.holds(SOURCE));
@@ -33,7 +33,7 @@ pub fn a_late_reader_asks_a_removed_source(seed: u64) {
     read_late(seed, |set| set.decide(|_| Command::Remove(id(SOURCE))));
 }
 
-/// The source and one home miss the switch, and are a quorum of the old homes. The other two are one of the new homes.
+/// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are one of the new replicas.
 fn read_late(seed: u64, after_switch: fn(&mut Set)) {
     let mut set = Set::new(seed, &[A, B, SOURCE]);
     set.decide(goal(&[A, B, TARGET], &[]));
@@ -86,7 +86,7 @@ pub fn the_leader_dies_and_a_step_comes_again(seed: u64) {
 }
 
 /// The node acknowledged the write on its old ring, heard of the new one, and cleared the write out.
-pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
+pub fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.world.hosts[SOURCE].copy = Some(set.world.hosts[SOURCE].disk.copy());
     set.move_to(&[TARGET]);
@@ -110,7 +110,7 @@ pub fn a_former_home_starts_on_a_restored_disk(seed: u64) {
     set.put(TARGET, "w", One, &[]);
 }
 
-/// A home's answer to the first put of one boot arrives during the first put of the next.
+/// A replica's answer to the first put of one boot arrives during the first put of the next.
 pub fn an_answer_outlasts_a_restart(seed: u64) {
     let mut set = Set::new(seed, &[A, B]);
     let restart_and_put = |set: &mut Set, value| {
@@ -128,5 +128,5 @@ pub fn an_answer_outlasts_a_restart(seed: u64) {
     set.world.network.slow_down(B, 0);
     let put = restart_and_put(&mut set, "w");
     set.pass_ms(3_000);
-    assert_eq!(set.outcomes.get(&put), None, "one home lacks it");
+    assert_eq!(set.outcomes.get(&put), None, "one replica lacks it");
 }

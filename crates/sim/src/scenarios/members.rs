@@ -26,8 +26,8 @@ pub fn a_removed_node_returns(seed: u64) {
     set.until(|set| set.world.hosts[SOURCE].node.is_none());
 }
 
-/// The operator first asks a survivor whose ring names a home that has cleared out since.
-pub fn the_voters_are_lost_while_a_home_leaves(seed: u64) {
+/// The operator first asks a survivor whose ring names a replica that has cleared out since.
+pub fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     let mut set = Set::new(seed, &[A]);
     set.put(A, "v", All, &[]);
     set.keep_news_from(&[B]);
@@ -46,7 +46,7 @@ pub fn the_voters_are_lost_while_a_home_leaves(seed: u64) {
 }
 
 /// An abort, a long absence of the target or another plan made the target clear out the last copy.
-pub fn the_only_home_is_removed_in_a_move(seed: u64) {
+pub fn the_only_replica_is_removed_in_a_move(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.decide(goal(&[TARGET], &[]));
@@ -69,7 +69,7 @@ pub fn the_only_home_is_removed_in_a_move(seed: u64) {
 }
 
 /// The goal was void, so the other target cleared out the last copy.
-pub fn all_homes_and_a_target_are_removed(seed: u64) {
+pub fn all_replicas_and_a_target_are_removed(seed: u64) {
     let mut set = Set::new(seed, &[A, SOURCE]);
     set.put(SOURCE, "v", All, &[]);
     set.kill(B);
@@ -88,8 +88,8 @@ pub fn all_homes_and_a_target_are_removed(seed: u64) {
     assert_eq!(set.get(TARGET, All, &[]), ["v"]);
 }
 
-/// The plan dismissed the fallback. It found no living home, and dropped an acknowledged write.
-pub fn the_only_home_is_removed_while_a_hint_waits(seed: u64) {
+/// The plan dismissed the fallback. It found no living replica, and dropped an acknowledged write.
+pub fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     let mut set = Set::new(seed, &[SOURCE]);
     set.is_strict = false;
     set.decide(goal(&[SOURCE], &[A]));

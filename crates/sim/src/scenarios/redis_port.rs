@@ -15,7 +15,7 @@ use crate::scenarios::set::{Set, id};
 use crate::world::clients::Table;
 use crate::world::lifecycle::Death;
 
-/// Two of the hosts are no homes of the bucket.
+/// Two of the hosts are no replicas of the bucket.
 const NODES: usize = 5;
 const STRONG: BucketId = BucketId(1);
 

@@ -1,5 +1,5 @@
 //! The set of a scenario: a world with one partition and one key, in which nothing goes wrong unasked. Anti-entropy is paused, so it
-//! covers up for no move. The voters hold no data, so a scenario can keep news from any home.
+//! covers up for no move. The voters hold no data, so a scenario can keep news from any replica.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,7 +25,7 @@ use crate::world::membership::Standing;
 use crate::world::{Happening, World};
 
 pub const VOTERS: Range<usize> = 0..5;
-/// Homes that stay.
+/// Replicas that stay.
 pub const A: usize = 5;
 pub const B: usize = 6;
 pub const SOURCE: usize = 7;
@@ -48,7 +48,7 @@ pub struct Set {
     pub world: World,
     /// Of the key.
     pub bucket: BucketId,
-    /// Requests count homes alone.
+    /// Requests count replicas alone.
     pub is_strict: bool,
     /// The only host whose memory is judged, if the others have larger bounds.
     pub watched: Option<usize>,
@@ -56,10 +56,10 @@ pub struct Set {
 }
 
 impl Set {
-    /// Nine nodes, of which these are the homes. A first copy comes from the first of them.
-    pub fn new(seed: u64, homes: &[usize]) -> Self {
-        let mut set = Self::founded(seed, TARGET + 1, homes.len() as u8);
-        set.move_to(homes);
+    /// Nine nodes, of which these are the replicas. A first copy comes from the first of them.
+    pub fn new(seed: u64, replicas: &[usize]) -> Self {
+        let mut set = Self::founded(seed, TARGET + 1, replicas.len() as u8);
+        set.move_to(replicas);
         let founder = set.world.hosts[0].node.as_ref().expect("it runs");
         assert!(
             founder.group().voters().all(|voter| voter < id(VOTERS.end)),
@@ -176,15 +176,15 @@ impl Set {
     }
 
     #[track_caller]
-    pub fn move_to(&mut self, homes: &[usize]) {
-        // A first home that has not heard of the goal would be passed over.
-        homes
+    pub fn move_to(&mut self, replicas: &[usize]) {
+        // A primary replica that has not heard of the goal would be passed over.
+        replicas
             .iter()
-            .for_each(|home| self.world.pause_work(*home, Work::Transfers, true));
-        self.decide(goal(homes, &[]));
-        homes
+            .for_each(|replica| self.world.pause_work(*replica, Work::Transfers, true));
+        self.decide(goal(replicas, &[]));
+        replicas
             .iter()
-            .for_each(|home| self.world.pause_work(*home, Work::Transfers, false));
+            .for_each(|replica| self.world.pause_work(*replica, Work::Transfers, false));
         self.come_to_rest();
     }
 
@@ -308,9 +308,9 @@ impl Set {
     }
 }
 
-/// The partition is to have these homes and fallbacks.
-pub fn goal(homes: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
-    let [homes, fallbacks] = [homes, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
-    let goals = vec![(PLACE, Copies { homes, fallbacks })];
+/// The partition is to have these replicas and fallbacks.
+pub fn goal(replicas: &[usize], fallbacks: &[usize]) -> impl FnOnce(u64) -> cluster::Command {
+    let [replicas, fallbacks] = [replicas, fallbacks].map(|hosts| hosts.iter().copied().map(id).collect());
+    let goals = vec![(PLACE, Copies { replicas, fallbacks })];
     |expected| cluster::Command::Plan { expected, goals }
 }

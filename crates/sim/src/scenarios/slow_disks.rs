@@ -24,7 +24,7 @@ const BACKLOG_BYTES: usize = 128 << 10;
 const VALUE_BYTES_MAX: usize = 10_000;
 /// No record of these scenarios has more.
 const RECORD_BYTES_MAX: usize = 64 << 10;
-/// Writes of other homes, half as much of its own, and one record more of each. The core counts them twice, beside what is being
+/// Writes of other replicas, half as much of its own, and one record more of each. The core counts them twice, beside what is being
 /// loaded or forwarded, and beside its hints.
 const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
@@ -43,7 +43,7 @@ const PUTS: usize = 400;
 const SLOW_SYNC_US: u64 = 3_000_000;
 
 /// It falls behind, no client notices, and anti-entropy makes it complete.
-pub fn one_home_of_three_is_slow(seed: u64) {
+pub fn one_replica_of_three_is_slow(seed: u64) {
     let mut set = small_set(seed, 3, 3, Conflict::Lww);
     // As with syncs just under the limit, the store does not say that it is slow. The node has to find that out.
     set.world.hosts[2].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
@@ -51,7 +51,7 @@ pub fn one_home_of_three_is_slow(seed: u64) {
     assert_all_written(&outcomes);
     assert!(
         (0..PUTS).any(|key| !set.has(2, key)),
-        "the slow home has missed nothing"
+        "the slow replica has missed nothing"
     );
     set.world.heal(2);
     (0..3).for_each(|host| set.world.pause_work(host, Work::AntiEntropy, false));
@@ -59,7 +59,7 @@ pub fn one_home_of_three_is_slow(seed: u64) {
 }
 
 /// Clients wait or are told `busy`, and then nothing was written.
-pub fn the_only_home_is_slow(seed: u64) {
+pub fn the_only_replica_is_slow(seed: u64) {
     let mut set = small_set(seed, 1, 1, Conflict::Lww);
     set.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
     let outcomes = set.flood(5, |set, at| (0, set.to_put(at, growing(at), One)));
@@ -87,15 +87,20 @@ pub fn short_puts_make_long_records(seed: u64) {
     assert_all_written(&set.flood(0, |set, at| (0, set.to_put(at % KEYS, 1, One))));
 }
 
-/// A home is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
+/// A replica is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
 pub fn the_fallback_is_slow(seed: u64) {
     let mut set = small_set(seed, 4, 3, Conflict::Lww);
     set.is_strict = false;
-    let homes: Vec<usize> = set.part().homes.iter().map(|home| set.world.index_of(*home)).collect();
-    let fallback = (0..4).find(|host| !homes.contains(host)).expect("one is no home");
-    set.kill(homes[2]);
+    let replicas: Vec<usize> = set
+        .part()
+        .replicas
+        .iter()
+        .map(|replica| set.world.index_of(*replica))
+        .collect();
+    let fallback = (0..4).find(|host| !replicas.contains(host)).expect("one is no replica");
+    set.kill(replicas[2]);
     set.world.hosts[fallback].disk.mode = SyncMode::Slow(SLOW_SYNC_US);
-    assert_all_written(&set.flood(5, |set, at| (homes[0], set.to_put(at % 4, growing(at), Quorum))));
+    assert_all_written(&set.flood(5, |set, at| (replicas[0], set.to_put(at % 4, growing(at), Quorum))));
     assert!(set.world.hosts[fallback].disk.hints() > 0);
 }
 
@@ -105,7 +110,7 @@ pub fn a_burst_meets_sound_disks(seed: u64) {
     set.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
     assert_all_written(&set.flood(0, |set, at| (at % 5, set.to_put(at, growing(at), All))));
     let node = set.world.hosts[0].node.as_ref().expect("it runs");
-    assert!(node.stats().merges_refused > 0, "no home was ever full");
+    assert!(node.stats().merges_refused > 0, "no replica was ever full");
 }
 
 /// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs no copy.

@@ -21,15 +21,15 @@ pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 const RING_STREAM: u64 = 31;
 /// As above.
 const MOVING_STREAM: u64 = 34;
-/// Named quorums meet at every number of homes if they meet at this one.
+/// Named quorums meet at every number of replicas if they meet at this one.
 const ANY_COPIES: u8 = 5;
 
 /// What an operator may do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// Other homes become the first of their partitions.
+    /// Other replicas become the first of their partitions.
     Reorder,
-    /// Some partitions get another home, and other fallbacks.
+    /// Some partitions get another replica, and other fallbacks.
     Move,
     /// All moves are called off.
     Abort,
@@ -138,7 +138,7 @@ impl Setup {
         }
     }
 
-    /// Many writes miss a home, and little repairs that: a move that reads too few homes finds nothing to cover up for it.
+    /// Many writes miss a replica, and little repairs that: a move that reads too few replicas finds nothing to cover up for it.
     fn let_copies_differ(&mut self) {
         self.compares_late = true;
         self.network.loss = 100;
@@ -183,12 +183,12 @@ impl Setup {
             ..Bucket::available(BucketId(2), "redis", Conflict::Lww)
         };
         if moves && rng.percent(60) {
-            self.rely_on_single_homes(rng);
+            self.rely_on_single_replicas(rng);
         }
     }
 
-    /// One home is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments open.
-    fn rely_on_single_homes(&mut self, rng: &mut Rng) {
+    /// One replica is a whole quorum, so no other covers up for a fence that fails. Slow syncs keep the fences' moments open.
+    fn rely_on_single_replicas(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
             (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
         }

@@ -36,7 +36,7 @@ impl Setup {
 
     /// All other faults stay, so that each checker sees what a write makes of being refused or kept waiting.
     fn fill_backlogs(&mut self) {
-        // Such a run is judged by what holds without any fault: no fallback counts, and one home runs all updates of a key.
+        // Such a run is judged by what holds without any fault: no fallback counts, and one replica runs all updates of a key.
         if self.is_about_the_ring() {
             return;
         }

@@ -172,7 +172,7 @@ pub struct Setup {
     pub running_max: usize,
     /// Bytes of other nodes' writes that may wait for a disk.
     pub backlog_bytes_max: usize,
-    /// What a home may answer to a read for which no room was taken.
+    /// What a replica may answer to a read for which no room was taken.
     pub short_answer_bytes: usize,
     /// What may happen.
     pub faults: Vec<FaultKind>,
@@ -216,7 +216,7 @@ impl Setup {
         }
         let has_leavers = nodes > 1 && !faults.is_empty() && Rng::new(seed, LEAVERS_STREAM).percent(30);
         if has_leavers {
-            // What they are about: a home that stamps and that nobody hears.
+            // What they are about: a replica that stamps and that nobody hears.
             faults.extend([FaultKind::Cut, FaultKind::Cut]);
         }
         let mut contexts = Rng::new(seed, 11);

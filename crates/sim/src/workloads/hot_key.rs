@@ -79,7 +79,7 @@ pub struct HotKeyWorkload {
     fields: BTreeSet<String>,
 }
 
-/// Updates take turns only if every node can reach the key's first home.
+/// Updates take turns only if every node can reach the key's primary replica.
 fn have_all_met(world: &World) -> bool {
     let mut nodes = world.hosts.iter().filter_map(|host| host.node.as_ref());
     nodes.all(|node| world.ring.members().iter().all(|member| node.is_reachable(member.id)))
@@ -145,7 +145,7 @@ impl HotKeyWorkload {
         Ok(())
     }
 
-    /// A home lost something of a record.
+    /// A replica lost something of a record.
     pub fn on_lost(&mut self, name: &RecordKey, world: &mut World) {
         if self.is_there && name.bucket() == self.bucket && name.partition_key() == self.name().as_bytes() {
             self.start_over(world);
@@ -222,7 +222,7 @@ impl HotKeyWorkload {
         }
     }
 
-    /// All ask at once, and at one node: as long as it can, it sends them all to the same home. Where nothing but the ring changes
+    /// All ask at once, and at one node: as long as it can, it sends them all to the same replica. Where nothing but the ring changes
     /// they ask at several, which may know of different ones.
     fn burst(&mut self, world: &mut World) {
         let is_hash = self.key % 2 == 1;
@@ -325,7 +325,7 @@ impl HotKeyWorkload {
         let asks = std::mem::take(&mut self.asks);
         let is_exact = asks.iter().all(|ask| ask.told != Some(Told::Unknown));
         if self.stampers.len() > 1 && !(is_exact && world.setup.is_about_the_ring()) {
-            // At two homes they may not have seen one another's, which is what an available bucket is allowed. If the ring alone
+            // At two replicas they may not have seen one another's, which is what an available bucket is allowed. If the ring alone
             // has changed, only what nobody could tell may come at any time, and hide what was acknowledged.
             self.start_over(world);
             return Ok(());

@@ -4,7 +4,7 @@
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Command, Copies, Homes, Obstacle, Part, PartId, Phase, Planner};
+use torc_core::cluster::{Command, Copies, Obstacle, Part, PartId, Phase, Planner, Replicas};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
@@ -166,15 +166,15 @@ impl Operator {
     }
 
     fn reordered(&mut self, part: &Part, _: &World) -> Option<Copies> {
-        let (mut homes, fallbacks) = (part.homes.clone(), part.fallbacks.clone());
-        let first = self.rng.index(homes.len());
-        homes[..=first].rotate_right(1);
-        part.goal.is_none().then_some(Copies { homes, fallbacks })
+        let (mut replicas, fallbacks) = (part.replicas.clone(), part.fallbacks.clone());
+        let first = self.rng.index(replicas.len());
+        replicas[..=first].rotate_right(1);
+        part.goal.is_none().then_some(Copies { replicas, fallbacks })
     }
 
     fn moved(&mut self, part: &Part, world: &World) -> Option<Copies> {
-        let is_free = |node: &NodeId| !part.homes.contains(node) && !part.former.contains(node);
-        let mut free: Homes = world
+        let is_free = |node: &NodeId| !part.replicas.contains(node) && !part.former.contains(node);
+        let mut free: Replicas = world
             .ring
             .members()
             .iter()
@@ -183,13 +183,16 @@ impl Operator {
             .collect();
         let first = self.rng.index(free.len().max(1));
         free.rotate_left(first);
-        let mut homes = part.homes.clone();
-        homes[self.rng.index(part.homes.len())] = free.pop()?;
+        let mut replicas = part.replicas.clone();
+        replicas[self.rng.index(part.replicas.len())] = free.pop()?;
         if !free.is_empty() && self.rng.percent(20) {
-            homes[0] = free.remove(0);
+            replicas[0] = free.remove(0);
         }
-        free.truncate(homes.len());
-        Some(Copies { homes, fallbacks: free })
+        free.truncate(replicas.len());
+        Some(Copies {
+            replicas,
+            fallbacks: free,
+        })
     }
 
     fn propose(&mut self, command: Command, world: &mut World) {
@@ -221,7 +224,7 @@ impl Operator {
         }
     }
 
-    /// Shortly before clients delete their keys, a host that is no home of what it holds goes away for minutes. Or its disk is
+    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or its disk is
     /// copied, and comes back when the keys are forgotten.
     fn catch(&mut self, world: &mut World) {
         if self.has_caught || world.setup.tombstone_gc.is_none() || world.now_us < world.setup.hostile_us / 2 {

@@ -1,4 +1,4 @@
-//! Redis clients, one to a key: each does one thing at a time, so as long as it is told every outcome and no home has lost
+//! Redis clients, one to a key: each does one thing at a time, so as long as it is told every outcome and no replica has lost
 //! anything, each reply must be exactly what one Redis server would give. After an outcome that nobody can tell, it goes
 //! on with a new key. Sometimes one clears the whole bucket: then the other's key is gone as well, unless it was being
 //! asked something at the same time.
@@ -73,9 +73,9 @@ pub struct RedisClients {
     clients: Vec<Client>,
     asked: BTreeMap<RequestId, usize>,
     bucket: BucketId,
-    /// Only homes count. In some runs others may stand in, and nothing is expected of what is read.
+    /// Only replicas count. In some runs others may stand in, and nothing is expected of what is read.
     is_strict: bool,
-    /// Quorums of homes that meet: only then each read sees the write before.
+    /// Quorums of replicas that meet: only then each read sees the write before.
     is_quorate: bool,
     /// The same, as long as nobody can tell what became of a clear.
     is_exact: bool,
@@ -161,7 +161,7 @@ impl RedisClients {
         }
     }
 
-    /// A home lost something of a record.
+    /// A replica lost something of a record.
     pub fn on_lost(&mut self, name: &RecordKey) {
         for client in 0..self.clients.len() {
             let is_its_own = name.partition_key() == self.key(client).as_bytes();

@@ -11,11 +11,11 @@ pub fn dc_of(host: usize, dcs: usize) -> usize {
     host % dcs
 }
 
-/// How many homes of each data centre have to answer, to a client of the host `asked`; `None`: of all together. Empty: it
+/// How many replicas of each data centre have to answer, to a client of the host `asked`; `None`: of all together. Empty: it
 /// can't be met there.
 #[must_use]
-pub fn asks(size: QuorumSize, homes: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
-    let copies = |dc: usize| homes.iter().filter(|&&home| dc_of(home, dcs) == dc).count() as u8;
+pub fn asks(size: QuorumSize, replicas: &[usize], asked: usize, dcs: usize) -> Vec<(Option<usize>, u8)> {
+    let copies = |dc: usize| replicas.iter().filter(|&&replica| dc_of(replica, dcs) == dc).count() as u8;
     let here = dc_of(asked, dcs);
     match size {
         QuorumSize::LocalOne | QuorumSize::LocalQuorum if copies(here) == 0 => Vec::new(),
@@ -28,16 +28,16 @@ pub fn asks(size: QuorumSize, homes: &[usize], asked: usize, dcs: usize) -> Vec<
         // Clients don't send these.
         QuorumSize::OneIn(_) | QuorumSize::QuorumIn(_) => Vec::new(),
         QuorumSize::Count(_) | QuorumSize::One | QuorumSize::Quorum | QuorumSize::All => {
-            vec![(None, answers_of(size, homes.len() as u8))]
+            vec![(None, answers_of(size, replicas.len() as u8))]
         }
     }
 }
 
 /// How many that is, whichever host is asked: no host asks for fewer.
 #[must_use]
-pub fn least(size: QuorumSize, homes: &[usize], dcs: usize) -> u8 {
+pub fn least(size: QuorumSize, replicas: &[usize], dcs: usize) -> u8 {
     let total = |asked: usize| {
-        let counts = asks(size, homes, asked, dcs);
+        let counts = asks(size, replicas, asked, dcs);
         counts.iter().map(|&(_, count)| count).sum::<u8>()
     };
     (0..dcs).map(total).filter(|&total| total > 0).min().unwrap_or(1)
@@ -50,13 +50,16 @@ mod tests {
     #[test]
     fn names_count_by_data_centre() {
         // Data centre 0 has hosts 0, 2, 4; data centre 1 has 1, 3.
-        let homes = [0, 2, 4, 1];
-        assert_eq!(asks(QuorumSize::LocalQuorum, &homes, 2, 2), [(Some(0), 2)]);
-        assert_eq!(asks(QuorumSize::LocalQuorum, &homes, 3, 2), [(Some(1), 1)]);
-        assert_eq!(asks(QuorumSize::EachQuorum, &homes, 3, 2), [(Some(0), 2), (Some(1), 1)]);
-        assert_eq!(asks(QuorumSize::Quorum, &homes, 3, 2), [(None, 3)]);
+        let replicas = [0, 2, 4, 1];
+        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 2, 2), [(Some(0), 2)]);
+        assert_eq!(asks(QuorumSize::LocalQuorum, &replicas, 3, 2), [(Some(1), 1)]);
+        assert_eq!(
+            asks(QuorumSize::EachQuorum, &replicas, 3, 2),
+            [(Some(0), 2), (Some(1), 1)]
+        );
+        assert_eq!(asks(QuorumSize::Quorum, &replicas, 3, 2), [(None, 3)]);
         assert_eq!(asks(QuorumSize::LocalOne, &[0], 1, 2), []);
-        assert_eq!(least(QuorumSize::LocalQuorum, &homes, 2), 1);
-        assert_eq!(least(QuorumSize::EachQuorum, &homes, 2), 3);
+        assert_eq!(least(QuorumSize::LocalQuorum, &replicas, 2), 1);
+        assert_eq!(least(QuorumSize::EachQuorum, &replicas, 2), 3);
     }
 }

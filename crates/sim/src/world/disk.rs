@@ -62,7 +62,7 @@ pub struct Batch {
     pub changed: Vec<Changed>,
     /// Records that are no more, as they were.
     pub removed: Vec<(RecordKey, Arc<Record>)>,
-    /// What is kept for others, as it was for the same home and as it is.
+    /// What is kept for others, as it was for the same replica and as it is.
     pub kept: Vec<Changed>,
     /// What is not kept for others any more.
     pub delivered: Vec<HintMemory>,
@@ -453,15 +453,15 @@ impl Disk {
         match entry {
             Entry::Writes(writes) => self.apply_writes(writes, batch),
             Entry::Meta(Meta::Hint(hint)) => {
-                let before = self.hints.insert((hint.home, hint.key.clone()), (**hint).clone());
+                let before = self.hints.insert((hint.replica, hint.key.clone()), (**hint).clone());
                 batch.kept.push(Changed {
                     key: hint.key.clone(),
                     before: before.map(|before| before.record),
                     after: Arc::clone(&hint.record),
                 });
             }
-            Entry::Meta(Meta::Delivered(home, key)) => {
-                let name = (*home, key.clone());
+            Entry::Meta(Meta::Delivered(replica, key)) => {
+                let name = (*replica, key.clone());
                 // Nobody should rely on it any more, although it is there again after a crash at the wrong moment.
                 self.believed_hints.remove(&name);
                 batch.delivered.extend(self.hints.remove(&name));
@@ -504,12 +504,12 @@ impl Disk {
         let writes = match entry {
             Entry::Writes(writes) => writes,
             Entry::Meta(Meta::Hint(hint)) => {
-                let name = (hint.home, hint.key.clone());
+                let name = (hint.replica, hint.key.clone());
                 self.believed_hints.insert(name, Arc::clone(&hint.record));
                 return;
             }
-            Entry::Meta(Meta::Delivered(home, key)) => {
-                self.believed_hints.remove(&(*home, key.clone()));
+            Entry::Meta(Meta::Delivered(replica, key)) => {
+                self.believed_hints.remove(&(*replica, key.clone()));
                 return;
             }
             Entry::Meta(

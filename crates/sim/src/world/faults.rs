@@ -1,6 +1,6 @@
 //! What goes wrong, and when. Every kind of fault that the setup allows strikes at random hosts at random times; the
 //! history works out what each destroys, so no fault has to be forbidden for an oracle's sake, with four exceptions:
-//! at most a minority of clocks is off at once (a median is all that a node can trust), at most one home's copy of a
+//! at most a minority of clocks is off at once (a median is all that a node can trust), at most one replica's copy of a
 //! record is damaged at once, only one host's disk is ever replaced by an older copy (two such disks may vouch for one
 //! another's lives: that a life has ended is told by peers that remember it),
 //! and the last disk that knows the newest ring is not wiped.
@@ -341,12 +341,12 @@ impl Faults {
 
     fn flip(&mut self, history: &History, world: &mut World) {
         let key = &history.keys[self.rng.index(history.keys.len())];
-        let host = key.homes[self.rng.index(key.homes.len())];
+        let host = key.replicas[self.rng.index(key.replicas.len())];
         let is_damaged = key
-            .homes
+            .replicas
             .iter()
-            .any(|&home| world.hosts[home].disk.is_damaged(&key.name));
-        if is_damaged || key.homes.len() == 1 {
+            .any(|&replica| world.hosts[replica].disk.is_damaged(&key.name));
+        if is_damaged || key.replicas.len() == 1 {
             return;
         }
         let Some(record) = world.current(host, &key.name).cloned() else {

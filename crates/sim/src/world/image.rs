@@ -14,7 +14,7 @@ use torc_core::model::storage::{
 /// Records by name.
 pub type Records = BTreeMap<RecordKey, Arc<Record>>;
 
-/// Records kept for others, by home and name.
+/// Records kept for others, by replica and name.
 pub type Hints = BTreeMap<(NodeId, RecordKey), Arc<Record>>;
 
 /// What a disk holds when nothing is in flight.
@@ -75,10 +75,10 @@ impl Image {
             Entry::Meta(Meta::Incarnation(incarnation)) => self.incarnation = *incarnation,
             Entry::Meta(Meta::Scrub(memory)) => self.scrub = memory.clone(),
             Entry::Meta(Meta::Hint(hint)) => {
-                self.hints.insert((hint.home, hint.key.clone()), (**hint).clone());
+                self.hints.insert((hint.replica, hint.key.clone()), (**hint).clone());
             }
-            Entry::Meta(Meta::Delivered(home, key)) => {
-                self.hints.remove(&(*home, key.clone()));
+            Entry::Meta(Meta::Delivered(replica, key)) => {
+                self.hints.remove(&(*replica, key.clone()));
             }
             Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);

@@ -359,12 +359,12 @@ impl World {
         }
     }
 
-    /// What a host keeps of a record for its homes, and is believed to be durable.
+    /// What a host keeps of a record for its replicas, and is believed to be durable.
     pub fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
         self.kept_for(host, key).map(|(_, record)| record)
     }
 
-    /// The same, with the home that it is kept for.
+    /// The same, with the replica that it is kept for.
     pub fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
         let of_key = hints
@@ -373,11 +373,11 @@ impl World {
         of_key.map(|hint| (self.index_of(hint.0.0), &**hint.1))
     }
 
-    /// True if a host is a home of a record, or the one that comes or goes.
+    /// True if a host is a replica of a record, or the one that comes or goes.
     #[must_use]
     pub fn takes_writes(&self, host: usize, key: &RecordKey) -> bool {
         self.ring
-            .is_home(self.hosts[host].id, self.ring.partitions().place_of(key))
+            .is_replica(self.hosts[host].id, self.ring.partitions().place_of(key))
     }
 
     /// Where a record's bucket lives.

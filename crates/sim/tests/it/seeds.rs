@@ -9,7 +9,7 @@ fn is_clean(seed: u64) {
     assert_eq!(violation, None, "cargo xtask repro {seed}");
 }
 
-/// The network doubled a forwarded put, and its home stamped it twice. Forwards are remembered now for as long as the
+/// The network doubled a forwarded put, and its replica stamped it twice. Forwards are remembered now for as long as the
 /// session token that they carry is accepted.
 #[test]
 fn a_repeated_forward_is_run_once() {
@@ -39,7 +39,7 @@ fn a_actor_epoch_that_stamped_in_memory_ends_with_the_stop() {
 }
 
 /// A node started with a clock 29 minutes slow and stamped a put 345 ms later: clocks were compared half a second after a
-/// start. Then it was wiped, and the retry was stamped by another home. The merge keeps one version of one request only if
+/// start. Then it was wiped, and the retry was stamped by another replica. The merge keeps one version of one request only if
 /// both marks lie within ten minutes of each other, so the put stood twice.
 #[test]
 fn a_node_that_starts_with_a_wrong_clock_stamps_nothing_by_it() {
@@ -53,7 +53,7 @@ fn what_a_set_replaced_may_come_back_with_the_only_record_that_had_seen_it() {
     is_clean(1_154);
 }
 
-/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was exchanged for an older one, when all homes had
+/// A hint for a memory bucket is on the disk of the node that keeps it. That disk was exchanged for an older one, when all replicas had
 /// forgotten the key: the node asked nobody what had been forgotten in a memory bucket, and handed the hint over.
 #[test]
 fn an_old_hint_of_a_memory_bucket_is_dropped() {
@@ -61,7 +61,7 @@ fn an_old_hint_of_a_memory_bucket_is_dropped() {
 }
 
 /// A node was wiped, and while it was rebuilt its reads failed: what a page brought could not be merged with what could not be read, and
-/// was left out. The copy was called complete, and a strict read at it found nothing where three homes had acknowledged a delete.
+/// was left out. The copy was called complete, and a strict read at it found nothing where three replicas had acknowledged a delete.
 #[test]
 fn a_rebuild_that_could_not_merge_all_begins_again() {
     is_clean(10_462);
@@ -74,10 +74,10 @@ fn an_update_that_is_outbid_does_not_count_its_own_fields() {
     is_clean(3_671);
 }
 
-/// A node of one data centre stood in for a home of another, and its answer was counted in its own: a put with `each_quorum` was
+/// A node of one data centre stood in for a replica of another, and its answer was counted in its own: a put with `each_quorum` was
 /// acknowledged although nobody held it in one of three. A story of its own is in `core/tests/it/data_centres.rs`.
 #[test]
-fn who_stands_in_for_a_home_elsewhere_counts_nowhere() {
+fn who_stands_in_for_a_replica_elsewhere_counts_nowhere() {
     is_clean(4_743);
 }
 
@@ -111,9 +111,9 @@ fn a_target_may_begin_its_copy_anew() {
     is_clean(1_500_000_022);
 }
 
-/// A SET read at a source that had not heard of the switch. The checker looked only at the new home for what it could have found.
+/// A SET read at a source that had not heard of the switch. The checker looked only at the new replica for what it could have found.
 #[test]
-fn a_put_that_reads_first_may_read_the_home_that_goes() {
+fn a_put_that_reads_first_may_read_the_replica_that_goes() {
     is_clean(1_000_003_180);
 }
 
@@ -129,7 +129,7 @@ fn an_empty_copy_does_not_replace_the_last_disk() {
     is_clean(3_250);
 }
 
-/// A run without faults expects all updates at one home. But it began before a node had met that home, and the node chose another.
+/// A run without faults expects all updates at one replica. But it began before a node had met that replica, and the node chose another.
 #[test]
 fn a_crowd_begins_when_the_nodes_have_met() {
     is_clean(3_500);
@@ -141,14 +141,14 @@ fn a_node_that_follows_a_rescue_begins_no_second_one() {
     is_clean(1_500_001_970);
 }
 
-/// A restored disk had a hint of a memory bucket, and its node had become a home. The node handed the hint to itself before it knew
+/// A restored disk had a hint of a memory bucket, and its node had become a replica. The node handed the hint to itself before it knew
 /// that its disk was old. Then it removed only what was on disk, and a replaced value came back.
 #[test]
 fn an_old_hint_that_a_node_gave_itself_is_removed_from_memory() {
     is_clean(1_500_010_380);
 }
 
-/// By the ring of its restored disk a node was the only home. Its peer named a newer ring, and then the connection broke for a moment.
+/// By the ring of its restored disk a node was the only replica. Its peer named a newer ring, and then the connection broke for a moment.
 /// The node settled without asking anybody, and a deleted value came back.
 #[test]
 fn an_old_disk_waits_for_the_ring_of_a_peer_that_is_gone_again() {
@@ -161,14 +161,14 @@ fn only_clocks_of_members_make_a_majority() {
     is_clean(1_000_004_232);
 }
 
-/// A fallback stood still while a bucket went from one copy to two. It woke up, reached no home, and acknowledged a put alone: that
+/// A fallback stood still while a bucket went from one copy to two. It woke up, reached no replica, and acknowledged a put alone: that
 /// was a quorum by its ring. The checker asked for two nodes, which no node can promise that must take writes while it is cut off.
 #[test]
-fn a_fallback_that_reaches_no_home_counts_by_the_ring_that_it_knows() {
+fn a_fallback_that_reaches_no_replica_counts_by_the_ring_that_it_knows() {
     [2488, 1_000_023_549].into_iter().for_each(is_clean);
 }
 
-/// A wiped node got an old ring from a restored peer. It was the only home by that ring, and answered a strict read with nothing.
+/// A wiped node got an old ring from a restored peer. It was the only replica by that ring, and answered a strict read with nothing.
 #[test]
 fn an_empty_node_doubts_the_ring_that_it_was_given() {
     is_clean(1_000_020_210);
@@ -181,10 +181,10 @@ fn a_wiped_node_starts_after_one_that_knows_the_newest_ring() {
     [1_000_022_884, 1_000_035_209].into_iter().for_each(is_clean);
 }
 
-/// Two nodes held a put, one of them for a removed home. That one handed it over while another part of the batch timed out.
+/// Two nodes held a put, one of them for a removed replica. That one handed it over while another part of the batch timed out.
 /// The checker counted five seconds late.
 #[test]
-fn a_fallback_for_a_removed_home_counts_after_it_has_handed_over() {
+fn a_fallback_for_a_removed_replica_counts_after_it_has_handed_over() {
     is_clean(1_000_025_577);
 }
 
@@ -194,8 +194,8 @@ fn the_last_decision_is_asked_of_a_running_node() {
     is_clean(1_000_030_266);
 }
 
-/// Two homes were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not
-/// clear out, so the partition never got new homes.
+/// Two replicas were removed, and the third had a damaged record. It refused a hint for that record for ever. The hint's keeper could not
+/// clear out, so the partition never got new replicas.
 #[test]
 fn a_damaged_record_that_nobody_can_repair_holds_up_no_move() {
     is_clean(1_000_003_579);
@@ -215,33 +215,33 @@ fn the_operator_rescues_at_one_node() {
     is_clean(1_000_016_981);
 }
 
-/// One ring switched a partition and removed one of the two homes that held a put. The checker saw the switch before the loss.
+/// One ring switched a partition and removed one of the two replicas that held a put. The checker saw the switch before the loss.
 #[test]
-fn a_home_that_is_removed_with_a_switch_still_counts_for_it() {
+fn a_replica_that_is_removed_with_a_switch_still_counts_for_it() {
     is_clean(1_000_019_264);
 }
 
-/// A put of a batch was done at w = all while its key had one home. The batch ended five seconds later, when the key had two, and the
+/// A put of a batch was done at w = all while its key had one replica. The batch ended five seconds later, when the key had two, and the
 /// checker asked for both.
 #[test]
-fn a_part_of_a_batch_is_judged_by_the_homes_of_its_time() {
+fn a_part_of_a_batch_is_judged_by_the_replicas_of_its_time() {
     is_clean(1_000_010_601);
 }
 
-/// Such a put was done at three of four homes. Before the batch ended, the key got five homes and then one. The checker asked for three.
+/// Such a put was done at three of four replicas. Before the batch ended, the key got five replicas and then one. The checker asked for three.
 #[test]
-fn a_part_of_a_batch_needs_no_more_homes_than_are_left() {
+fn a_part_of_a_batch_needs_no_more_replicas_than_are_left() {
     is_clean(1_000_004_139);
 }
 
-/// Both homes lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but stored the older
-/// head of the first. So the homes disagreed for ever on what was deleted.
+/// Both replicas lost the head with a FLUSHDB: one to an old disk, one to damage. The second still knew the clear, but stored the older
+/// head of the first. So the replicas disagreed for ever on what was deleted.
 #[test]
 fn a_head_that_comes_back_after_damage_undoes_no_clear() {
     is_clean(16_711);
 }
 
-/// A home's clock jumped back by 750 s while a put waited there for its lookup, and the home stamped by that clock. Another home took the
+/// A replica's clock jumped back by 750 s while a put waited there for its lookup, and the replica stamped by that clock. Another replica took the
 /// request's id for older than ten minutes, and stamped a repeat anew: a deleted value came back.
 #[test]
 fn a_clock_that_jumps_while_a_put_waits_stamps_nothing() {

@@ -97,7 +97,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
         epoch: Epoch(7),
     };
     let hint = |number: u64, text: &[u8]| HintMemory {
-        home: NodeId(8),
+        replica: NodeId(8),
         key: key(number),
         record: record(text).expect("a record"),
         since: Wall(7),

@@ -144,7 +144,7 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     }
 }
 
-/// All records between the first and the last name of a damaged file went with it. If another home had just lost its disk, some of
+/// All records between the first and the last name of a damaged file went with it. If another replica had just lost its disk, some of
 /// them were the last copies of acknowledged writes.
 #[test]
 fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() {

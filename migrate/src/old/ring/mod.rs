@@ -12,7 +12,7 @@ use spread::Topology;
 /// The nodes for one partition, by their old ids.
 #[derive(Debug)]
 pub struct PreferenceList {
-    pub homes: Vec<u32>,
+    pub replicas: Vec<u32>,
     /// Who may keep hints for them.
     pub fallbacks: Vec<u32>,
 }
@@ -20,23 +20,23 @@ pub struct PreferenceList {
 /// That of each partition for buckets that want `n` copies. `members` are sorted by id.
 pub fn preference_lists(members: &[Member], partitions: u32, n: u8) -> Vec<PreferenceList> {
     let (topology, copies) = (Topology::new(members), usize::from(n).min(members.len()));
-    let homes = placement::homes(&topology, partitions, copies);
-    // Fallbacks are the homes of the following partitions. Going round backwards, each partition's homes move to the front;
+    let replicas = placement::replicas(&topology, partitions, copies);
+    // Fallbacks are the replicas of the following partitions. Going round backwards, each partition's replicas move to the front;
     // twice round, so that the last partition knows the first.
     let mut met: Vec<u32> = topology.nodes.iter().map(|node| node.id).collect();
     let mut lists = Vec::new();
-    for homes in homes.iter().chain(&homes).rev() {
-        for &home in homes.iter().rev() {
-            let at = met.iter().position(|&id| id == topology.nodes[home].id);
+    for replicas in replicas.iter().chain(&replicas).rev() {
+        for &replica in replicas.iter().rev() {
+            let at = met.iter().position(|&id| id == topology.nodes[replica].id);
             met[..=at.expect("every member is met")].rotate_right(1);
         }
         lists.push(PreferenceList {
-            homes: met[..copies].to_vec(),
+            replicas: met[..copies].to_vec(),
             fallbacks: met[copies..members.len().min(2 * copies)].to_vec(),
         });
     }
     lists.reverse();
-    lists.truncate(homes.len());
+    lists.truncate(replicas.len());
     lists
 }
 
@@ -64,7 +64,7 @@ mod tests {
             let mut members: Vec<Member> = (0..=draw(0, 12)).map(member).collect();
             members.sort_by_key(Member::id);
             for list in preference_lists(&members, [16, 64, 100, 256][draw(4, 4) as usize], 1 + draw(5, 5) as u8) {
-                bytes.extend(list.homes.iter().chain(&list.fallbacks).flat_map(|id| id.to_be_bytes()));
+                bytes.extend(list.replicas.iter().chain(&list.fallbacks).flat_map(|id| id.to_be_bytes()));
             }
         }
         assert_eq!(XxHash3_64::oneshot(&bytes), 0x5309_3761_dd1e_8fd0);

@@ -1,4 +1,4 @@
-//! How evenly a partition's homes must be spread: over data centres, then over the racks of each, as far as there is room;
+//! How evenly a partition's replicas must be spread: over data centres, then over the racks of each, as far as there is room;
 //! what is left over goes one each to those that have room. A set is admitted if this flow can route it.
 //!
 //! ```text
@@ -104,7 +104,7 @@ impl Layer {
 
 /// What the spread of one partition must be.
 pub struct Spread {
-    /// Homes of each partition.
+    /// Replicas of each partition.
     pub copies: usize,
     /// Over data centres.
     pub dcs: Layer,
@@ -136,7 +136,7 @@ impl Spread {
         }
     }
 
-    /// True if the flow can route the homes counted in `tally` and this node, which is not among them.
+    /// True if the flow can route the replicas counted in `tally` and this node, which is not among them.
     pub fn admits(&self, topology: &Topology, tally: &Tally, node: usize) -> bool {
         let place = &topology.nodes[node];
         let (base, has_room) = self.by_rack[place.rack];
@@ -156,12 +156,12 @@ impl Spread {
     }
 }
 
-/// The homes of one partition, counted by place.
+/// The replicas of one partition, counted by place.
 #[derive(Clone, Debug)]
 pub struct Tally {
-    /// Homes in each rack.
+    /// Replicas in each rack.
     in_rack: Vec<u8>,
-    /// Homes above their rack's base, by data centre.
+    /// Replicas above their rack's base, by data centre.
     extras_in_dc: Vec<u8>,
     /// Data centres that take one of the partition's extras.
     extras: u8,

@@ -16,7 +16,8 @@ struct Group {
     state: String,
     leader: Option<String>,
     voters: Vec<String>,
-    homes: BTreeSet<String>,
+    #[serde(rename = "homes")]
+    replicas: BTreeSet<String>,
     copy: Value,
 }
 
@@ -24,17 +25,17 @@ pub fn leader(cluster: &Cluster) -> Option<String> {
     seen_by(cluster.contact()).ok()?.leader
 }
 
-/// Waits until the voters are the homes and all are whole: only then may the next disk be lost. The leader comes first.
+/// Waits until the voters are the replicas and all are whole: only then may the next disk be lost. The leader comes first.
 pub fn await_rest(cluster: &Cluster) -> anyhow::Result<Vec<&Node>> {
     let look = || {
-        let Group { leader, homes, .. } = seen_by(cluster.contact())?;
+        let Group { leader, replicas, .. } = seen_by(cluster.contact())?;
         let mut nodes = cluster.members();
-        nodes.retain(|node| homes.contains(&node.name));
+        nodes.retain(|node| replicas.contains(&node.name));
         nodes.sort_by_key(|node| Some(&node.name) != leader.as_ref());
         for node in &nodes {
             let mut group = seen_by(node)?;
             group.voters.sort();
-            let agrees = group.leader == leader && group.voters.iter().eq(&homes);
+            let agrees = group.leader == leader && group.voters.iter().eq(&replicas);
             ensure!(
                 agrees && group.state == "serving" && group.copy["whole"] == true,
                 "{} says {group:?}",

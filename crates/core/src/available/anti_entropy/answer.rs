@@ -120,7 +120,7 @@ impl Answers {
                 records.push((key, record));
             }
         }
-        // A damaged record is repaired by asking all homes, not by what one of them holds.
+        // A damaged record is repaired by asking all replicas, not by what one of them holds.
         for key in &page.damaged {
             theirs.remove(key);
         }

@@ -421,7 +421,7 @@ impl Exchange {
         self.repair(here, there, session, site);
     }
 
-    /// Nobody waits for these writes; they carry an operation all the same, since what one home holds must not replace a
+    /// Nobody waits for these writes; they carry an operation all the same, since what one replica holds must not replace a
     /// damaged record. Writes of operations are numbered from 1: the answers to number 0 concern nobody.
     fn repair(
         &mut self,

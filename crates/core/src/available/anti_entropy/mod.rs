@@ -1,4 +1,4 @@
-//! Anti-entropy: every two homes of a partition compare their trees for ever and send one another what differs, so that
+//! Anti-entropy: every two replicas of a partition compare their trees for ever and send one another what differs, so that
 //! copies become equal without anybody reading them. See `docs/anti-entropy.md`.
 
 mod answer;

@@ -41,7 +41,7 @@ pub struct AntiEntropyProgress {
     pub trees_counted: usize,
     /// All trees of this node.
     pub trees: usize,
-    /// Partitions known to differ from another home's, one for each such home and each group of buckets.
+    /// Partitions known to differ from another replica's, one for each such replica and each group of buckets.
     pub dirty_ranges: usize,
     /// A comparison is under way.
     pub is_comparing: bool,
@@ -92,10 +92,10 @@ impl AntiEntropy {
     }
 
     /// A partition of a bucket is known to differ from a peer's copy: it is compared before others. One that this node only stamped
-    /// or keeps something for is compared by its homes.
+    /// or keeps something for is compared by its replicas.
     pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
-            && site.routing.is_home(site.id, (partition, bucket))
+            && site.routing.is_replica(site.id, (partition, bucket))
         {
             self.dirty.insert((TreeId { partition, group }, peer));
         }
@@ -398,9 +398,9 @@ impl AntiEntropy {
     /// The ring has changed: what two nodes don't share any more is not compared.
     pub fn on_ring(&mut self, site: &Site) {
         let ring = site.routing.ring();
-        let is_home = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
+        let is_replica = |node, id: TreeId| id.is_at(node, ring) && ring.member(node).is_some();
         self.dirty
-            .retain(|(id, peer)| is_home(site.id, *id) && is_home(*peer, *id));
+            .retain(|(id, peer)| is_replica(site.id, *id) && is_replica(*peer, *id));
     }
 
     /// A peer can be asked: it may lack what was written without it.
@@ -419,7 +419,7 @@ impl AntiEntropy {
     }
 }
 
-/// True if it is the turn of the home with the lower id, or of the other one, to begin a comparison of a partition: it repairs
+/// True if it is the turn of the replica with the lower id, or of the other one, to begin a comparison of a partition: it repairs
 /// both, so two at a time would find and send everything twice. Turns change with every round, so that a node that begins
 /// none (they are paused there) is compared all the same.
 fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
@@ -447,7 +447,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_homes_take_turns_and_each_of_them_compares_everything_in_two_rounds() {
+    fn two_replicas_take_turns_and_each_of_them_compares_everything_in_two_rounds() {
         for partition in [0, 1, 254, 255].map(PartitionId) {
             for rounds in [0, 1, u16::MAX] {
                 assert_ne!(is_turn(partition, rounds, true), is_turn(partition, rounds, false));

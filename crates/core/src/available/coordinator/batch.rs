@@ -22,7 +22,7 @@ use crate::site::memory_budget::Share;
 /// Items that run at a time: enough for a disk to sync many at once, and about a millisecond's work for each node that takes part.
 /// Whatever others ask meanwhile waits behind them, at each node that it passes.
 const ITEMS_MAX: usize = 32;
-/// Partitions that are cleared at one time: the first clear of each reads its records, at every home.
+/// Partitions that are cleared at one time: the first clear of each reads its records, at every replica.
 const CLEARS_MAX: usize = 8;
 
 /// A batch in flight.

@@ -28,7 +28,7 @@ const PATIENCE_MS: u64 = 1_000;
 pub struct CoalescedFate {
     /// What to answer, or why it is refused.
     pub reply: Result<UpdateReply, Cause>,
-    /// An earlier attempt may have reached some home.
+    /// An earlier attempt may have reached some replica.
     pub is_tried: bool,
 }
 
@@ -59,7 +59,7 @@ impl CoalescedFate {
         }
     }
 
-    /// The attempt is made again: what it wrote stands at some homes.
+    /// The attempt is made again: what it wrote stands at some replicas.
     pub fn try_again(&mut self) {
         self.is_tried |= self.reply.is_ok();
     }
@@ -143,7 +143,7 @@ impl CoalescedUpdates {
         &mut self.aboard
     }
 
-    /// True if an earlier attempt of one of them may have reached some home.
+    /// True if an earlier attempt of one of them may have reached some replica.
     #[must_use]
     pub fn are_tried(&self) -> bool {
         self.aboard.iter().any(|update| update.share.is_tried)
@@ -165,7 +165,7 @@ impl CoalescedUpdates {
         }
     }
 
-    /// Nothing was done for any, for this node can't stamp: each looks for another home.
+    /// Nothing was done for any, for this node can't stamp: each looks for another replica.
     pub fn set_down(&mut self, site: &mut Site) {
         for update in std::mem::take(&mut self.aboard) {
             site.notify(update.waiting.op, Event::Carried(None));

@@ -1,4 +1,4 @@
-//! What an update has written in attempts that were outbid. Some of it stands: at homes that had nothing greater, or in other records
+//! What an update has written in attempts that were outbid. Some of it stands: at replicas that had nothing greater, or in other records
 //! of the same key. Computed anew on top of that, the update would take its own writes for somebody else's: HSET would find
 //! its fields there, APPEND append twice. So it is computed on what it had found in their place.
 

@@ -1,10 +1,10 @@
-//! A command that a home runs for this node. It is tried at another home only if the first surely did not run it, or if
-//! its client request id lets the next home ask whether it did. A put that no home can stamp is stamped by a node that stands
+//! A command that a replica runs for this node. It is tried at another replica only if the first surely did not run it, or if
+//! its client request id lets the next replica ask whether it did. A put that no replica can stamp is stamped by a node that stands
 //! in for one. Whoever stamps counts local quorums in this node's data centre. The client's connection and deadline stay here.
 //! ```text
-//! homes that are up ──none would──▶ this node, a slow home ──it is none──▶ fallbacks ──none would──▶ refused
+//! replicas that are up ──none would──▶ this node, a slow replica ──it is none──▶ fallbacks ──none would──▶ refused
 //! ```
-//! A home that falls silent is given up within half a second ([`crate::site::silence`]): what it had may have been run, and
+//! A replica that falls silent is given up within half a second ([`crate::site::silence`]): what it had may have been run, and
 //! the next commands go elsewhere.
 
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome};
-use crate::model::quorum::Home;
+use crate::model::quorum::Replica;
 use crate::model::storage::DiskSpace;
 use crate::protocol::message::{self, Message, Refusal};
 use crate::site::Site;
@@ -35,54 +35,54 @@ pub struct Forwarding {
     meta: Meta,
     command: Command,
     candidates: VecDeque<NodeId>,
-    /// Who may stamp it when no home would, best first; this node may be one of them.
+    /// Who may stamp it when no replica would, best first; this node may be one of them.
     fallbacks: VecDeque<NodeId>,
     asks_fallback: bool,
     /// For whom it waits; `None` before it was sent to anybody.
     wait: Option<Wait>,
     n: u8,
-    /// Of the key's partition, when the homes were looked up.
+    /// Of the key's partition, when the replicas were looked up.
     epoch: Epoch,
-    /// The home knows another ring than this node: it is planned anew then.
+    /// The replica knows another ring than this node: it is planned anew then.
     other_ring: OtherRing,
     /// Answers that the write waits for.
     needed: u8,
-    /// A home may have run it.
+    /// A replica may have run it.
     may_have_run: bool,
-    /// This node is a home itself, and merely slow.
+    /// This node is a replica itself, and merely slow.
     may_run_here: bool,
-    /// Of homes.
+    /// Of replicas.
     refusals: SmallVec<[Refusal; 3]>,
 }
 
 impl Forwarding {
-    /// Sends the command to the first reachable home among `homes`, which leaves out this node.
-    pub fn start(meta: Meta, mut command: Command, homes: &[Home], site: &mut Site) -> Option<Self> {
+    /// Sends the command to the first reachable replica among `replicas`, which leaves out this node.
+    pub fn start(meta: Meta, mut command: Command, replicas: &[Replica], site: &mut Site) -> Option<Self> {
         fix_expiry(&mut command, site);
         fix_quorums(&mut command, site);
-        let others = homes.iter().filter(|home| home.node != site.id);
-        let mut candidates: Vec<&Home> = others.filter(|home| site.peers.is_up(home.node)).collect();
-        // Those that would keep it waiting come last, in their order. Updates of a key take turns at its first home, wherever
-        // they were asked for: near homes come first for puts alone.
+        let others = replicas.iter().filter(|replica| replica.node != site.id);
+        let mut candidates: Vec<&Replica> = others.filter(|replica| site.peers.is_up(replica.node)).collect();
+        // Those that would keep it waiting come last, in their order. Updates of a key take turns at its primary replica, wherever
+        // they were asked for: near replicas come first for puts alone.
         let (own, is_put) = (site.routing.own_dc(), matches!(command, Command::Put(_)));
-        candidates.sort_by_key(|home| (drawback_of(home.node, site), is_put && home.dc != own));
-        let candidates = candidates.into_iter().map(|home| home.node).collect();
+        candidates.sort_by_key(|replica| (drawback_of(replica.node, site), is_put && replica.dc != own));
+        let candidates = candidates.into_iter().map(|replica| replica.node).collect();
         let plan = plan_of(&command, site).ok();
         let fallbacks = match &plan {
             Some(plan) if may_be_stamped_by_fallback(&command) => site.fallbacks(&plan.key),
             Some(_) | None => SmallVec::new(),
         };
-        let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.homes.epoch);
+        let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.replicas.epoch);
         let needed = plan.map_or(1, |plan| needed(&command, &plan, site));
-        let n = homes.len() as u8;
+        let n = replicas.len() as u8;
         let refusal = if site.health.space != DiskSpace::Enough {
             Refusal::DiskFull
         } else {
             Refusal::CannotStamp
         };
-        let is_home = homes.iter().any(|home| home.node == site.id);
-        let own_refusal = (is_home && !can_stamp_promptly(&command, site)).then_some(refusal);
-        let may_run_here = is_home && is_merely_slow(&command, site);
+        let is_replica = replicas.iter().any(|replica| replica.node == site.id);
+        let own_refusal = (is_replica && !can_stamp_promptly(&command, site)).then_some(refusal);
+        let may_run_here = is_replica && is_merely_slow(&command, site);
         let mut op = Self {
             meta,
             command,
@@ -111,14 +111,14 @@ impl Forwarding {
             return self.plan_anew(site);
         }
         match event {
-            // The only home is waited for: the next command could go nowhere else either.
+            // The only replica is waited for: the next command could go nowhere else either.
             Event::Look if self.n > 1 && wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
-            // The home has a bug: nobody can tell what it did.
+            // The replica has a bug: nobody can tell what it did.
             Event::Forwarded(from, outcome) if from == at && !is_answer_to(&self.command, &outcome) => {
                 self.fail_silent(site)
             }
             Event::Forwarded(from, Outcome::Failed(failure)) if from == at && self.may_have_run => {
-                // This home speaks for itself: what became of it at the one before nobody can tell.
+                // This replica speaks for itself: what became of it at the one before nobody can tell.
                 let certainty = Certainty::Unknown;
                 self.end(Failure { certainty, ..failure }, site)
             }
@@ -133,7 +133,7 @@ impl Forwarding {
                 site.finish(self.meta.origin, outcome);
                 Progress::Done
             }
-            // A new boot of the home speaks, or a repeat came late: an earlier copy may have run.
+            // A new boot of the replica speaks, or a repeat came late: an earlier copy may have run.
             Event::Refused(from, _, Refusal::StaleSession) if from == at => self.on_lost(site),
             // It did nothing, and somebody else may be first by now.
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
@@ -178,9 +178,9 @@ impl Forwarding {
         }
     }
 
-    /// As soon as this node or the home knows a change, or after a while.
+    /// As soon as this node or the replica knows a change, or after a while.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
-        let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.homes.epoch);
+        let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch);
         if epoch == self.epoch && self.other_ring.take_due(site).is_empty() {
             return Progress::Continue;
         }
@@ -188,7 +188,7 @@ impl Forwarding {
         Progress::Done
     }
 
-    /// Nobody can tell whether the home ran it.
+    /// Nobody can tell whether the replica ran it.
     fn on_lost(&mut self, site: &mut Site) -> Progress {
         self.may_have_run = true;
         if self.can_retry() {
@@ -227,7 +227,7 @@ impl Forwarding {
         let forward = message::Forward {
             op: self.meta.id,
             epoch: if active(Mutant::EpochOfNode) {
-                plan_of(&self.command, site).map_or(self.epoch, |plan| plan.homes.epoch)
+                plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch)
             } else {
                 self.epoch
             },
@@ -243,20 +243,20 @@ impl Forwarding {
     }
 
     fn run_here(&mut self, place: RunsAt, site: &mut Site) -> Progress {
-        // Since the ring changed, this node may be neither a home nor a fallback.
-        let is_as_planned = plan_of(&self.command, site).is_ok_and(|plan| plan.homes.epoch == self.epoch);
+        // Since the ring changed, this node may be neither a replica nor a fallback.
+        let is_as_planned = plan_of(&self.command, site).is_ok_and(|plan| plan.replicas.epoch == self.epoch);
         let place = if is_as_planned { place } else { RunsAt::Anywhere };
         site.begin_at(place, self.meta.origin, self.command.clone(), self.meta.deadline);
         Progress::Done
     }
 
-    /// Homes that are overloaded or full say no for all: others that took their writes would be overloaded or filled next.
+    /// Replicas that are overloaded or full say no for all: others that took their writes would be overloaded or filled next.
     fn may_be_fallback(&self) -> bool {
         let are_all_full = self.is_full() && self.refusals.len() >= usize::from(self.n);
         !self.refusals.contains(&Refusal::Busy) && !are_all_full
     }
 
-    /// All homes that could be asked are full.
+    /// All replicas that could be asked are full.
     fn is_full(&self) -> bool {
         !self.refusals.is_empty() && self.refusals.iter().all(|&refusal| refusal == Refusal::DiskFull)
     }
@@ -265,14 +265,14 @@ impl Forwarding {
         matches!(&self.command, Command::Put(put) if is_idempotent(put.request.as_ref()))
     }
 
-    /// Every home said no, and said that it did nothing.
+    /// Every replica said no, and said that it did nothing.
     fn fail_refused(&mut self, site: &mut Site) -> Progress {
         let cause = if self.is_full() {
             Cause::DiskFull
         } else if self.refusals.contains(&Refusal::Busy) {
             Cause::Busy { retry_after_ms: 100 }
         } else if self.refusals.contains(&Refusal::CannotStamp) {
-            Cause::Unavailable("no home of the key can stamp writes now: see /v1/status of each".into())
+            Cause::Unavailable("no replica of the key can stamp writes now: see /v1/status of each".into())
         } else {
             Cause::NotEnoughReplicas {
                 needed: self.needed,

@@ -1,4 +1,4 @@
-//! A get: ask all homes, answer when r of them count, then repair the homes that were behind.
+//! A get: ask all replicas, answer when r of them count, then repair the replicas that were behind.
 
 use crate::available::coordinator::found::found;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
@@ -20,7 +20,7 @@ pub struct Getting {
 }
 
 impl Getting {
-    /// Asks the homes.
+    /// Asks the replicas.
     pub fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {
             Ok(plan) => plan,
@@ -31,7 +31,7 @@ impl Getting {
             Err(failure) => return validate::fail(meta, failure, site),
         };
         let want = ReadWant::records(vec![plan.key.clone()]);
-        let round = ReadRound::start(meta, &plan.homes, r, want, command.options.strict, site);
+        let round = ReadRound::start(meta, &plan.replicas, r, want, command.options.strict, site);
         let mut get = Self {
             meta,
             key: plan.key,
@@ -56,7 +56,7 @@ impl Getting {
         if !self.replied {
             match state {
                 RoundState::Pending => return Progress::Continue,
-                // The other homes are still heard: what kept the read from an answer may be what they can repair.
+                // The other replicas are still heard: what kept the read from an answer may be what they can repair.
                 RoundState::Failed(cause) => {
                     self.replied = true;
                     site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));

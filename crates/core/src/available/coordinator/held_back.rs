@@ -1,4 +1,4 @@
-//! Slow homes that a read does not ask while the others are enough.
+//! Slow replicas that a read does not ask while the others are enough.
 
 use smallvec::SmallVec;
 
@@ -9,36 +9,36 @@ use crate::base::time::Time;
 use crate::model::quorum::{Tally, Verdict};
 use crate::site::Site;
 
-/// Homes that a round has not asked, because the others are enough.
+/// Replicas that a round has not asked, because the others are enough.
 #[derive(Debug)]
 pub struct HeldBack {
     /// Which.
-    pub homes: SmallVec<[NodeId; 3]>,
+    pub replicas: SmallVec<[NodeId; 3]>,
     /// When they are asked after all.
     pub until: Time,
 }
 
-/// Takes the slow homes out of those to ask, if the others are enough.
+/// Takes the slow replicas out of those to ask, if the others are enough.
 pub fn hold_back(ask: &mut SmallVec<[NodeId; 3]>, tally: &Tally, meta: Meta, site: &mut Site) -> Option<Box<HeldBack>> {
     if ask.iter().all(|&node| node == site.id) {
         return None;
     }
     site.stats.remote_reads += 1;
     let now = site.now.time;
-    let mut homes: SmallVec<[NodeId; 3]> = SmallVec::new();
+    let mut replicas: SmallVec<[NodeId; 3]> = SmallVec::new();
     for &node in ask.iter() {
         if site.circuits.is_avoided(node, now) {
-            homes.push(node);
+            replicas.push(node);
         }
     }
     let mut without = tally.clone();
-    homes.iter().for_each(|&home| without.fail(home));
-    if homes.is_empty() || without.verdict() == Verdict::Unreachable {
+    replicas.iter().for_each(|&replica| without.fail(replica));
+    if replicas.is_empty() || without.verdict() == Verdict::Unreachable {
         return None;
     }
     site.stats.reads_held_back += 1;
-    ask.retain(|node| !homes.contains(node));
+    ask.retain(|node| !replicas.contains(node));
     let until = now.plus_ms(HOLD_BACK_MS_MAX);
     site.looks.insert(until, meta.id);
-    Some(Box::new(HeldBack { homes, until }))
+    Some(Box::new(HeldBack { replicas, until }))
 }

@@ -1,4 +1,4 @@
-//! A whole record from elsewhere, merged at w homes: its dots, context and expiry stay as they are, and importing it again
+//! A whole record from elsewhere, merged at w replicas: its dots, context and expiry stay as they are, and importing it again
 //! changes nothing. Only what was deleted or cleared since is stamped anew, in last-writer-wins buckets: a backup brings back
 //! what it holds. What it says is a client's claim: no clock in it may be ahead, and beside what is there already it may not
 //! make more of a key than a put could.
@@ -41,7 +41,7 @@ pub struct Importing {
 
 #[derive(Debug)]
 enum Stage {
-    /// What the homes hold of the key.
+    /// What the replicas hold of the key.
     Reading(Box<ReadRound>),
     Spreading(Spread),
 }
@@ -70,7 +70,7 @@ impl Importing {
         if plan.key.is_field() {
             names.push(plan.key.with_sort_key(&[]));
         }
-        let mut round = ReadRound::start(meta, &plan.homes, read_size, ReadWant::records(names), false, site);
+        let mut round = ReadRound::start(meta, &plan.replicas, read_size, ReadWant::records(names), false, site);
         let state = round.state(site);
         let mut import = Self {
             meta,
@@ -198,13 +198,13 @@ fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
     }
 }
 
-/// Sends the record to every reachable home, this node included.
+/// Sends the record to every reachable replica, this node included.
 fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Record>, site: &mut Site) -> Spread {
     let space = Space::of_write(record.is_tombstone());
     let records = vec![(plan.key.clone(), Arc::clone(record))];
-    let stamped_by = StampedBy::Home { strict: true };
-    let mut spread = Spread::start(meta, ATTEMPT, &plan.homes, size, stamped_by, space, records, site);
-    // A home that holds something newer keeps it: that is what a merge is.
+    let stamped_by = StampedBy::Replica { strict: true };
+    let mut spread = Spread::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
+    // A replica that holds something newer keeps it: that is what a merge is.
     spread.yield_to_winner();
     spread.ask_own(site);
     spread
@@ -260,7 +260,7 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
         Err(Failure::refused(Cause::BadRequest(text)))
     };
-    // Each sibling may have been stamped at two homes.
+    // Each sibling may have been stamped at two replicas.
     let (most, marks) = (
         REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
         merged.marks().as_slice().len(),
@@ -277,7 +277,7 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
-    // More than a put may: homes that stamped at the same time have added theirs up, and the backup must still come back.
+    // More than a put may: replicas that stamped at the same time have added theirs up, and the backup must still come back.
     let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));

@@ -1,4 +1,4 @@
-//! What each home holds for one key, silent ones included: for operators, and for doubting the rest.
+//! What each replica holds for one key, silent ones included: for operators, and for doubting the rest.
 
 use std::sync::Arc;
 
@@ -23,18 +23,18 @@ pub struct Inspecting {
 }
 
 impl Inspecting {
-    /// Asks every reachable home.
+    /// Asks every reachable replica.
     pub fn start(meta: Meta, command: command::Inspect, site: &mut Site) -> Option<Self> {
         let plan = match validate::plan(&command.target, site) {
             Ok(plan) => plan,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let homes = plan.homes.iter().map(|home| home.node);
-        let reachable: Vec<NodeId> = homes.filter(|&node| site.is_reachable(node)).collect();
+        let replicas = plan.replicas.iter().map(|replica| replica.node);
+        let reachable: Vec<NodeId> = replicas.filter(|&node| site.is_reachable(node)).collect();
         let attempt = Attempt {
             op: meta.id,
             number: 0,
-            epoch: plan.homes.epoch,
+            epoch: plan.replicas.epoch,
         };
         let mut want = ReadWant::records(vec![plan.key.clone()]);
         want.set_bytes_max(FRAME_BYTES_MAX);
@@ -44,7 +44,7 @@ impl Inspecting {
             plan,
             answers: Vec::new(),
         };
-        let silent: Vec<NodeId> = op.plan.homes.iter().map(|home| home.node).collect();
+        let silent: Vec<NodeId> = op.plan.replicas.iter().map(|replica| replica.node).collect();
         for node in silent {
             if !reachable.contains(&node) {
                 op.answers.push((node, None));
@@ -67,7 +67,7 @@ impl Inspecting {
             | Event::Look
             | Event::Child(..) => {}
         }
-        if self.answers.len() == self.plan.homes.len() {
+        if self.answers.len() == self.plan.replicas.len() {
             self.finish(site)
         } else {
             Progress::Continue
@@ -75,19 +75,19 @@ impl Inspecting {
     }
 
     fn note(&mut self, node: NodeId, answer: Option<ReadAnswer>) {
-        let is_home = self.plan.homes.iter().any(|home| home.node == node);
-        if is_home && !self.answers.iter().any(|known| known.0 == node) {
+        let is_replica = self.plan.replicas.iter().any(|replica| replica.node == node);
+        if is_replica && !self.answers.iter().any(|known| known.0 == node) {
             self.answers.push((node, answer));
         }
     }
 
     fn finish(&mut self, site: &mut Site) -> Progress {
         let mut merged: Option<Record> = None;
-        let homes = self.plan.homes.iter().map(|home| {
+        let replicas = self.plan.replicas.iter().map(|replica| {
             let answer = self
                 .answers
                 .iter()
-                .find(|known| known.0 == home.node)
+                .find(|known| known.0 == replica.node)
                 .and_then(|known| known.1.as_ref());
             let state = match answer {
                 None => InspectedState::Silent,
@@ -100,13 +100,16 @@ impl Inspecting {
                     }
                 },
             };
-            InspectedCopy { node: home.node, state }
+            InspectedCopy {
+                node: replica.node,
+                state,
+            }
         });
-        let homes = homes.collect();
+        let replicas = replicas.collect();
         site.finish(
             self.meta.origin,
             Outcome::Inspected(Inspected {
-                homes,
+                replicas,
                 merged: merged.map(Box::new),
             }),
         );
@@ -117,7 +120,7 @@ impl Inspecting {
 fn merge(merged: &mut Option<Record>, record: &Arc<Record>) {
     match merged {
         None => *merged = Some((**record).clone()),
-        // Records of different kinds can't be merged; each home's own is shown beside.
+        // Records of different kinds can't be merged; each replica's own is shown beside.
         Some(merged) => drop(merged.merge(record)),
     }
 }

@@ -1,5 +1,5 @@
-//! A page of a bucket's keys in ring order: partitions with the same homes are read as one range, r homes at a time,
-//! merged, then filtered. Ranges are cut where the first home's answer ends. A page ends when it is full or when enough was
+//! A page of a bucket's keys in ring order: partitions with the same replicas are read as one range, r replicas at a time,
+//! merged, then filtered. Ranges are cut where the primary replica's answer ends. A page ends when it is full or when enough was
 //! read for it, wherever that is, and says where the next one begins.
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::model::command::{self, KeysStart, KeysWant};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::KeyKind;
 use crate::model::outcome::{Answered, Cause, Failure, KeyItem, KeysPage, Outcome};
-use crate::model::quorum::{Home, Homes};
+use crate::model::quorum::{Replica, Replicas};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 use crate::protocol::message::Refusal;
@@ -72,7 +72,7 @@ pub struct Walking {
 /// How many partitions one round reads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Width {
-    SameHomes,
+    SameReplicas,
     OnePartition,
 }
 
@@ -97,7 +97,7 @@ impl Walking {
         self.advance(state, site)
     }
 
-    /// A round of several partitions can't follow the ring: they may have different homes by now. Nor can it write back where their
+    /// A round of several partitions can't follow the ring: they may have different replicas by now. Nor can it write back where their
     /// epochs differ. So its first partition is read alone.
     fn narrow(&mut self, event: &Event, site: &mut Site) -> Result<(), Failure> {
         let (
@@ -150,7 +150,7 @@ impl Walking {
             meta,
             &bucket,
             &command,
-            (start, Width::SameHomes),
+            (start, Width::SameReplicas),
             (records_max, expected),
             site,
         )?;
@@ -201,7 +201,7 @@ impl Walking {
                 self.meta,
                 &self.bucket,
                 &self.command,
-                (next, Width::SameHomes),
+                (next, Width::SameReplicas),
                 most,
                 site,
             ) {
@@ -341,7 +341,7 @@ fn is_of_bucket(name: &[u8], bucket: &Bucket) -> bool {
     name.starts_with(&bucket.id.0.to_be_bytes()) && name.len() <= RecordKey::BYTES_MAX
 }
 
-/// Starts the read of so many records and bytes of the partitions from `start` on that have the same homes.
+/// Starts the read of so many records and bytes of the partitions from `start` on that have the same replicas.
 fn window(
     meta: Meta,
     bucket: &Bucket,
@@ -355,10 +355,10 @@ fn window(
     let hash = RecordKey::hash_from(bucket.id, &start);
     let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
     let first = site.routing.partitions().of_hash(hash);
-    let mut homes = site.routing.homes((first, bucket.id));
-    let end = end_of_window(first, &homes, width, bucket, site);
+    let mut replicas = site.routing.replicas((first, bucket.id));
+    let end = end_of_window(first, &replicas, width, bucket, site);
     let size = command.options.read.unwrap_or(bucket.r);
-    validate::need("r", size, &homes, site)?;
+    validate::need("r", size, &replicas, site)?;
     let range_end = end.map(|partition| site.routing.partitions().range((partition, bucket.id)).start);
     let range = Range {
         bucket: bucket.id,
@@ -371,21 +371,27 @@ fn window(
         bytes_max,
         above: Hlc::ZERO,
     };
-    homes.epoch = site.routing.epoch_of(&want);
-    let round = ReadRound::start(meta, &homes, size, want, command.options.strict, site);
+    replicas.epoch = site.routing.epoch_of(&want);
+    let round = ReadRound::start(meta, &replicas, size, want, command.options.strict, site);
     Ok((round, end))
 }
 
-fn end_of_window(first: PartitionId, homes: &Homes, width: Width, bucket: &Bucket, site: &Site) -> Option<PartitionId> {
-    let set = |homes: &[Home]| -> SmallVec<[u32; 8]> {
-        let mut nodes: SmallVec<[u32; 8]> = homes.iter().map(|home| home.node.0).collect();
+fn end_of_window(
+    first: PartitionId,
+    replicas: &Replicas,
+    width: Width,
+    bucket: &Bucket,
+    site: &Site,
+) -> Option<PartitionId> {
+    let set = |replicas: &[Replica]| -> SmallVec<[u32; 8]> {
+        let mut nodes: SmallVec<[u32; 8]> = replicas.iter().map(|replica| replica.node.0).collect();
         nodes.sort_unstable();
         nodes
     };
-    let sides = |homes: &Homes| (set(homes), set(homes.others()));
-    let wanted = sides(homes);
+    let sides = |replicas: &Replicas| (set(replicas), set(replicas.others()));
+    let wanted = sides(replicas);
     let is_other = |partition: &PartitionId| {
-        width == Width::OnePartition || sides(&site.routing.homes((*partition, bucket.id))) != wanted
+        width == Width::OnePartition || sides(&site.routing.replicas((*partition, bucket.id))) != wanted
     };
     site.routing
         .partitions()

@@ -1,4 +1,4 @@
-//! The sort keys of one key, page by page in byte order, merged over r homes.
+//! The sort keys of one key, page by page in byte order, merged over r replicas.
 
 use std::sync::Arc;
 
@@ -81,12 +81,12 @@ impl Listing {
         let end = after_prefix(plan.key.with_sort_key(&command.prefix).as_bytes());
         let stage = if plan.bucket.conflict == Conflict::Lww {
             let want = ReadWant::records(vec![plan.key.clone()]);
-            Stage::Head(ReadRound::start(meta, &plan.homes, r, want, false, site))
+            Stage::Head(ReadRound::start(meta, &plan.replicas, r, want, false, site))
         } else {
             let want = page(&plan, &start, &end, command.limit, true);
             Stage::Page(ReadRound::start(
                 meta,
-                &plan.homes,
+                &plan.replicas,
                 r,
                 want,
                 command.options.strict,
@@ -139,7 +139,7 @@ impl Listing {
             let is_first = matches!(self.stage, Stage::Head(_));
             let want = page(&self.plan, &self.start, &self.end, self.command.limit, is_first);
             let strict = self.command.options.strict;
-            let mut round = ReadRound::start(self.meta, &self.plan.homes, self.r, want, strict, site);
+            let mut round = ReadRound::start(self.meta, &self.plan.replicas, self.r, want, strict, site);
             state = round.state(site);
             self.stage = Stage::Page(round);
         }

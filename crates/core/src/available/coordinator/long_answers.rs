@@ -1,4 +1,4 @@
-//! What a read does about answers that are longer than homes may send unasked: it takes room for them first.
+//! What a read does about answers that are longer than replicas may send unasked: it takes room for them first.
 
 use crate::available::coordinator::Meta;
 use crate::base::limits::{ROOM_WAIT_MS, ROOM_WAIT_MS_MAX};
@@ -14,21 +14,21 @@ use crate::site::memory_budget::{Share, Turn};
 pub enum LongAnswers {
     /// None are expected, or there is room for them.
     Welcome(Option<Share>),
-    /// Each home has so many bytes to send, and there may be room for them until then. It looks by itself at the second time.
+    /// Each replica has so many bytes to send, and there may be room for them until then. It looks by itself at the second time.
     Awaited(usize, Time, Time, Turn),
     /// They have left none, or the answers are longer than a part may be.
     GivenUp(Cause),
 }
 
 impl LongAnswers {
-    /// Many records make a long answer. Without room for it the homes send a short one: of a range its beginning, of records
+    /// Many records make a long answer. Without room for it the replicas send a short one: of a range its beginning, of records
     /// that are named how long they are.
     #[must_use]
-    pub fn expected(want: &mut ReadWant, homes: usize, site: &Site) -> Self {
+    pub fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
         let short = site.memory_budget.short_bytes_max;
         let expected = want.bytes_max();
         let share = if expected > short {
-            site.memory_budget.take(expected * (homes + 1))
+            site.memory_budget.take(expected * (replicas + 1))
         } else {
             None
         };
@@ -38,7 +38,7 @@ impl LongAnswers {
         Self::Welcome(share)
     }
 
-    /// A home has so many bytes to send. What was taken for less is given back.
+    /// A replica has so many bytes to send. What was taken for less is given back.
     pub fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
         let command = match meta.origin {
             Origin::Child(batch, _) => batch,
@@ -48,7 +48,7 @@ impl LongAnswers {
         *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));
     }
 
-    /// Takes room for what is awaited, so often as it comes: from each home, and for the client. How much each home may send then.
+    /// Takes room for what is awaited, so often as it comes: from each replica, and for the client. How much each replica may send then.
     pub fn find_room(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
         let Self::Awaited(bytes, until, look_at, turn) = self else {
             return None;

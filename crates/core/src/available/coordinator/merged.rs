@@ -1,4 +1,4 @@
-//! What the homes that answered a read hold together, and what clears the partitions that it is about.
+//! What the replicas that answered a read hold together, and what clears the partitions that it is about.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::model::read::ReadWant;
 use crate::protocol::message::ReadAnswer;
 use crate::site::Site;
 
-/// Records to send to a home.
+/// Records to send to a replica.
 pub type Records = Vec<(RecordKey, Arc<Record>)>;
 
-/// What the homes hold together.
+/// What the replicas hold together.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Merged {
     /// Of the ring.
@@ -143,7 +143,7 @@ impl ReadPlaces {
     }
 }
 
-/// A record of which a home holds nothing.
+/// A record of which a replica holds nothing.
 pub(super) fn empty_record(key: &RecordKey, site: &Site) -> Option<Arc<Record>> {
     let record = match site.catalog.bucket(key.bucket())?.conflict {
         Conflict::Siblings => Record::Siblings(SiblingsRecord::default()),
@@ -167,7 +167,7 @@ pub(super) fn revived((key, record): (RecordKey, Arc<Record>), wall: Wall) -> (R
     (key, Arc::new(record))
 }
 
-/// True if a home's answer shows that it holds this state of the record.
+/// True if a replica's answer shows that it holds this state of the record.
 pub(super) fn holds(answer: &ReadAnswer, record: &(RecordKey, Arc<Record>), partitions: Partitions) -> bool {
     if record.0.is_partition_head()
         && let Some(head) = record.1.as_lww()

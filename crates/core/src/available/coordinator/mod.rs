@@ -9,7 +9,7 @@ use crate::site::event::Event;
 use crate::site::local::{Origin, RunsAt};
 
 pub mod batch;
-pub mod busy_homes;
+pub mod busy_replicas;
 pub mod coalesced;
 pub mod earlier;
 pub mod forward;
@@ -73,9 +73,9 @@ pub enum Operation {
     Keys(Box<keys::Walking>),
     /// Several commands.
     Batch(Box<batch::Batching>),
-    /// A command that a home runs.
+    /// A command that a replica runs.
     Forward(Box<forward::Forwarding>),
-    /// What each home holds.
+    /// What each replica holds.
     Inspect(Box<inspect::Inspecting>),
     /// A whole record from elsewhere.
     Import(Box<import::Importing>),

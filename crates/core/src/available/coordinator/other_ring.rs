@@ -1,4 +1,4 @@
-//! Homes that refused an operation because they know another change of the ring than this node: either has yet to learn of one, and
+//! Replicas that refused an operation because they know another change of the ring than this node: either has yet to learn of one, and
 //! they are asked again as soon as they name a newer ring, or after a while.
 
 use smallvec::SmallVec;
@@ -19,7 +19,7 @@ pub struct OtherRing {
 }
 
 impl OtherRing {
-    /// A home refused: the operation is to look again.
+    /// A replica refused: the operation is to look again.
     pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         self.nodes.retain(|refuser| refuser.0 != node);
         self.nodes.push((node, site.peers.ring_number_of(node)));

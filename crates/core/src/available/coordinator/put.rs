@@ -1,5 +1,5 @@
-//! A put or delete at a home of its key (or a node that stands in for one): stamp the new version here, send the whole record
-//! to the other homes while the local commit syncs, answer when w homes hold it durably.
+//! A put or delete at a replica of its key (or a node that stands in for one): stamp the new version here, send the whole record
+//! to the other replicas while the local commit syncs, answer when w replicas hold it durably.
 //!
 //! ```text
 //! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
@@ -25,7 +25,7 @@ use crate::model::causality::{ClientContext, Payload, Record};
 use crate::model::command::{self, Command, PutAction, PutContext};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
-use crate::model::quorum::{Home, Need, QuorumSize};
+use crate::model::quorum::{Need, QuorumSize, Replica};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
@@ -44,7 +44,7 @@ pub struct Putting {
     plan: CheckedTarget,
     need: Need,
     command: command::Put,
-    /// This node is no home of the key: it stamps in the place of this one.
+    /// This node is no replica of the key: it stamps in the place of this one.
     fallback_for: Option<NodeId>,
     body: u64,
     expires_at: Option<Wall>,
@@ -94,7 +94,7 @@ impl Putting {
                 let cause = Cause::Deadline {
                     needed: self.need.count(),
                     answered: 0,
-                    n: self.plan.homes.len() as u8,
+                    n: self.plan.replicas.len() as u8,
                 };
                 self.finish(
                     Outcome::Failed(Failure {
@@ -132,10 +132,10 @@ impl Putting {
         let need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
         let fallback_for = match place {
-            RunsAt::Fallback => home_to_cover(&plan.homes, site),
+            RunsAt::Fallback => replica_to_cover(&plan.replicas, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
-        // Fixed here and in what another home is handed: what is stamped there ends at the same moment, and a repeat of a
+        // Fixed here and in what another replica is handed: what is stamped there ends at the same moment, and a repeat of a
         // request id is told by what was asked for.
         let expires_at = match &mut command.action {
             PutAction::Value(_, ttl) => {
@@ -167,7 +167,7 @@ impl Putting {
         })
     }
 
-    /// A client request id may have been answered by another home; Redis SET on siblings replaces what a quorum holds; what
+    /// A client request id may have been answered by another replica; Redis SET on siblings replaces what a quorum holds; what
     /// clears a partition must be above all that a quorum holds there.
     fn reads_first(&self) -> bool {
         self.command.request.is_some() || self.is_read_first() || self.is_clear()
@@ -182,7 +182,7 @@ impl Putting {
     }
 
     fn read(&mut self, site: &mut Site) -> Progress {
-        let n = self.plan.homes.len() as u8;
+        let n = self.plan.replicas.len() as u8;
         // A request may be repeated in another data centre, where fewer count.
         let w = match self.command.options.write.unwrap_or(self.plan.bucket.w) {
             size if size.is_local() => 1,
@@ -191,13 +191,13 @@ impl Putting {
         let overlap = (n + 1).saturating_sub(w).max(1);
         let r = match self.plan.read_size(&self.command.options, site) {
             Ok(r) if self.command.request.is_none() => r,
-            // As many as meet any w homes, or all that can be reached: a first put must not fail for want of a lookup.
+            // As many as meet any w replicas, or all that can be reached: a first put must not fail for want of a lookup.
             Ok(r) => {
-                let homes = self.plan.homes.iter();
-                let reachable = homes.filter(|home| site.is_reachable(home.node)).count() as u8;
+                let replicas = self.plan.replicas.iter();
+                let reachable = replicas.filter(|replica| site.is_reachable(replica.node)).count() as u8;
                 let lookup = overlap.min(reachable);
                 // What it replaces it must find all the same.
-                if self.is_read_first() && r.need_or_all(&self.plan.homes, site.routing.own_dc()).count() >= lookup {
+                if self.is_read_first() && r.need_or_all(&self.plan.replicas, site.routing.own_dc()).count() >= lookup {
                     r
                 } else {
                     QuorumSize::Count(lookup)
@@ -206,9 +206,9 @@ impl Putting {
             Err(failure) => return self.finish(Outcome::Failed(failure), site),
         };
         let want = ReadWant::records(vec![self.plan.key.clone()]);
-        // A lookup alone needs no homes: what it finds of a request it answers once that is spread again.
+        // A lookup alone needs no replicas: what it finds of a request it answers once that is spread again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
-        let round = ReadRound::start(self.meta, &self.plan.homes, r, want, strict, site);
+        let round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
         self.stage = Stage::Reading(Box::new(round));
         let Stage::Reading(round) = &mut self.stage else {
             return Progress::Continue;
@@ -232,7 +232,7 @@ impl Putting {
         if self.fallback_for.is_some() || !site.routing.is_own(&self.plan.key) {
             return self.fail(ring_changed(), site);
         }
-        self.plan.homes = site.routing.homes_of(&self.plan.key);
+        self.plan.replicas = site.routing.replicas_of(&self.plan.key);
         if self.reads_first() {
             self.read(site)
         } else {
@@ -247,7 +247,7 @@ impl Putting {
         match state {
             RoundState::Pending => Progress::Continue,
             RoundState::Failed(cause) => self.fail(cause, site),
-            // No home can say whether the request was answered before: whoever keeps something for them is waited for.
+            // No replica can say whether the request was answered before: whoever keeps something for them is waited for.
             RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
             RoundState::Ready => {
                 let merged = round.merged();
@@ -296,10 +296,10 @@ impl Putting {
         let attempt = Attempt {
             op: self.meta.id,
             number: self.attempt,
-            epoch: self.plan.homes.epoch,
+            epoch: self.plan.replicas.epoch,
         };
         match self.fallback_for {
-            Some(home) => site.ask_stamp_for(home, attempt, key, Box::new(put)),
+            Some(replica) => site.ask_stamp_for(replica, attempt, key, Box::new(put)),
             None => site.ask_change(
                 attempt,
                 vec![(key, Change::Put(Box::new(put)))],
@@ -338,11 +338,11 @@ impl Putting {
         let spread = Spread::start(
             self.meta,
             self.attempt,
-            &self.plan.homes,
+            &self.plan.replicas,
             self.plan.write_size(&self.command.options),
             match self.fallback_for {
-                Some(home) => StampedBy::Fallback(home),
-                None => StampedBy::Home {
+                Some(replica) => StampedBy::Fallback(replica),
+                None => StampedBy::Replica {
                     strict: self.command.options.strict,
                 },
             },
@@ -424,7 +424,7 @@ impl Putting {
         record
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was stamped here.
+    /// This node's copy can't be read, or its clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
@@ -459,31 +459,33 @@ impl Putting {
     }
 }
 
-/// The home in whose place a fallback stamps: the first that is away, of this node's data centre if one is.
-fn home_to_cover(homes: &[Home], site: &Site) -> Option<NodeId> {
+/// The replica in whose place a fallback stamps: the first that is away, of this node's data centre if one is.
+fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
     let own = site.routing.own_dc();
-    let mut away = homes.iter().filter(|home| !site.is_reachable(home.node));
-    let near = away.clone().find(|home| home.dc == own);
-    near.or_else(|| away.next()).or(homes.first()).map(|home| home.node)
+    let mut away = replicas.iter().filter(|replica| !site.is_reachable(replica.node));
+    let near = away.clone().find(|replica| replica.dc == own);
+    near.or_else(|| away.next())
+        .or(replicas.first())
+        .map(|replica| replica.node)
 }
 
-/// True if a node that stands in for a home may stamp the command. A read-modify-write needs the homes that it reads, and
-/// `strict` counts homes alone.
+/// True if a node that stands in for a replica may stamp the command. A read-modify-write needs the replicas that it reads, and
+/// `strict` counts replicas alone.
 #[must_use]
 pub fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
 }
 
-/// The homes of a put's key, if it has any: where it may run. Cheaper than a plan, which follows where it does run.
+/// The replicas of a put's key, if it has any: where it may run. Cheaper than a plan, which follows where it does run.
 #[must_use]
-pub fn homes_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Home]> {
+pub fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Replica]> {
     let bucket = site.catalog.bucket(command.target.bucket)?;
     let hash = if command.action == PutAction::ClearPartition {
         plan_of(command, site).ok()?.key.hash64()
     } else {
         placement_hash(&bucket.name, &command.target.key)
     };
-    Some(site.routing.homes_at(hash, bucket))
+    Some(site.routing.replicas_at(hash, bucket))
 }
 
 /// Checks a put's target, which for a partition head is the partition's number.
@@ -512,7 +514,7 @@ pub fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Fai
     Ok(CheckedTarget {
         key: partitions.head(place),
         bucket,
-        homes: site.routing.homes(place),
+        replicas: site.routing.replicas(place),
     })
 }
 
@@ -537,15 +539,15 @@ pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
 
 /// What was stamped may stand somewhere, and was not brought to its end when the ring changed.
 pub fn ring_changed() -> Cause {
-    Cause::Unavailable("the key's homes have changed while the write was under way".into())
+    Cause::Unavailable("the key's replicas have changed while the write was under way".into())
 }
 
-/// Why a write that has begun can't be stamped here, if no other home can take it over.
+/// Why a write that has begun can't be stamped here, if no other replica can take it over.
 pub fn cannot_stamp(site: &Site) -> Cause {
     let why = if site.is_clock_sound() {
         "this node's copy of the record can't be read"
     } else {
         "this node's clock is too far off its peers'"
     };
-    Cause::Unavailable(format!("{why}; another home must run the write"))
+    Cause::Unavailable(format!("{why}; another replica must run the write"))
 }

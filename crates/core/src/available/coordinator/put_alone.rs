@@ -1,4 +1,4 @@
-//! A put of a last-writer-wins record whose one home is this node, once it is stamped: it waits for the commit and for
+//! A put of a last-writer-wins record whose one replica is this node, once it is stamped: it waits for the commit and for
 //! nobody else. It answers what [`super::put`] answers to the same.
 
 use crate::available::coordinator::Progress;
@@ -14,7 +14,7 @@ use crate::site::change::{PutKind, PutToStamp};
 use crate::site::event::Event;
 use crate::site::local::Origin;
 
-/// Who answers what has one home: that home.
+/// Who answers what has one replica: that replica.
 pub const ALONE: Answered = Answered {
     answered: 1,
     n: 1,

@@ -1,11 +1,11 @@
-//! One question put to all homes of a partition: counts who has answered, merges what they hold, writes back before a
-//! strict answer, and repairs the homes that were behind once it is over. Gets, views, listings and updates all read so.
+//! One question put to all replicas of a partition: counts who has answered, merges what they hold, writes back before a
+//! strict answer, and repairs the replicas that were behind once it is over. Gets, views, listings and updates all read so.
 //!
 //! ```text
-//! ask all homes ──r counted──▶ (strict: too few homes hold it ──write back──▶) ready ──all answered──▶ repair
+//! ask all replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
 //! ```
 //!
-//! Slow homes are asked only if the others take long. All are asked anew if the ring has changed, or once long answers have room.
+//! Slow replicas are asked only if the others take long. All are asked anew if the ring has changed, or once long answers have room.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::cluster::ring::Partitions;
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Answered, Cause};
-use crate::model::quorum::{DcId, Home, Homes, Need, QuorumSize, Tally, Verdict};
+use crate::model::quorum::{DcId, Need, QuorumSize, Replica, Replicas, Tally, Verdict};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, ReadAnswer, Refusal, WriteResult};
@@ -60,8 +60,8 @@ pub struct ReadRound {
     /// What is asked about.
     places: Option<ReadPlaces>,
     /// Who is asked.
-    homes: Homes,
-    /// By name: it may ask for more or fewer when the homes change.
+    replicas: Replicas,
+    /// By name: it may ask for more or fewer when the replicas change.
     r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
@@ -70,10 +70,10 @@ pub struct ReadRound {
     may_ask_fallbacks: bool,
     other_ring: OtherRing,
     long_answers: LongAnswers,
-    /// The read fails if a home has more to send. Its client then asks for less.
+    /// The read fails if a replica has more to send. Its client then asks for less.
     pub bytes_max: usize,
     write_back: Option<Box<WriteBack>>,
-    /// What was not asked of slow homes yet.
+    /// What was not asked of slow replicas yet.
     held_back: Option<Box<HeldBack>>,
     /// What it holds after the reply.
     charge: Option<Charge>,
@@ -82,26 +82,33 @@ pub struct ReadRound {
 /// Whose answers count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sources {
-    /// What is answered is written back first where too few homes hold it.
+    /// What is answered is written back first where too few replicas hold it.
     pub strict: bool,
     /// Fallbacks are not asked.
-    pub homes_alone: bool,
+    pub replicas_alone: bool,
 }
 
 impl Sources {
-    /// Homes, and fallbacks unless it is strict.
+    /// Replicas, and fallbacks unless it is strict.
     #[must_use]
     pub fn of(strict: bool) -> Self {
-        let homes_alone = strict;
-        Self { strict, homes_alone }
+        let replicas_alone = strict;
+        Self { strict, replicas_alone }
     }
 }
 
 impl ReadRound {
-    /// Asks every reachable home but the slow ones, if the others are enough; the unreachable have failed already.
+    /// Asks every reachable replica but the slow ones, if the others are enough; the unreachable have failed already.
     #[must_use]
-    pub fn start(meta: Meta, homes: &Homes, r: QuorumSize, want: ReadWant, strict: bool, site: &mut Site) -> Self {
-        Self::start_at(Sources::of(strict), meta, homes, r, want, site)
+    pub fn start(
+        meta: Meta,
+        replicas: &Replicas,
+        r: QuorumSize,
+        want: ReadWant,
+        strict: bool,
+        site: &mut Site,
+    ) -> Self {
+        Self::start_at(Sources::of(strict), meta, replicas, r, want, site)
     }
 
     /// The same, from these sources.
@@ -109,12 +116,12 @@ impl ReadRound {
     pub fn start_at(
         sources: Sources,
         meta: Meta,
-        homes: &Homes,
+        replicas: &Replicas,
         r: QuorumSize,
         mut want: ReadWant,
         site: &mut Site,
     ) -> Self {
-        let long_answers = LongAnswers::expected(&mut want, homes.len(), site);
+        let long_answers = LongAnswers::expected(&mut want, replicas.len(), site);
         let partitions = site.routing.partitions();
         let (op, number, epoch) = (meta.id, 0, Epoch::default());
         let mut round = Self {
@@ -122,10 +129,10 @@ impl ReadRound {
             attempt: Attempt { op, number, epoch },
             partitions,
             places: ReadPlaces::of(&want, partitions),
-            homes: homes.clone(),
+            replicas: replicas.clone(),
             r,
-            tally: Tally::new(homes, r.need_or_all(homes, site.routing.own_dc())),
-            answers: Vec::with_capacity(homes.len()),
+            tally: Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc())),
+            answers: Vec::with_capacity(replicas.len()),
             sources,
             may_ask_fallbacks: false,
             want,
@@ -136,22 +143,22 @@ impl ReadRound {
             held_back: None,
             charge: None,
         };
-        round.ask(homes.epoch, site);
+        round.ask(replicas.epoch, site);
         round
     }
 
-    /// Asks the homes of the tally, of whom nobody has answered.
+    /// Asks the replicas of the tally, of whom nobody has answered.
     fn ask(&mut self, epoch: Epoch, site: &mut Site) {
         self.attempt.number = site.next_attempt();
         self.attempt.epoch = epoch;
         // What is kept for others is in no listing.
-        self.may_ask_fallbacks = !self.sources.homes_alone && matches!(self.want, ReadWant::Records { .. });
+        self.may_ask_fallbacks = !self.sources.replicas_alone && matches!(self.want, ReadWant::Records { .. });
         let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
-        for home in self.tally.homes() {
-            if site.is_reachable(home.node) {
-                ask.push(home.node);
+        for replica in self.tally.replicas() {
+            if site.is_reachable(replica.node) {
+                ask.push(replica.node);
             } else {
-                self.tally.fail(home.node);
+                self.tally.fail(replica.node);
             }
         }
         let is_short = ask.len() < usize::from(self.tally.n());
@@ -163,7 +170,7 @@ impl ReadRound {
     }
 
     /// Puts the question anew if the ring has changed since it was planned here: what was answered before does not count. Else
-    /// it is the homes that must learn of a change, or this node, and they are asked again.
+    /// it is the replicas that must learn of a change, or this node, and they are asked again.
     fn go_on_with_ring(&mut self, site: &mut Site) {
         if self.other_ring.is_empty() {
             return;
@@ -187,10 +194,10 @@ impl ReadRound {
 
     /// Nobody has answered.
     fn begin_anew(&mut self, site: &mut Site) {
-        let homes = site.routing.homes_of_want(&self.want);
+        let replicas = site.routing.replicas_of_want(&self.want);
         self.other_ring = OtherRing::default();
-        self.tally = Tally::new(&homes, self.r.need_or_all(&homes, site.routing.own_dc()));
-        self.homes = homes;
+        self.tally = Tally::new(&replicas, self.r.need_or_all(&replicas, site.routing.own_dc()));
+        self.replicas = replicas;
         self.answers.clear();
         self.write_back = None;
         self.held_back = None;
@@ -208,7 +215,7 @@ impl ReadRound {
         }
     }
 
-    /// A home can't answer: whoever may keep something for it is asked, once. It counts only if it does.
+    /// A replica can't answer: whoever may keep something for it is asked, once. It counts only if it does.
     fn ask_fallbacks(&mut self, site: &mut Site) {
         let ReadWant::Records { keys, .. } = &self.want else {
             return;
@@ -261,16 +268,16 @@ impl ReadRound {
     fn call_if_needed(&mut self, site: &mut Site) {
         let Some(held_back) = &mut self.held_back else { return };
         let mut without = self.tally.clone();
-        held_back.homes.iter().for_each(|&home| without.fail(home));
+        held_back.replicas.iter().for_each(|&replica| without.fail(replica));
         let is_needed = match without.verdict() {
             Verdict::Pending => site.now.time >= held_back.until,
             Verdict::Reached => false,
             Verdict::Unreachable => true,
         };
         if is_needed {
-            let homes = std::mem::take(&mut held_back.homes);
-            site.stats.slow_homes_called += homes.len() as u64;
-            site.ask_reads(&homes, self.attempt, &self.want);
+            let replicas = std::mem::take(&mut held_back.replicas);
+            site.stats.slow_replicas_called += replicas.len() as u64;
+            site.ask_reads(&replicas, self.attempt, &self.want);
         }
     }
 
@@ -281,7 +288,7 @@ impl ReadRound {
         }
         match self.verdict() {
             Verdict::Pending => return RoundState::Pending,
-            Verdict::Unreachable if self.homes.is_empty() => return RoundState::Failed(Cause::NoSuchBucket),
+            Verdict::Unreachable if self.replicas.is_empty() => return RoundState::Failed(Cause::NoSuchBucket),
             Verdict::Unreachable => return RoundState::Failed(self.not_enough()),
             Verdict::Reached => {}
         }
@@ -302,7 +309,7 @@ impl ReadRound {
         }
     }
 
-    /// What the answer may show: what the homes that answered hold together. Of a strict read, only what was known when
+    /// What the answer may show: what the replicas that answered hold together. Of a strict read, only what was known when
     /// its write-back began: what came later is not known to be held widely enough to be shown.
     #[must_use]
     pub fn merged(&self) -> Merged {
@@ -318,7 +325,7 @@ impl ReadRound {
     }
 
     /// True if nothing more is to be heard once the reply is given. What is long is not waited for, because it takes room. Nor is
-    /// anything while too many reads wait for slow homes. What those lack is left to anti-entropy.
+    /// anything while too many reads wait for slow replicas. What those lack is left to anti-entropy.
     pub fn is_over(&mut self, site: &Site) -> bool {
         if self.is_complete() || (self.long_answers.have_room() && self.is_ready()) {
             return true;
@@ -331,14 +338,18 @@ impl ReadRound {
         self.charge.is_none()
     }
 
-    /// True once every home that was asked has answered or failed.
+    /// True once every replica that was asked has answered or failed.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        let is_held_back = |node: NodeId| self.held_back.as_ref().is_some_and(|held| held.homes.contains(&node));
+        let is_held_back = |node: NodeId| {
+            self.held_back
+                .as_ref()
+                .is_some_and(|held| held.replicas.contains(&node))
+        };
         self.long_answers.are_given_up() || self.tally.waiting().all(is_held_back)
     }
 
-    /// True if this home's answer counts.
+    /// True if this replica's answer counts.
     #[must_use]
     pub fn has_counted(&self, node: NodeId) -> bool {
         self.tally.has_counted(node)
@@ -354,7 +365,7 @@ impl ReadRound {
         }
     }
 
-    /// Sends the homes that answered what they lack; nobody waits for it.
+    /// Sends the replicas that answered what they lack; nobody waits for it.
     pub fn repair(&self, site: &mut Site) {
         let merged = self.merge(&self.answers);
         let agree = self
@@ -364,7 +375,7 @@ impl ReadRound {
         let clears = if agree { Records::new() } else { self.clears() };
         for (node, answer) in self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node)) {
             let repairable = answer.damaged.iter().filter(|key| self.may_repair(key, site));
-            // No other home has anything: an empty record ends the damage, or the key could never be read at all homes.
+            // No other replica has anything: an empty record ends the damage, or the key could never be read at all replicas.
             let empty: Records = repairable
                 .filter(|key| merged.record(key).is_none())
                 .filter_map(|key| Some((key.clone(), empty_record(key, site)?)))
@@ -402,16 +413,16 @@ impl ReadRound {
         places.map_or_else(Records::new, |places| places.clears(&self.answers))
     }
 
-    /// A damaged record is repaired only from all other homes together: until then what its home had acknowledged is unknown.
-    /// Homes whose record is damaged too have nothing to add, but one home at least must know the record.
+    /// A damaged record is repaired only from all other replicas together: until then what its replica had acknowledged is unknown.
+    /// Replicas whose record is damaged too have nothing to add, but one replica at least must know the record.
     fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();
             !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
         };
-        let of_homes = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
-        let mut answers = of_homes.map(|(_, answer)| answer);
-        answers.clone().count() >= site.routing.living(&self.homes)
+        let of_replicas = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
+        let mut answers = of_replicas.map(|(_, answer)| answer);
+        answers.clone().count() >= site.routing.living(&self.replicas)
             && answers.clone().all(speaks_of)
             && answers.any(|answer| !answer.damaged.contains(key))
     }
@@ -497,17 +508,17 @@ impl ReadRound {
         }
     }
 
-    /// A tally of homes that hold something: N−R+1 of them meet every later read, on both sides of a change.
+    /// A tally of replicas that hold something: N−R+1 of them meet every later read, on both sides of a change.
     fn holders(&self, local: DcId) -> Tally {
-        let r = |side: &[Home]| self.r.need_or_all(side, local).count();
-        let need = |side: &[Home]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
+        let r = |side: &[Replica]| self.r.need_or_all(side, local).count();
+        let need = |side: &[Replica]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
         if active(Mutant::WriteBackOneSide) {
-            return Tally::new(&self.homes, need(&self.homes));
+            return Tally::new(&self.replicas, need(&self.replicas));
         }
-        Tally::of_sides(&self.homes, need)
+        Tally::of_sides(&self.replicas, need)
     }
 
-    /// At least N−R+1 homes must hold what a strict read returns, and what hides what it does not.
+    /// At least N−R+1 replicas must hold what a strict read returns, and what hides what it does not.
     fn start_write_back(&mut self, site: &mut Site) {
         let merged = self.merged();
         let clears = self.clears();
@@ -529,20 +540,20 @@ impl ReadRound {
             self.write_back = Some(Box::new(WriteBack {
                 answers: self.answers.len(),
                 records: short,
-                holders: Tally::new(&self.homes, Need::Any(0)),
+                holders: Tally::new(&self.replicas, Need::Any(0)),
             }));
             return;
         }
         let mut tally = nobody;
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        for home in self.homes.writers() {
-            let answer = self.answers.iter().find(|answer| answer.0 == home.node);
+        for replica in self.replicas.writers() {
+            let answer = self.answers.iter().find(|answer| answer.0 == replica.node);
             if answer.is_some_and(|answer| short.iter().all(|record| self.holds(&answer.1, record))) {
-                tally.count(home.node);
-            } else if site.is_reachable(home.node) {
-                to.push(home.node);
+                tally.count(replica.node);
+            } else if site.is_reachable(replica.node) {
+                to.push(replica.node);
             } else {
-                tally.fail(home.node);
+                tally.fail(replica.node);
             }
         }
         site.stats.write_backs += 1;

@@ -1,5 +1,5 @@
-//! Repairs one damaged record of this node: asks all homes, and once every other one has answered sends this node what they
-//! hold together, which may be nothing. A home that is silent may have acknowledged a version that the damaged record
+//! Repairs one damaged record of this node: asks all replicas, and once every other one has answered sends this node what they
+//! hold together, which may be nothing. A replica that is silent may have acknowledged a version that the damaged record
 //! held too, so without it the record stays unknown, and the repair is tried again later.
 
 use crate::available::coordinator::read_round::ReadRound;
@@ -19,15 +19,15 @@ pub struct Repair {
 }
 
 impl Repair {
-    /// Asks the homes; `None` if there are no others, or this node is no home any more.
+    /// Asks the replicas; `None` if there are no others, or this node is no replica any more.
     pub fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
-        let homes = site.routing.homes_of(&key);
-        if site.routing.living(&homes) < 2 || homes.iter().all(|home| home.node != site.id) {
+        let replicas = site.routing.replicas_of(&key);
+        if site.routing.living(&replicas) < 2 || replicas.iter().all(|replica| replica.node != site.id) {
             site.damage.on_repaired(&key, Repaired::Never, site.now.time);
             return None;
         }
         let want = ReadWant::records(vec![key.clone()]);
-        let round = ReadRound::start(meta, &homes, QuorumSize::All, want, false, site);
+        let round = ReadRound::start(meta, &replicas, QuorumSize::All, want, false, site);
         Some(Self { key, round })
     }
 
@@ -41,11 +41,11 @@ impl Repair {
         let answered = self.round.answered();
         let repaired = if self.round.has_counted(site.id) {
             Repaired::Readable
-        } else if usize::from(answered.answered) + 1 == site.routing.living(&site.routing.homes_of(&self.key)) {
+        } else if usize::from(answered.answered) + 1 == site.routing.living(&site.routing.replicas_of(&self.key)) {
             self.round.repair(site);
             Repaired::Sent
         } else {
-            Repaired::HomeMissing
+            Repaired::ReplicaMissing
         };
         site.damage.on_repaired(&self.key, repaired, site.now.time);
         Progress::Done

@@ -51,7 +51,7 @@ pub fn body_hash(command: &Put) -> u64 {
     XxHash3_64::oneshot(&bytes)
 }
 
-/// True if a retry of this put at another home can be told from a second put.
+/// True if a retry of this put at another replica can be told from a second put.
 #[must_use]
 pub fn is_idempotent(request: Option<&ClientRequestId>) -> bool {
     request.is_some() || active(Mutant::ForwardStampedTwice)

@@ -1,37 +1,37 @@
-//! One record, or a few of one key, on their way to w homes: the local commit and the other homes in parallel, each
-//! counted only when it is durable there. For a home that can't be reached another node keeps them, unless only homes may
-//! count (`strict`). If the ring has changed since, homes refuse them: then whoever spreads them plans anew.
+//! One record, or a few of one key, on their way to w replicas: the local commit and the other replicas in parallel, each
+//! counted only when it is durable there. For a replica that can't be reached another node keeps them, unless only replicas may
+//! count (`strict`). If the ring has changed since, replicas refuse them: then whoever spreads them plans anew.
 
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
 use crate::available::coordinator::Meta;
-use crate::available::coordinator::busy_homes::BusyHomes;
+use crate::available::coordinator::busy_replicas::BusyReplicas;
 use crate::available::coordinator::other_ring::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::causality::{Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure};
-use crate::model::quorum::{Home, Homes, QuorumSize, Tally, Verdict, take_fallbacks};
+use crate::model::quorum::{QuorumSize, Replica, Replicas, Tally, Verdict, take_fallbacks};
 use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// How often one home may say that our session token is too old.
+/// How often one replica may say that our session token is too old.
 const SESSION_RETRIES_MAX: u8 = 3;
 
 /// Who stamped the records, and who else may count for them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StampedBy {
-    /// A home.
-    Home {
-        /// Homes alone count.
+    /// A replica.
+    Replica {
+        /// Replicas alone count.
         strict: bool,
     },
-    /// A node that keeps them for this home.
+    /// A node that keeps them for this replica.
     Fallback(NodeId),
 }
 
@@ -40,14 +40,14 @@ pub enum StampedBy {
 pub enum SpreadState {
     /// More acknowledgements are needed.
     Pending,
-    /// w homes hold it.
+    /// w replicas hold it.
     Reached,
-    /// A home holds a greater timestamp, and whoever stamped that may not have known of this write: stamp above it, or a write that was
+    /// A replica holds a greater timestamp, and whoever stamped that may not have known of this write: stamp above it, or a write that was
     /// acknowledged before this one began would stand.
     Outbid(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
-    /// It can't be reached; some home may hold it.
+    /// It can't be reached; some replica may hold it.
     Failed(Failure),
 }
 
@@ -63,8 +63,8 @@ pub struct Spread {
     tally: Tally,
     retries: SmallVec<[(NodeId, u8); 3]>,
     /// Nodes that may yet stand in, best first.
-    fallbacks: SmallVec<[Home; 3]>,
-    /// Who keeps the records, and for which home.
+    fallbacks: SmallVec<[Replica; 3]>,
+    /// Who keeps the records, and for which replica.
     hired: SmallVec<[(NodeId, NodeId); 2]>,
     /// Who has taken the records as the greatest: what these nodes stamp from then on has seen them.
     taken_by: SmallVec<[NodeId; 3]>,
@@ -72,7 +72,7 @@ pub struct Spread {
     yields: bool,
     full: u8,
     other_ring: OtherRing,
-    busy: BusyHomes,
+    busy: BusyReplicas,
 }
 
 impl Spread {
@@ -82,49 +82,49 @@ impl Spread {
         &self.records
     }
 
-    /// Sends the records to the other homes. This node's own commit is under way: of its copy, or of what it keeps.
+    /// Sends the records to the other replicas. This node's own commit is under way: of its copy, or of what it keeps.
     #[must_use]
     pub fn start(
         meta: Meta,
         attempt: u16,
-        homes: &Homes,
+        replicas: &Replicas,
         size: QuorumSize,
         stamped_by: StampedBy,
         space: Space,
         records: Vec<(RecordKey, Arc<Record>)>,
         site: &mut Site,
     ) -> Self {
-        let (op, epoch) = (meta.id, homes.epoch);
+        let (op, epoch) = (meta.id, replicas.epoch);
         let number = attempt;
         let attempt = Attempt { op, number, epoch };
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        let mut away: SmallVec<[Home; 3]> = SmallVec::new();
-        for home in homes.writers() {
-            if !site.is_reachable(home.node) {
-                away.push(home);
-            } else if home.node != site.id {
-                to.push(home.node);
+        let mut away: SmallVec<[Replica; 3]> = SmallVec::new();
+        for replica in replicas.writers() {
+            if !site.is_reachable(replica.node) {
+                away.push(replica);
+            } else if replica.node != site.id {
+                to.push(replica.node);
             }
         }
         let mut fallbacks = match records.first() {
-            Some((key, _)) if stamped_by != (StampedBy::Home { strict: true }) => site.fallbacks(key),
+            Some((key, _)) if stamped_by != (StampedBy::Replica { strict: true }) => site.fallbacks(key),
             Some(_) | None => SmallVec::new(),
         };
-        let mut tally = Tally::of_write(homes, size, site.routing.own_dc());
+        let mut tally = Tally::of_write(replicas, size, site.routing.own_dc());
         let mut hired = SmallVec::new();
-        if let StampedBy::Fallback(home) = stamped_by {
+        if let StampedBy::Fallback(replica) = stamped_by {
             let own = fallbacks.iter().position(|fallback| fallback.node == site.id);
             if let Some(own) = own.map(|own| fallbacks.remove(own)) {
-                let dc = site.routing.dc_of(home);
-                tally.hire(own, Home { node: home, dc });
-                hired.push((own.node, home));
+                let dc = site.routing.dc_of(replica);
+                tally.hire(own, Replica { node: replica, dc });
+                hired.push((own.node, replica));
             }
-            if let Some(at) = away.iter().position(|other| other.node == home) {
+            if let Some(at) = away.iter().position(|other| other.node == replica) {
                 away.remove(at);
-                tally.fail(home);
+                tally.fail(replica);
             }
         }
-        // It stamped as a home, and may have become a fallback since.
+        // It stamped as a replica, and may have become a fallback since.
         fallbacks.retain(|fallback| fallback.node != site.id);
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
@@ -145,9 +145,9 @@ impl Spread {
             yields: false,
             full: 0,
             other_ring: OtherRing::default(),
-            busy: BusyHomes::default(),
+            busy: BusyReplicas::default(),
         };
-        away.iter().for_each(|home| spread.tally.fail(home.node));
+        away.iter().for_each(|replica| spread.tally.fail(replica.node));
         spread.replace(&away, site);
         spread
     }
@@ -160,7 +160,7 @@ impl Spread {
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, Refusal::StaleSession) => self.on_stale_session(from, site),
             Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
-            Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyHomeLost) => self.on_busy(from, site),
+            Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyReplicaLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
             Event::Look => {
                 let mut due = self.busy.take_due(site.now.time);
@@ -185,16 +185,16 @@ impl Spread {
         self.state()
     }
 
-    /// Sends the same records to the homes of now, this node among them: nobody's earlier acknowledgement counts, for who gave it
+    /// Sends the same records to the replicas of now, this node among them: nobody's earlier acknowledgement counts, for who gave it
     /// may have left since and come back with nothing.
     #[must_use]
     pub fn again(&self, attempt: u16, site: &mut Site) -> Self {
-        let homes = self.records.first().map(|(key, _)| site.routing.homes_of(key));
-        let homes = homes.unwrap_or_default();
+        let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
+        let replicas = replicas.unwrap_or_default();
         let mut spread = Self::start(
             self.meta,
             attempt,
-            &homes,
+            &replicas,
             self.size,
             self.stamped_by,
             self.space,
@@ -209,9 +209,9 @@ impl Spread {
         spread
     }
 
-    /// This node has no commit of them under way: if it is a home, it merges them like any other.
+    /// This node has no commit of them under way: if it is a replica, it merges them like any other.
     pub fn ask_own(&self, site: &mut Site) {
-        if self.tally.has_home(site.id) {
+        if self.tally.has_replica(site.id) {
             site.ask_merge(&[site.id], Some(self.attempt), self.records.clone(), self.space);
         }
     }
@@ -221,7 +221,7 @@ impl Spread {
         place.is_some_and(|place| site.routing.epoch_at(place) != self.attempt.epoch)
     }
 
-    /// Lets the greater timestamp stand: a home that holds it is waited for and counts like any other, for it holds something
+    /// Lets the greater timestamp stand: a replica that holds it is waited for and counts like any other, for it holds something
     /// that has replaced what was sent.
     pub fn yield_to_winner(&mut self) -> SpreadState {
         self.yields = true;
@@ -277,45 +277,45 @@ impl Spread {
         }
     }
 
-    /// A home, or who stands in for it, takes nothing: the next node in line does.
+    /// A replica, or who stands in for it, takes nothing: the next node in line does.
     fn lose(&mut self, node: NodeId, site: &mut Site) {
         if !self.is_awaited(node) {
             return;
         }
         self.tally.fail(node);
         let stood_in = self.hired.iter().find(|hired| hired.0 == node);
-        let home = stood_in.map_or(node, |hired| hired.1);
-        let home = Home {
-            node: home,
-            dc: site.routing.dc_of(home),
+        let replica = stood_in.map_or(node, |hired| hired.1);
+        let replica = Replica {
+            node: replica,
+            dc: site.routing.dc_of(replica),
         };
-        self.replace(&[home], site);
+        self.replace(&[replica], site);
     }
 
-    /// For homes that take nothing, or whoever stood in for them, the next nodes in line do.
-    fn replace(&mut self, lost: &[Home], site: &mut Site) {
-        let is_kept = |home: &&Home| self.is_kept_for(home.node);
-        let without: SmallVec<[Home; 3]> = lost.iter().filter(|home| !is_kept(home)).copied().collect();
+    /// For replicas that take nothing, or whoever stood in for them, the next nodes in line do.
+    fn replace(&mut self, lost: &[Replica], site: &mut Site) {
+        let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
+        let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
         let pairs = take_fallbacks(&mut self.fallbacks, &without);
-        for &(next, home) in &pairs {
-            self.tally.hire(next, home);
-            self.hired.push((next.node, home.node));
-            site.ask_to_keep(next.node, home.node, self.attempt, self.records.clone(), self.space);
+        for &(next, replica) in &pairs {
+            self.tally.hire(next, replica);
+            self.hired.push((next.node, replica.node));
+            site.ask_to_keep(next.node, replica.node, self.attempt, self.records.clone(), self.space);
         }
         let Some((key, _)) = self.records.first() else { return };
-        for home in without {
-            if pairs.iter().all(|pair| pair.1.node != home.node) {
-                // Nobody keeps it for that home: it is compared with first when it is back.
+        for replica in without {
+            if pairs.iter().all(|pair| pair.1.node != replica.node) {
+                // Nobody keeps it for that replica: it is compared with first when it is back.
                 let (partition, bucket) = site.routing.place_of(key);
-                site.dirty.push((partition, bucket, home.node));
+                site.dirty.push((partition, bucket, replica.node));
             }
         }
     }
 
-    /// True if a node that was not lost stands in for a home.
-    fn is_kept_for(&self, home: NodeId) -> bool {
+    /// True if a node that was not lost stands in for a replica.
+    fn is_kept_for(&self, replica: NodeId) -> bool {
         let stands = |node: NodeId| self.tally.has_counted(node) || self.tally.waiting().any(|waiting| waiting == node);
-        self.hired.iter().any(|hired| hired.1 == home && stands(hired.0))
+        self.hired.iter().any(|hired| hired.1 == replica && stands(hired.0))
     }
 
     fn on_wrote(&mut self, from: NodeId, result: &WriteResult, site: &mut Site) {
@@ -360,8 +360,8 @@ impl Spread {
 
     fn send_again(&mut self, to: NodeId, site: &mut Site) {
         let hired = self.hired.iter().find(|hired| hired.0 == to).copied();
-        if let Some((fallback, home)) = hired {
-            site.ask_to_keep(fallback, home, self.attempt, self.records.clone(), self.space);
+        if let Some((fallback, replica)) = hired {
+            site.ask_to_keep(fallback, replica, self.attempt, self.records.clone(), self.space);
         } else {
             site.ask_merge(&[to], Some(self.attempt), self.records.clone(), self.space);
         }

@@ -1,5 +1,5 @@
-//! A Redis read-modify-write at the first healthy home of its key: take the key's lock, read at quorum, compute, commit
-//! head and fields in one batch here while the other homes get the same, answer when w hold it durably.
+//! A Redis read-modify-write at the first healthy replica of its key: take the key's lock, read at quorum, compute, commit
+//! head and fields in one batch here while the other replicas get the same, answer when w hold it durably.
 //! Those that wait for the lock by then and are of the same kind go along (`coalesced.rs`).
 
 use std::borrow::Cow;
@@ -58,7 +58,7 @@ pub struct Updating {
 #[derive(Debug)]
 enum Stage {
     Locking,
-    /// Another home is about to become the first.
+    /// Another replica is about to become the first.
     Held,
     Reading,
     Committing,
@@ -147,7 +147,10 @@ impl Updating {
         let read_size = plan.read_size(&command.options, site)?;
         let write_need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
-        let reading = Tally::new(&plan.homes, read_size.need_or_all(&plan.homes, site.routing.own_dc()));
+        let reading = Tally::new(
+            &plan.replicas,
+            read_size.need_or_all(&plan.replicas, site.routing.own_dc()),
+        );
         validate::reachable(&plan, reading, command.options.strict, site)?;
         let want = keyspace::want_of(&command.update);
         validate::one_step(&want)?;
@@ -189,10 +192,10 @@ impl Updating {
     }
 
     fn is_outdated(&self, site: &Site) -> bool {
-        site.routing.epoch_at(site.routing.place_of(&self.plan.key)) != self.plan.homes.epoch
+        site.routing.epoch_at(site.routing.place_of(&self.plan.key)) != self.plan.replicas.epoch
     }
 
-    /// The ring has changed, and another home may run the key's updates by now: nobody goes on with what it has read before.
+    /// The ring has changed, and another replica may run the key's updates by now: nobody goes on with what it has read before.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
         if self.share.is_tried || self.coalesced.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
@@ -205,9 +208,9 @@ impl Updating {
         Progress::Done
     }
 
-    /// Its partition and that one's epoch, if this node is the first home there.
+    /// Its partition and that one's epoch, if this node is the primary replica there.
     fn led(&self, site: &Site) -> Option<(cluster::PartId, u64)> {
-        self.plan.homes.first().filter(|first| first.node == site.id)?;
+        self.plan.replicas.first().filter(|first| first.node == site.id)?;
         let (partition, bucket) = site.routing.place_of(&self.plan.key);
         let placement = site.routing.ring().placement_of(bucket)?;
         Some((
@@ -216,7 +219,7 @@ impl Updating {
         ))
     }
 
-    /// True if it is to end before another home becomes the first.
+    /// True if it is to end before another replica becomes the first.
     #[must_use]
     pub fn delays_handover(&self, site: &Site) -> bool {
         let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);
@@ -239,7 +242,7 @@ impl Updating {
         let sources = Sources {
             strict: self.command.options.strict,
             // A fallback that keeps what one of the updates asks for may lack what another one needs.
-            homes_alone: self.coalesced.is_company(),
+            replicas_alone: self.coalesced.is_company(),
         };
 
         let mut gathering = Gathering::start(self.meta, self.plan.clone(), self.read_size, &self.want, sources, site);
@@ -285,7 +288,7 @@ impl Updating {
         let coalesced = self.coalesced.board(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
-        // What an earlier attempt wrote and nobody has outbid stands at fewer than w homes: where it is not written again it goes
+        // What an earlier attempt wrote and nobody has outbid stands at fewer than w replicas: where it is not written again it goes
         // along.
         let mut standing = std::mem::take(&mut self.earlier.records);
         standing.retain(|(key, record)| gathering.gathered.shows(key, record));
@@ -334,12 +337,12 @@ impl Updating {
         self.attempt += 1;
         let space = Space::of_write(self.command.update.frees_space());
         if active(Mutant::ReadOfOldRing) {
-            self.plan.homes = site.routing.homes_of(&self.plan.key);
+            self.plan.replicas = site.routing.replicas_of(&self.plan.key);
         }
         let attempt = Attempt {
             op: self.meta.id,
             number: self.attempt,
-            epoch: self.plan.homes.epoch,
+            epoch: self.plan.replicas.epoch,
         };
         site.ask_change(attempt, changes, space, self.meta.deadline);
         Progress::Continue
@@ -364,9 +367,9 @@ impl Updating {
         let spread = Spread::start(
             self.meta,
             self.attempt,
-            &self.plan.homes,
+            &self.plan.replicas,
             self.plan.write_size(&self.command.options),
-            StampedBy::Home {
+            StampedBy::Replica {
                 strict: self.command.options.strict,
             },
             Space::of_write(self.command.update.frees_space()),
@@ -378,7 +381,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another home takes over, unless an earlier attempt was stamped here.
+    /// This node's copy can't be read, or its clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.coalesced.are_tried() {
@@ -423,10 +426,10 @@ impl Updating {
         }
     }
 
-    /// True if the first home is the same since this was planned: then no other node has run an update of the key because of the ring.
+    /// True if the primary replica is the same since this was planned: then no other node has run an update of the key because of the ring.
     fn may_go_on(&self, site: &Site) -> bool {
         let part = site.routing.part(site.routing.place_of(&self.plan.key));
-        self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.homes.epoch.0)
+        self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0)
     }
 
     fn spread_again(&mut self, site: &mut Site) -> Progress {
@@ -458,7 +461,7 @@ impl Updating {
         Cause::Deadline {
             needed: self.write_need.count(),
             answered: 0,
-            n: self.plan.homes.len() as u8,
+            n: self.plan.replicas.len() as u8,
         }
     }
 }

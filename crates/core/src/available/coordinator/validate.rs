@@ -13,18 +13,18 @@ use crate::model::command::{Options, Target};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::Want;
 use crate::model::outcome::{Cause, Failure, Outcome};
-use crate::model::quorum::{Home, Homes, Need, QuorumSize, QuorumTooLarge, Tally, Verdict, take_fallbacks};
+use crate::model::quorum::{Need, QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
 use crate::site::Site;
 
-/// A checked target: its bucket, its name, its homes.
+/// A checked target: its bucket, its name, its replicas.
 #[derive(Clone, Debug)]
 pub struct CheckedTarget {
     /// The bucket.
     pub bucket: Arc<Bucket>,
     /// The record's name.
     pub key: RecordKey,
-    /// The homes in preference order.
-    pub homes: Homes,
+    /// The replicas in preference order.
+    pub replicas: Replicas,
 }
 
 impl CheckedTarget {
@@ -34,15 +34,15 @@ impl CheckedTarget {
     /// `BadRequest` if r can never be met.
     pub fn read_size(&self, options: &Options, site: &Site) -> Result<QuorumSize, Failure> {
         let size = options.read.unwrap_or(self.bucket.r);
-        need("r", size, &self.homes, site).map(|_| size)
+        need("r", size, &self.replicas, site).map(|_| size)
     }
 
-    /// What the request's or the bucket's w asks of the homes.
+    /// What the request's or the bucket's w asks of the replicas.
     ///
     /// # Errors
     /// `BadRequest` if w can never be met.
     pub fn write_need(&self, options: &Options, site: &Site) -> Result<Need, Failure> {
-        need("w", self.write_size(options), &self.homes, site)
+        need("w", self.write_size(options), &self.replicas, site)
     }
 
     /// The request's or the bucket's w.
@@ -81,16 +81,16 @@ pub fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failure> {
     }
     key_fits(&target.sort, SORT_KEY_BYTES_MAX)?;
     let key = site.record_key(&bucket, &target.key, &target.sort);
-    let homes = site.routing.homes_of(&key);
-    Ok(CheckedTarget { bucket, key, homes })
+    let replicas = site.routing.replicas_of(&key);
+    Ok(CheckedTarget { bucket, key, replicas })
 }
 
-/// What a quorum asks of these homes.
+/// What a quorum asks of these replicas.
 ///
 /// # Errors
 /// `BadRequest` if it can never be met.
-pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result<Need, Failure> {
-    size.need(homes, site.routing.own_dc())
+pub fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Site) -> Result<Need, Failure> {
+    size.need(replicas, site.routing.own_dc())
         .map_err(|QuorumTooLarge { asked, n }| {
             let place = if size.is_local() {
                 " in the data centre that was asked"
@@ -110,22 +110,22 @@ pub fn need(name: &str, size: QuorumSize, homes: &[Home], site: &Site) -> Result
 /// # Errors
 /// `NotEnoughReplicas`.
 pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
-    let tally = Tally::of_write(&plan.homes, size, site.routing.own_dc());
+    let tally = Tally::of_write(&plan.replicas, size, site.routing.own_dc());
     reachable(plan, tally, strict, site)
 }
 
-/// Refuses at once if fewer nodes can be reached than a tally needs. Unless it is `strict`, others stand in for homes that are away.
+/// Refuses at once if fewer nodes can be reached than a tally needs. Unless it is `strict`, others stand in for replicas that are away.
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
 pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Site) -> Result<(), Failure> {
-    let is_away = |home: &Home| !site.is_reachable(home.node);
-    let away: SmallVec<[Home; 3]> = plan.homes.writers().filter(is_away).collect();
-    let mut reachable = plan.homes.iter().filter(|home| !is_away(home)).count() as u8;
-    away.iter().for_each(|home| tally.fail(home.node));
+    let is_away = |replica: &Replica| !site.is_reachable(replica.node);
+    let away: SmallVec<[Replica; 3]> = plan.replicas.writers().filter(is_away).collect();
+    let mut reachable = plan.replicas.iter().filter(|replica| !is_away(replica)).count() as u8;
+    away.iter().for_each(|replica| tally.fail(replica.node));
     if !strict && !away.is_empty() {
-        for (fallback, home) in take_fallbacks(&mut site.fallbacks(&plan.key), &away) {
-            tally.hire(fallback, home);
+        for (fallback, replica) in take_fallbacks(&mut site.fallbacks(&plan.key), &away) {
+            tally.hire(fallback, replica);
             reachable += 1;
         }
     }
@@ -133,7 +133,7 @@ pub fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, site: &Si
         Verdict::Unreachable => Err(Failure::refused(Cause::NotEnoughReplicas {
             needed: tally.needed(),
             answered: reachable.min(tally.needed().saturating_sub(1)),
-            n: plan.homes.len() as u8,
+            n: plan.replicas.len() as u8,
         })),
         Verdict::Pending | Verdict::Reached => Ok(()),
     }

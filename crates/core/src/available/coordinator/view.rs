@@ -29,7 +29,7 @@ pub struct View {
 }
 
 impl View {
-    /// Asks the homes.
+    /// Asks the replicas.
     pub fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Self> {
         let begun = validate::plan(&command.target, site).and_then(|plan| {
             validate::lww_only(&plan.bucket, "this command")?;
@@ -77,7 +77,7 @@ impl View {
     fn advance(&mut self, state: RoundState, site: &mut Site) -> Progress {
         match state {
             RoundState::Pending => return Progress::Continue,
-            // The other homes are still heard: what kept the read from an answer may be what they can repair.
+            // The other replicas are still heard: what kept the read from an answer may be what they can repair.
             RoundState::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
             RoundState::Ready => {
                 let seen = view(&self.gathering.gathered, &self.want, site.expiry_wall());
@@ -112,7 +112,7 @@ pub struct Gathering {
 }
 
 impl Gathering {
-    /// Asks the homes for the first round.
+    /// Asks the replicas for the first round.
     pub fn start(
         meta: Meta,
         plan: CheckedTarget,
@@ -125,7 +125,7 @@ impl Gathering {
         let range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
         // The head and one field are read however long they are.
         let has_many_fields = matches!(&ask, ReadWant::Records { keys, .. } if keys.len() > 2);
-        let mut round = ReadRound::start_at(sources, meta, &plan.homes, r, ask, site);
+        let mut round = ReadRound::start_at(sources, meta, &plan.replicas, r, ask, site);
         if has_many_fields {
             round.bytes_max = FIELDS_BYTES_MAX;
         }
@@ -147,7 +147,7 @@ impl Gathering {
     pub fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
         let ask = records_wanted(&self.plan.key, want);
         self.range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.r, ask, site);
+        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
         self.state(want, site)
     }
 
@@ -173,7 +173,7 @@ impl Gathering {
         self.round.is_over(site)
     }
 
-    /// Repairs the homes that were behind in the last round.
+    /// Repairs the replicas that were behind in the last round.
     pub fn repair(&self, site: &mut Site) {
         self.round.repair(site);
     }
@@ -209,7 +209,7 @@ impl Gathering {
         *above = self.gathered.pass_over();
         self.round.repair(site);
         let ask = self.range.clone().expect("checked above");
-        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.homes, self.r, ask, site);
+        self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
         self.state(want, site)
     }
 

@@ -1,4 +1,4 @@
-//! Hints on their way to their homes: sent when a home is back, sent again until it and w homes hold them, then forgotten.
+//! Hints on their way to their replicas: sent when a replica is back, sent again until it and w replicas hold them, then forgotten.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,7 +15,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
-use crate::model::quorum::{DcId, Homes, Need, Tally, Verdict};
+use crate::model::quorum::{DcId, Need, Replicas, Tally, Verdict};
 use crate::model::storage::{Meta, Space, StoreOp};
 use crate::protocol::message::{Attempt, WriteReply, WriteResult};
 use crate::protocol::work::Work;
@@ -25,17 +25,17 @@ impl Hints {
     /// When something is due.
     #[must_use]
     pub fn next_deadline(&self, site: &Site) -> Time {
-        let waiting = self.kept.keys().filter(|home| self.may_be_sent(**home, site));
-        let of_home = |home: &NodeId| match self.deliveries.get(home) {
+        let waiting = self.kept.keys().filter(|replica| self.may_be_sent(**replica, site));
+        let of_replica = |replica: &NodeId| match self.deliveries.get(replica) {
             Some(delivery) => delivery.sent_at.plus_ms(ANSWER_MS),
-            None => self.due.get(home).copied().unwrap_or(Time(0)),
+            None => self.due.get(replica).copied().unwrap_or(Time(0)),
         };
-        waiting.map(of_home).min().unwrap_or(Time::NEVER)
+        waiting.map(of_replica).min().unwrap_or(Time::NEVER)
     }
 
-    /// Its home is back, or the oldest of its hints has waited for too long.
-    fn may_be_sent(&self, home: NodeId, site: &Site) -> bool {
-        site.peers.is_up(home) || self.given_up.contains(&home)
+    /// Its replica is back, or the oldest of its hints has waited for too long.
+    fn may_be_sent(&self, replica: NodeId, site: &Site) -> bool {
+        site.peers.is_up(replica) || self.given_up.contains(&replica)
     }
 
     /// Looks for hints that need not wait any longer.
@@ -47,20 +47,20 @@ impl Hints {
         self.drop_strays(site);
         let age_ms = site.gc_grace_ms;
         self.sent_at.retain(|_, at| at.plus_ms(age_ms) > site.now.time);
-        let has_some = |(&home, hints): (&NodeId, &BTreeMap<RecordKey, Hint>)| {
+        let has_some = |(&replica, hints): (&NodeId, &BTreeMap<RecordKey, Hint>)| {
             let mut hints = hints.iter();
-            let is_any = hints.any(|(key, hint)| self.is_given_up(home, key, hint.since, site));
-            is_any.then_some(home)
+            let is_any = hints.any(|(key, hint)| self.is_given_up(replica, key, hint.since, site));
+            is_any.then_some(replica)
         };
         self.given_up = self.kept.iter().filter_map(has_some).collect();
     }
 
-    /// A hint need not wait for its home: it is away for too long, or no home of the record any more.
-    fn is_given_up(&self, home: NodeId, key: &RecordKey, since: Wall, site: &Site) -> bool {
+    /// A hint need not wait for its replica: it is away for too long, or no replica of the record any more.
+    fn is_given_up(&self, replica: NodeId, key: &RecordKey, since: Wall, site: &Site) -> bool {
         let age_ms = site.now.wall.0.saturating_sub(since.0);
-        let has_left =
-            !site.routing.is_home(home, site.routing.place_of(key)) || site.routing.ring().member(home).is_none();
-        has_left || (age_ms > self.limits.age_ms_max && !site.peers.is_up(home))
+        let has_left = !site.routing.is_replica(replica, site.routing.place_of(key))
+            || site.routing.ring().member(replica).is_none();
+        has_left || (age_ms > self.limits.age_ms_max && !site.peers.is_up(replica))
     }
 
     /// Sends what is due.
@@ -84,28 +84,28 @@ impl Hints {
             .filter(|entry| silent(entry.1))
             .map(|entry| *entry.0)
             .collect();
-        for home in over {
-            self.end(home, site);
+        for replica in over {
+            self.end(replica, site);
         }
         self.look_for_given_up(site);
         let may_begin = !site.out_of_service && !site.is_unsettled && !self.runs.is_paused(&pace);
-        let homes: Vec<NodeId> = self.kept.keys().copied().collect();
-        for home in homes {
-            let is_due = self.due.get(&home).is_none_or(|&due| due <= now);
-            let may_be_sent = self.may_be_sent(home, site);
-            // A run does not wait for a home that stays away.
+        let replicas: Vec<NodeId> = self.kept.keys().copied().collect();
+        for replica in replicas {
+            let is_due = self.due.get(&replica).is_none_or(|&due| due <= now);
+            let may_be_sent = self.may_be_sent(replica, site);
+            // A run does not wait for a replica that stays away.
             let is_in_vain = !may_be_sent && may_begin && self.runs.is_going();
-            if !is_due || self.deliveries.contains_key(&home) || !(may_be_sent || is_in_vain) {
+            if !is_due || self.deliveries.contains_key(&replica) || !(may_be_sent || is_in_vain) {
                 continue;
             }
             if may_begin && may_be_sent {
-                self.deliver(home, site);
+                self.deliver(replica, site);
                 continue;
             }
             if is_in_vain {
-                self.tried_all(home);
+                self.tried_all(replica);
             }
-            self.due.insert(home, now.plus_ms(RETRY_MS));
+            self.due.insert(replica, now.plus_ms(RETRY_MS));
         }
     }
 
@@ -118,77 +118,81 @@ impl Hints {
         }
     }
 
-    /// A try of each hint of a home was in vain.
-    fn tried_all(&mut self, home: NodeId) {
-        let of_home = self.kept.get_mut(&home);
-        for hint in of_home.into_iter().flat_map(BTreeMap::values_mut) {
+    /// A try of each hint of a replica was in vain.
+    fn tried_all(&mut self, replica: NodeId) {
+        let of_replica = self.kept.get_mut(&replica);
+        for hint in of_replica.into_iter().flat_map(BTreeMap::values_mut) {
             self.of_run -= usize::from(hint.tries_left == 1);
             hint.tries_left = hint.tries_left.saturating_sub(1);
         }
     }
 
     /// A hint was tried; what the run has tried often enough is not waited for.
-    fn tried(&mut self, home: NodeId, key: &RecordKey) {
-        if let Some(hint) = self.kept.get_mut(&home).and_then(|of_home| of_home.get_mut(key)) {
+    fn tried(&mut self, replica: NodeId, key: &RecordKey) {
+        if let Some(hint) = self
+            .kept
+            .get_mut(&replica)
+            .and_then(|of_replica| of_replica.get_mut(key))
+        {
             self.of_run -= usize::from(hint.tries_left == 1);
             hint.tries_left = hint.tries_left.saturating_sub(1);
         }
     }
 
-    /// What waits for other homes is looked at again once a peer has come up.
+    /// What waits for other replicas is looked at again once a peer has come up.
     fn wake(&mut self, site: &Site) {
         if !self.resting.is_empty() && site.peers.up().any(|peer| !self.up_then.contains(&peer)) {
-            for home in std::mem::take(&mut self.resting) {
-                self.due.remove(&home);
+            for replica in std::mem::take(&mut self.resting) {
+                self.due.remove(&replica);
             }
         }
     }
 
-    /// Something of a home's hints has changed: if none of them could be sent, one may be now.
-    pub(super) fn look_soon(&mut self, home: NodeId, now: Time) {
-        if self.resting.remove(&home) {
-            self.due.insert(home, now.plus_ms(RETRY_MS));
+    /// Something of a replica's hints has changed: if none of them could be sent, one may be now.
+    pub(super) fn look_soon(&mut self, replica: NodeId, now: Time) {
+        if self.resting.remove(&replica) {
+            self.due.insert(replica, now.plus_ms(RETRY_MS));
         }
     }
 
     /// Nothing of so many hints could be sent, of which this was the last: the next ones have their turn, and all of them
     /// once more after a rest.
-    fn look_on(&mut self, home: NodeId, count: usize, last: Option<RecordKey>, kept: usize, site: &Site) {
+    fn look_on(&mut self, replica: NodeId, count: usize, last: Option<RecordKey>, kept: usize, site: &Site) {
         let now = site.now.time;
-        let looked_at = self.looked_at.entry(home).or_default();
+        let looked_at = self.looked_at.entry(replica).or_default();
         *looked_at += count;
         if let Some(last) = last
             && *looked_at < kept
         {
-            self.sent_up_to.insert(home, last);
-            self.due.insert(home, now.plus_ms(LOOK_ON_MS));
+            self.sent_up_to.insert(replica, last);
+            self.due.insert(replica, now.plus_ms(LOOK_ON_MS));
             return;
         }
-        self.looked_at.remove(&home);
-        self.sent_up_to.remove(&home);
-        if !self.kept.contains_key(&home) {
+        self.looked_at.remove(&replica);
+        self.sent_up_to.remove(&replica);
+        if !self.kept.contains_key(&replica) {
             return;
         }
-        self.resting.insert(home);
+        self.resting.insert(replica);
         self.up_then = site.peers.up().collect();
         let rest_ms = if self.runs.is_going() { RETRY_MS } else { REST_MS };
-        self.due.insert(home, now.plus_ms(rest_ms));
+        self.due.insert(replica, now.plus_ms(rest_ms));
     }
 
-    /// Sends the next hints of one partition to their home, and to as many other homes as w asks for: who holds them already
+    /// Sends the next hints of one partition to their replica, and to as many other replicas as w asks for: who holds them already
     /// writes nothing.
-    fn deliver(&mut self, home: NodeId, site: &mut Site) {
+    fn deliver(&mut self, replica: NodeId, site: &mut Site) {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
         let mut bytes = 0;
         let mut served: Vec<(RecordKey, Arc<Record>)> = Vec::new();
-        let is_home_up = site.peers.is_up(home);
+        let is_replica_up = site.peers.is_up(replica);
         let is_paused = site.background.hints.paused;
-        let kept = self.kept.get(&home).map_or(0, BTreeMap::len);
+        let kept = self.kept.get(&replica).map_or(0, BTreeMap::len);
         let (mut looked_at, mut last) = (0, None);
         let mut in_vain: Vec<RecordKey> = Vec::new();
-        self.resting.remove(&home);
-        for (key, hint) in self.in_turn(home).take(LOOKED_AT_MAX) {
+        self.resting.remove(&replica);
+        for (key, hint) in self.in_turn(replica).take(LOOKED_AT_MAX) {
             if records.len() >= BATCH_RECORDS_MAX || bytes >= BATCH_BYTES_MAX {
                 break;
             }
@@ -197,7 +201,7 @@ impl Hints {
             if is_paused && hint.tries_left == 0 {
                 continue;
             }
-            let is_for_now = is_home_up || self.is_given_up(home, key, hint.since, site);
+            let is_for_now = is_replica_up || self.is_given_up(replica, key, hint.since, site);
             if hint.durable.as_ref() != Some(&hint.record) || !is_for_now {
                 in_vain.extend((hint.tries_left > 0).then(|| key.clone()));
                 continue;
@@ -207,9 +211,9 @@ impl Hints {
             {
                 break;
             }
-            let missing = self.missing(home, key, hint, site);
+            let missing = self.missing(replica, key, hint, site);
             if missing.is_empty() {
-                if self.may_go(home, key, hint, site) {
+                if self.may_go(replica, key, hint, site) {
                     served.push((key.clone(), Arc::clone(&hint.record)));
                 } else {
                     in_vain.extend((hint.tries_left > 0).then(|| key.clone()));
@@ -225,17 +229,17 @@ impl Hints {
         }
         let last = last.cloned();
         site.stats.hints_looked_at += looked_at as u64;
-        in_vain.iter().for_each(|key| self.tried(home, key));
+        in_vain.iter().for_each(|key| self.tried(replica, key));
         for (key, record) in served {
-            self.delivered += u64::from(self.forget(home, &key, &record, site));
+            self.delivered += u64::from(self.forget(replica, &key, &record, site));
         }
         let Some((last, _)) = records.last() else {
-            self.look_on(home, looked_at, last, kept, site);
+            self.look_on(replica, looked_at, last, kept, site);
             return;
         };
         let epoch = site.routing.epoch_at(site.routing.place_of(last));
-        self.looked_at.remove(&home);
-        self.sent_up_to.insert(home, last.clone());
+        self.looked_at.remove(&replica);
+        self.sent_up_to.insert(replica, last.clone());
         self.op = self.op.wrapping_add(1);
         let op = OpId(self.op);
         for (key, _) in &records {
@@ -254,37 +258,37 @@ impl Hints {
         };
         if active(Mutant::HintDroppedWhenSent) {
             for (key, record) in &delivery.records {
-                self.forget(home, key, record, site);
+                self.forget(replica, key, record, site);
             }
         }
-        self.deliveries.insert(home, delivery);
+        self.deliveries.insert(replica, delivery);
     }
 
-    /// The hints of a home, those first that come after the last that was sent.
-    fn in_turn(&self, home: NodeId) -> impl Iterator<Item = (&RecordKey, &Hint)> {
-        let of_home = self.kept.get(&home);
-        let from = self.sent_up_to.get(&home);
-        let after = of_home.into_iter().flat_map(move |hints| {
+    /// The hints of a replica, those first that come after the last that was sent.
+    fn in_turn(&self, replica: NodeId) -> impl Iterator<Item = (&RecordKey, &Hint)> {
+        let of_replica = self.kept.get(&replica);
+        let from = self.sent_up_to.get(&replica);
+        let after = of_replica.into_iter().flat_map(move |hints| {
             let start = from.map_or(Bound::Unbounded, Bound::Excluded);
             hints.range::<RecordKey, _>((start, Bound::Unbounded))
         });
-        let before = of_home.into_iter().flat_map(move |hints| {
+        let before = of_replica.into_iter().flat_map(move |hints| {
             let end = from.map(|from| hints.range::<RecordKey, _>((Bound::Unbounded, Bound::Included(from))));
             end.into_iter().flatten()
         });
         after.chain(before)
     }
 
-    /// Whom to send a hint to: its home, if that has not confirmed it, and other homes until w would hold it.
-    fn missing(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<[NodeId; 3]> {
-        let homes = site.routing.homes_of(key);
-        let mut tally = tally_of(key, &homes, site);
+    /// Whom to send a hint to: its replica, if that has not confirmed it, and other replicas until w would hold it.
+    fn missing(&self, replica: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> SmallVec<[NodeId; 3]> {
+        let replicas = site.routing.replicas_of(key);
+        let mut tally = tally_of(key, &replicas, site);
         let confirmed = confirmed(key, hint, site);
         confirmed.iter().for_each(|&node| tally.count(node));
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
-        let own = homes.writers().filter(|other| other.node == home);
-        for other in own.chain(homes.writers().filter(|other| other.node != home)) {
-            let is_wanted = other.node == home || tally.verdict() != Verdict::Reached;
+        let own = replicas.writers().filter(|other| other.node == replica);
+        for other in own.chain(replicas.writers().filter(|other| other.node != replica)) {
+            let is_wanted = other.node == replica || tally.verdict() != Verdict::Reached;
             if is_wanted && !confirmed.contains(&other.node) && site.is_reachable(other.node) {
                 tally.count(other.node);
                 to.push(other.node);
@@ -295,33 +299,33 @@ impl Hints {
 
     /// A node answers a write; true if it was a delivery of hints.
     pub fn on_reply(&mut self, from: NodeId, reply: &WriteReply, site: &mut Site) -> bool {
-        let Some(home) = self.delivery_of(reply.op) else {
+        let Some(replica) = self.delivery_of(reply.op) else {
             return false;
         };
         match reply.result {
-            WriteResult::Done { .. } => self.on_confirmed(home, from),
-            WriteResult::DiskFull | WriteResult::Failed => self.on_failed(home, from),
+            WriteResult::Done { .. } => self.on_confirmed(replica, from),
+            WriteResult::DiskFull | WriteResult::Failed => self.on_failed(replica, from),
         }
-        self.end_if_answered(home, site);
+        self.end_if_answered(replica, site);
         true
     }
 
     /// A node refuses an operation; true if it was a delivery of hints.
     pub fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) -> bool {
-        let Some(home) = self.delivery_of(op) else {
+        let Some(replica) = self.delivery_of(op) else {
             return false;
         };
-        self.on_failed(home, from);
-        self.end_if_answered(home, site);
+        self.on_failed(replica, from);
+        self.end_if_answered(replica, site);
         true
     }
 
     /// A node went away: what was sent to it may or may not have arrived, and is sent again.
     pub fn on_peer_down(&mut self, node: NodeId, site: &mut Site) {
-        let homes: Vec<NodeId> = self.deliveries.keys().copied().collect();
-        for home in homes {
-            self.on_failed(home, node);
-            self.end_if_answered(home, site);
+        let replicas: Vec<NodeId> = self.deliveries.keys().copied().collect();
+        for replica in replicas {
+            self.on_failed(replica, node);
+            self.end_if_answered(replica, site);
         }
         self.due.remove(&node);
     }
@@ -331,20 +335,20 @@ impl Hints {
         found.map(|delivery| *delivery.0)
     }
 
-    /// A home holds durably what was sent. Of hints that have changed since it says nothing.
-    fn on_confirmed(&mut self, home: NodeId, by: NodeId) {
-        let Some(delivery) = self.deliveries.get_mut(&home) else {
+    /// A replica holds durably what was sent. Of hints that have changed since it says nothing.
+    fn on_confirmed(&mut self, replica: NodeId, by: NodeId) {
+        let Some(delivery) = self.deliveries.get_mut(&replica) else {
             return;
         };
         if !delivery.waiting.contains(&by) {
             return;
         }
         delivery.waiting.retain(|node| *node != by);
-        let Some(of_home) = self.kept.get_mut(&home) else {
+        let Some(of_replica) = self.kept.get_mut(&replica) else {
             return;
         };
         for (key, record) in &delivery.records {
-            if let Some(hint) = of_home.get_mut(key)
+            if let Some(hint) = of_replica.get_mut(key)
                 && (hint.record == *record || active(Mutant::NewerHintDropped))
             {
                 let (epoch, nodes) = &mut hint.confirmed;
@@ -355,79 +359,81 @@ impl Hints {
         }
     }
 
-    fn on_failed(&mut self, home: NodeId, by: NodeId) {
-        if let Some(delivery) = self.deliveries.get_mut(&home) {
+    fn on_failed(&mut self, replica: NodeId, by: NodeId) {
+        if let Some(delivery) = self.deliveries.get_mut(&replica) {
             delivery.failed |= delivery.waiting.contains(&by);
             delivery.waiting.retain(|node| *node != by);
         }
     }
 
-    fn end_if_answered(&mut self, home: NodeId, site: &mut Site) {
-        let delivery = self.deliveries.get(&home);
+    fn end_if_answered(&mut self, replica: NodeId, site: &mut Site) {
+        let delivery = self.deliveries.get(&replica);
         if delivery.is_some_and(|delivery| delivery.waiting.is_empty()) {
-            self.end(home, site);
+            self.end(replica, site);
         }
     }
 
-    /// A delivery is over: what enough homes hold is forgotten.
-    fn end(&mut self, home: NodeId, site: &mut Site) {
-        let Some(delivery) = self.deliveries.remove(&home) else {
+    /// A delivery is over: what enough replicas hold is forgotten.
+    fn end(&mut self, replica: NodeId, site: &mut Site) {
+        let Some(delivery) = self.deliveries.remove(&replica) else {
             return;
         };
         let now = site.now.time;
         if delivery.failed || !delivery.waiting.is_empty() {
-            self.due.insert(home, now.plus_ms(RETRY_MS));
+            self.due.insert(replica, now.plus_ms(RETRY_MS));
         } else {
-            // A home that takes long is given as much time again: it has clients too.
+            // A replica that takes long is given as much time again: it has clients too.
             let took_us = now.0.saturating_sub(delivery.sent_at.0);
             let pause_us = site.background.hints.microseconds_for(delivery.bytes).max(took_us);
-            self.due.insert(home, Time(now.0.saturating_add(pause_us)));
+            self.due.insert(replica, Time(now.0.saturating_add(pause_us)));
         }
         for (key, record) in &delivery.records {
-            let hint = self.kept.get(&home).and_then(|of_home| of_home.get(key));
-            if hint.is_some_and(|hint| self.may_go(home, key, hint, site)) {
-                self.delivered += u64::from(self.forget(home, key, record, site));
+            let hint = self.kept.get(&replica).and_then(|of_replica| of_replica.get(key));
+            if hint.is_some_and(|hint| self.may_go(replica, key, hint, site)) {
+                self.delivered += u64::from(self.forget(replica, key, record, site));
             }
-            self.tried(home, key);
+            self.tried(replica, key);
         }
     }
 
-    /// Its home holds it, or is not waited for any longer; and w homes hold it.
-    fn may_go(&self, home: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> bool {
-        let mut tally = tally_of(key, &site.routing.homes_of(key), site);
+    /// Its replica holds it, or is not waited for any longer; and w replicas hold it.
+    fn may_go(&self, replica: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> bool {
+        let mut tally = tally_of(key, &site.routing.replicas_of(key), site);
         let confirmed = confirmed(key, hint, site);
         confirmed.iter().for_each(|&node| tally.count(node));
-        let is_home_served = confirmed.contains(&home) || self.is_given_up(home, key, hint.since, site);
-        is_home_served && tally.verdict() == Verdict::Reached
+        let is_replica_served = confirmed.contains(&replica) || self.is_given_up(replica, key, hint.since, site);
+        is_replica_served && tally.verdict() == Verdict::Reached
     }
 
     /// Forgets a hint that is still exactly what was delivered.
-    pub(super) fn forget(&mut self, home: NodeId, key: &RecordKey, record: &Arc<Record>, site: &mut Site) -> bool {
-        let Some(of_home) = self.kept.get_mut(&home) else {
+    pub(super) fn forget(&mut self, replica: NodeId, key: &RecordKey, record: &Arc<Record>, site: &mut Site) -> bool {
+        let Some(of_replica) = self.kept.get_mut(&replica) else {
             return false;
         };
-        let is_unchanged = of_home.get(key).is_some_and(|hint| hint.record == *record);
+        let is_unchanged = of_replica.get(key).is_some_and(|hint| hint.record == *record);
         if !is_unchanged && !active(Mutant::NewerHintDropped) {
             return false;
         }
-        let Some(hint) = of_home.remove(key) else { return false };
+        let Some(hint) = of_replica.remove(key) else {
+            return false;
+        };
         self.bytes -= weight(key, &hint.record);
         self.of_run -= usize::from(hint.tries_left > 0);
-        if of_home.is_empty() {
-            self.kept.remove(&home);
-            self.sent_up_to.remove(&home);
-            self.looked_at.remove(&home);
-            self.resting.remove(&home);
+        if of_replica.is_empty() {
+            self.kept.remove(&replica);
+            self.sent_up_to.remove(&replica);
+            self.looked_at.remove(&replica);
+            self.resting.remove(&replica);
         }
         // Until now it may have been read.
         self.sent_at.insert(site.routing.place_of(key), site.now.time);
-        let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(home, key.clone())));
-        self.forgetting.insert(token, (home, key.clone()));
+        let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(replica, key.clone())));
+        self.forgetting.insert(token, (replica, key.clone()));
         true
     }
 }
 
-/// The homes that hold a hint's record. What a home said before the ring changed does not count: it may have left since.
+/// The replicas that hold a hint's record. What a replica said before the ring changed does not count: it may have left since.
 fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
     let (epoch, nodes) = &hint.confirmed;
     if *epoch == site.routing.epoch_at(site.routing.place_of(key)) {
@@ -438,10 +444,10 @@ fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
 }
 
 /// Who must hold a record, as its bucket wants it of a write. A bucket that is gone wants nobody to.
-fn tally_of(key: &RecordKey, homes: &Homes, site: &Site) -> Tally {
-    let local = homes.first().map_or(DcId::default(), |home| home.dc);
+fn tally_of(key: &RecordKey, replicas: &Replicas, site: &Site) -> Tally {
+    let local = replicas.first().map_or(DcId::default(), |replica| replica.dc);
     match site.catalog.bucket(key.bucket()) {
-        Some(bucket) => Tally::of_write(homes, bucket.w, local),
-        None => Tally::new(homes, Need::Any(0)),
+        Some(bucket) => Tally::of_write(replicas, bucket.w, local),
+        None => Tally::new(replicas, Need::Any(0)),
     }
 }

@@ -1,11 +1,11 @@
-//! Hints: records that this node keeps for homes that could not take them, and delivers when they are back.
+//! Hints: records that this node keeps for replicas that could not take them, and delivers when they are back.
 //! ```text
-//! a write for a home that is away ──merge, durable──▶ kept ──home is up: send──▶ durable there and at w homes,
+//! a write for a replica that is away ──merge, durable──▶ kept ──replica is up: send──▶ durable there and at w replicas,
 //!                                                       ▲                        unchanged since? ──▶ forgotten
-//!                                                       └── no answer, too few homes, or a newer write was merged ──┘
+//!                                                       └── no answer, too few replicas, or a newer write was merged ──┘
 //! ```
 //! A hint is in no tree and no listing, and never evicted: a node that has no room refuses to stand in. One that has waited
-//! for too long goes when w other homes hold it: what its home lacks is then left to anti-entropy.
+//! for too long goes when w other replicas hold it: what its replica lacks is then left to anti-entropy.
 
 mod delivery;
 mod places;
@@ -36,11 +36,11 @@ const BATCH_RECORDS_MAX: usize = 64;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 /// An answer that stays out this long counts as lost, in milliseconds.
 const ANSWER_MS: u64 = 5_000;
-/// How soon a home that did not take its hints is tried again, in milliseconds.
+/// How soon a replica that did not take its hints is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// How often a run that was asked for tries each hint: home and answers may be away for a moment.
+/// How often a run that was asked for tries each hint: replica and answers may be away for a moment.
 const RUN_TRIES: u8 = 3;
-/// Hints of a home looked at in one step to find what can be sent: each costs a look at the homes of its record.
+/// Hints of a replica looked at in one step to find what can be sent: each costs a look at the replicas of its record.
 const LOOKED_AT_MAX: usize = 1_000;
 /// How soon the next ones are looked at if none of these can be sent, in milliseconds.
 const LOOK_ON_MS: u64 = 20;
@@ -58,7 +58,7 @@ const OVERHEAD_BYTES: usize = 96;
 pub struct HintLimits {
     /// Most bytes of all hints together.
     pub bytes_max: u64,
-    /// How long a hint waits for a home that is away, in milliseconds, before it goes as soon as w other homes hold it.
+    /// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas hold it.
     pub age_ms_max: u64,
 }
 
@@ -71,7 +71,7 @@ impl Default for HintLimits {
     }
 }
 
-/// One record for one home.
+/// One record for one replica.
 #[derive(Debug)]
 struct Hint {
     record: Arc<Record>,
@@ -80,7 +80,7 @@ struct Hint {
     /// It was on the disk when this node started.
     is_old: bool,
     since: Wall,
-    /// Homes that have said that they hold `record` durably, and under which epoch of its place.
+    /// Replicas that have said that they hold `record` durably, and under which epoch of its place.
     confirmed: (Epoch, SmallVec<[NodeId; 3]>),
     /// How often the run at hand still tries it; 0 if it was kept since.
     tries_left: u8,
@@ -92,7 +92,7 @@ struct Keeping {
     asker: NodeId,
     op: Option<OpId>,
     attempt: u16,
-    home: NodeId,
+    replica: NodeId,
     records: Vec<(RecordKey, Arc<Record>)>,
     /// The greatest timestamp that is kept above one that was sent.
     winner: Option<Timestamp>,
@@ -100,7 +100,7 @@ struct Keeping {
     _charge: Charge,
 }
 
-/// One home's hints on their way.
+/// One replica's hints on their way.
 #[derive(Debug)]
 struct Delivery {
     op: OpId,
@@ -115,11 +115,11 @@ struct Delivery {
     failed: bool,
 }
 
-/// What an operator may know of one home's hints.
+/// What an operator may know of one replica's hints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HintsFor {
     /// Whose they are.
-    pub home: NodeId,
+    pub replica: NodeId,
     /// Records.
     pub records: u64,
     /// When the oldest was taken.
@@ -137,26 +137,26 @@ pub struct Hints {
     /// Puts on their way to the store, and by the last of each who waits.
     keeping: BTreeMap<Token, Keeping>,
     deliveries: BTreeMap<NodeId, Delivery>,
-    /// When each home may be sent hints again.
+    /// When each replica may be sent hints again.
     due: BTreeMap<NodeId, Time>,
-    /// Where the last delivery to each home ended: those that come after are sent first, so that none holds up the others.
+    /// Where the last delivery to each replica ended: those that come after are sent first, so that none holds up the others.
     sent_up_to: BTreeMap<NodeId, RecordKey>,
     /// Removals on their way to the store: until they are durable, a restart brings those hints back.
     forgetting: BTreeMap<Token, (NodeId, RecordKey)>,
     limits: HintLimits,
     started: Time,
-    /// When something of a place was last on its way to a home.
+    /// When something of a place was last on its way to a replica.
     sent_at: BTreeMap<Place, Time>,
-    /// Homes with hints that need not wait for them, as far as was looked.
+    /// Replicas with hints that need not wait for them, as far as was looked.
     given_up: BTreeSet<NodeId>,
     look_at: Time,
     op: u64,
     runs: Runs,
     /// Hints that the run at hand has neither delivered nor tried often enough.
     of_run: usize,
-    /// Hints looked at, by home, since something was sent or all were looked at.
+    /// Hints looked at, by replica, since something was sent or all were looked at.
     looked_at: BTreeMap<NodeId, usize>,
-    /// Homes to which none of their hints can be sent for now: their other homes are away.
+    /// Replicas to which none of their hints can be sent for now: their other replicas are away.
     resting: BTreeSet<NodeId>,
     /// Who was up when the last of them was found to be so.
     up_then: BTreeSet<NodeId>,
@@ -189,7 +189,7 @@ impl Hints {
             up_then: BTreeSet::new(),
         };
         for HintMemory {
-            home,
+            replica,
             key,
             record,
             since,
@@ -205,7 +205,7 @@ impl Hints {
                 confirmed: Default::default(),
                 tries_left: 0,
             };
-            hints.kept.entry(home).or_default().insert(key, hint);
+            hints.kept.entry(replica).or_default().insert(key, hint);
         }
         hints
     }
@@ -252,27 +252,27 @@ impl Hints {
         self.delivered
     }
 
-    /// By home.
-    pub fn homes(&self) -> impl Iterator<Item = HintsFor> + '_ {
-        self.kept.iter().map(|(&home, of_home)| HintsFor {
-            home,
-            records: of_home.len() as u64,
-            oldest: of_home.values().map(|hint| hint.since).min().unwrap_or(Wall(0)),
+    /// By replica.
+    pub fn replicas(&self) -> impl Iterator<Item = HintsFor> + '_ {
+        self.kept.iter().map(|(&replica, of_replica)| HintsFor {
+            replica,
+            records: of_replica.len() as u64,
+            oldest: of_replica.values().map(|hint| hint.since).min().unwrap_or(Wall(0)),
         })
     }
 
     /// Every record kept, as it is durably.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &RecordKey, &Arc<Record>)> {
-        self.kept.iter().flat_map(|(&home, of_home)| {
-            let durable = of_home
+        self.kept.iter().flat_map(|(&replica, of_replica)| {
+            let durable = of_replica
                 .iter()
                 .filter_map(|(key, hint)| Some((key, hint.durable.as_ref()?)));
-            durable.map(move |(key, record)| (home, key, record))
+            durable.map(move |(key, record)| (replica, key, record))
         })
     }
 
-    /// Keeps records for a home that the coordinator could not reach; answered when they are durable here.
-    pub fn keep(&mut self, asker: NodeId, home: NodeId, write: WriteRecords, site: &mut Site) {
+    /// Keeps records for a replica that the coordinator could not reach; answered when they are durable here.
+    pub fn keep(&mut self, asker: NodeId, replica: NodeId, write: WriteRecords, site: &mut Site) {
         let WriteRecords {
             op,
             attempt,
@@ -305,7 +305,7 @@ impl Hints {
         let mut kept = Vec::with_capacity(records.len());
         for (key, record) in records {
             let sent = record.as_lww().map(|lww| lww.timestamp);
-            let Some((record, since)) = self.merge(home, &key, &record, site) else {
+            let Some((record, since)) = self.merge(replica, &key, &record, site) else {
                 continue;
             };
             if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.timestamp))
@@ -315,7 +315,7 @@ impl Hints {
             }
             charge.add(weight(&key, &record));
             kept.push((key.clone(), Arc::clone(&record)));
-            last = Some(store(home, key, record, since, site));
+            last = Some(store(replica, key, record, since, site));
         }
         let Some(token) = last else {
             answer(asker, op, attempt, WriteResult::Failed, site);
@@ -326,7 +326,7 @@ impl Hints {
             asker,
             op,
             attempt,
-            home,
+            replica,
             records: kept,
             winner,
             _charge: charge,
@@ -334,10 +334,10 @@ impl Hints {
         self.keeping.insert(token, keeping);
     }
 
-    /// What is kept for this home and key from now on, and since when; `None` if the two can't be merged.
+    /// What is kept for this replica and key from now on, and since when; `None` if the two can't be merged.
     fn merge(
         &mut self,
-        home: NodeId,
+        replica: NodeId,
         key: &RecordKey,
         record: &Arc<Record>,
         site: &mut Site,
@@ -347,8 +347,8 @@ impl Hints {
             site.begin_keeping(place);
         }
         let (record, now) = (&Arc::new(record.detached()), site.now.wall);
-        let of_home = self.kept.entry(home).or_default();
-        let Some(hint) = of_home.get_mut(key) else {
+        let of_replica = self.kept.entry(replica).or_default();
+        let Some(hint) = of_replica.get_mut(key) else {
             let hint = Hint {
                 record: Arc::clone(record),
                 durable: None,
@@ -358,7 +358,7 @@ impl Hints {
                 tries_left: 0,
             };
             self.bytes += weight(key, record);
-            of_home.insert(key.clone(), hint);
+            of_replica.insert(key.clone(), hint);
             return Some((Arc::clone(record), now));
         };
         let before = weight(key, &hint.record);
@@ -381,13 +381,13 @@ impl Hints {
             for (key, record) in keeping.records {
                 if let Some(hint) = self
                     .kept
-                    .get_mut(&keeping.home)
-                    .and_then(|of_home| of_home.get_mut(&key))
+                    .get_mut(&keeping.replica)
+                    .and_then(|of_replica| of_replica.get_mut(&key))
                 {
                     hint.durable = Some(record);
                 }
             }
-            self.look_soon(keeping.home, site.now.time);
+            self.look_soon(keeping.replica, site.now.time);
         }
         let result = if done {
             WriteResult::Done { winner: keeping.winner }
@@ -413,9 +413,9 @@ impl Hints {
         found
     }
 
-    /// What is kept of one record, for each home.
+    /// What is kept of one record, for each replica.
     fn kept_of(&self, key: &RecordKey) -> impl Iterator<Item = &Hint> {
-        self.kept.values().filter_map(|of_home| of_home.get(key))
+        self.kept.values().filter_map(|of_replica| of_replica.get(key))
     }
 }
 
@@ -435,9 +435,9 @@ fn merged<'a>(records: impl Iterator<Item = &'a Arc<Record>>) -> Option<Arc<Reco
     merged
 }
 
-fn store(home: NodeId, key: RecordKey, record: Arc<Record>, since: Wall, site: &mut Site) -> Token {
+fn store(replica: NodeId, key: RecordKey, record: Arc<Record>, since: Wall, site: &mut Site) -> Token {
     let memory = HintMemory {
-        home,
+        replica,
         key,
         record,
         since,

@@ -8,16 +8,19 @@ use crate::base::id::Place;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::Phase;
 use crate::model::key::RecordKey;
-use crate::model::quorum::Home;
+use crate::model::quorum::Replica;
 use crate::site::Site;
 
 impl Hints {
-    /// True if there may be a hint for a place: what it says may be older than what its homes agree on.
+    /// True if there may be a hint for a place: what it says may be older than what its replicas agree on.
     #[must_use]
     pub fn has_for(&self, place: Place, site: &Site) -> bool {
         let is_of_it = |key: &RecordKey| site.routing.place_of(key) == place;
         let head = site.routing.partitions().head(place);
-        let mut firsts = self.kept.values().filter_map(|of_home| of_home.range(&head..).next());
+        let mut firsts = self
+            .kept
+            .values()
+            .filter_map(|of_replica| of_replica.range(&head..).next());
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
     }
 
@@ -37,16 +40,16 @@ impl Hints {
         kept.map(|(key, _)| site.routing.place_of(key)).collect()
     }
 
-    /// The ring has changed: hints that could not be sent may have other homes now.
+    /// The ring has changed: hints that could not be sent may have other replicas now.
     pub fn on_ring(&mut self, site: &Site) {
         self.look_at = self.look_at.min(site.now.time.plus_ms(RETRY_MS));
-        for home in self.resting.clone() {
-            self.look_soon(home, site.now.time);
+        for replica in self.resting.clone() {
+            self.look_soon(replica, site.now.time);
         }
     }
 
     /// This node works on an older disk: what it kept then may long have been delivered, since been deleted, and forgotten
-    /// by all homes. Nothing of places where they have forgotten anything is delivered again.
+    /// by all replicas. Nothing of places where they have forgotten anything is delivered again.
     pub fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
         self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
@@ -57,31 +60,34 @@ impl Hints {
         let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
-            // Removed homes never answer, and their successor may be this node, once it has cleared out. It will read all others.
-            let is_removed = |home: &Home| ring.member(home.node).is_none();
-            let (homes, (epoch, confirmed)) = (ring.homes(place), &hint.confirmed);
-            let is_served = |home: Home| is_removed(&home) || (*epoch == homes.epoch && confirmed.contains(&home.node));
-            // Without a living home the hint is the only copy: it waits while another node can become the successor.
-            let may_get_home =
+            // Removed replicas never answer, and their successor may be this node, once it has cleared out. It will read all others.
+            let is_removed = |replica: &Replica| ring.member(replica.node).is_none();
+            let (replicas, (epoch, confirmed)) = (ring.replicas(place), &hint.confirmed);
+            let is_served = |replica: Replica| {
+                is_removed(&replica) || (*epoch == replicas.epoch && confirmed.contains(&replica.node))
+            };
+            // Without a living replica the hint is the only copy: it waits while another node can become the successor.
+            let may_get_replica =
                 part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Requested { .. } | Phase::Aborted);
-            let waits =
-                may_get_home && homes.writers().all(|home| is_removed(&home)) && !active(Mutant::LastHintDropped);
-            let is_in_the_way = part.former.contains(&own) && homes.iter().any(is_removed) && !waits;
-            !part.names(own) || (is_in_the_way && homes.writers().all(is_served))
+            let waits = may_get_replica
+                && replicas.writers().all(|replica| is_removed(&replica))
+                && !active(Mutant::LastHintDropped);
+            let is_in_the_way = part.former.contains(&own) && replicas.iter().any(is_removed) && !waits;
+            !part.names(own) || (is_in_the_way && replicas.writers().all(is_served))
         };
         self.drop_if(must_go, site);
     }
 
     fn drop_if(&mut self, must_go: impl Fn(Place, &Hint) -> bool, site: &mut Site) {
         let mut going = Vec::new();
-        for (&home, hints) in &self.kept {
-            let of_home = hints
+        for (&replica, hints) in &self.kept {
+            let of_replica = hints
                 .iter()
                 .filter(|(key, hint)| must_go(site.routing.place_of(key), hint));
-            going.extend(of_home.map(|(key, hint)| (home, key.clone(), Arc::clone(&hint.record))));
+            going.extend(of_replica.map(|(key, hint)| (replica, key.clone(), Arc::clone(&hint.record))));
         }
-        for (home, key, record) in going {
-            self.forget(home, &key, &record, site);
+        for (replica, key, record) in going {
+            self.forget(replica, &key, &record, site);
             site.stats.hints_dropped += 1;
         }
     }

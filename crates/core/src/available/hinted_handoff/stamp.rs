@@ -1,5 +1,5 @@
-//! A put that no home can stamp is stamped on what this node keeps of its key for one of them. Then it is a hint
-//! like any other: durable before it counts, read like one, handed over to the home through merge.
+//! A put that no replica can stamp is stamped on what this node keeps of its key for one of them. Then it is a hint
+//! like any other: durable before it counts, read like one, handed over to the replica through merge.
 
 use std::sync::Arc;
 
@@ -18,15 +18,15 @@ use crate::site::backlog::{Account, JOB_BYTES};
 use crate::site::change::{Changed, PutToStamp, Stamped};
 use crate::site::event::Event;
 
-/// When a client may try again to write what there was no room for: hints go when a home is back.
+/// When a client may try again to write what there was no room for: hints go when a replica is back.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Keys whose last dot is remembered, so that the next put of one goes on from it. With more, all are forgotten, and the next
 /// puts draw new key epochs: an entry more in their contexts each.
 pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {
-    /// Stamps for `home`. What was stamped comes as `Event::Changed`, and `Event::Wrote` when it is durable here.
-    pub fn stamp(&mut self, home: NodeId, attempt: Attempt, key: RecordKey, put: PutToStamp, site: &mut Site) {
+    /// Stamps for `replica`. What was stamped comes as `Event::Changed`, and `Event::Wrote` when it is durable here.
+    pub fn stamp(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: PutToStamp, site: &mut Site) {
         let Attempt {
             op,
             number: attempt,
@@ -46,7 +46,7 @@ impl Hints {
             | Changed::Unchanged {
                 record: Some(ref record),
                 ..
-            } if !self.has_room_for(home, &key, record) || site.backlog.is_full(Account::Stamped) => {
+            } if !self.has_room_for(replica, &key, record) || site.backlog.is_full(Account::Stamped) => {
                 site.stats.hints_refused += 1;
                 let retry_after_ms = RETRY_AFTER_MS;
                 Changed::Refused(Failure::refused(Cause::Busy { retry_after_ms }))
@@ -67,7 +67,7 @@ impl Hints {
         };
         site.notify(op, Event::Changed(vec![(key.clone(), changed)]));
         if let Some(record) = record {
-            self.keep_stamped(home, (op, attempt), &key, &record, site);
+            self.keep_stamped(replica, (op, attempt), &key, &record, site);
         }
     }
 
@@ -80,25 +80,25 @@ impl Hints {
 
     fn keep_stamped(
         &mut self,
-        home: NodeId,
+        replica: NodeId,
         (op, attempt): (OpId, u16),
         key: &RecordKey,
         record: &Arc<Record>,
         site: &mut Site,
     ) {
-        let Some((record, since)) = self.merge(home, key, record, site) else {
-            // What is kept for this home is of another kind than what is kept for others: it came from elsewhere.
+        let Some((record, since)) = self.merge(replica, key, record, site) else {
+            // What is kept for this replica is of another kind than what is kept for others: it came from elsewhere.
             answer(site.id, Some(op), attempt, WriteResult::Failed, site);
             return;
         };
         site.stats.hints_stamped += 1;
-        let token = store(home, key.clone(), Arc::clone(&record), since, site);
+        let token = store(replica, key.clone(), Arc::clone(&record), since, site);
         let keeping = Keeping {
             _charge: site.backlog.charge(Account::Stamped, JOB_BYTES + weight(key, &record)),
             asker: site.id,
             op: Some(op).filter(|_| !active(Mutant::FallbackCountsUndurable)),
             attempt,
-            home,
+            replica,
             records: vec![(key.clone(), record)],
             winner: None,
         };
@@ -108,8 +108,8 @@ impl Hints {
         }
     }
 
-    fn has_room_for(&self, home: NodeId, key: &RecordKey, record: &Record) -> bool {
-        let hint = self.kept.get(&home).and_then(|of_home| of_home.get(key));
+    fn has_room_for(&self, replica: NodeId, key: &RecordKey, record: &Record) -> bool {
+        let hint = self.kept.get(&replica).and_then(|of_replica| of_replica.get(key));
         let before = hint.map_or(0, |hint| weight(key, &hint.record));
         (self.bytes + weight(key, record)).saturating_sub(before) as u64 <= self.limits.bytes_max
     }

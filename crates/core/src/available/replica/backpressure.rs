@@ -1,9 +1,9 @@
 //! What a replica does with a write while too much waits for its disk. What it is to merge it refuses: the sender asks again if it
-//! needs this home, and anti-entropy brings the rest. What it is to stamp waits in order, because no other node has that yet.
+//! needs this replica, and anti-entropy brings the rest. What it is to stamp waits in order, because no other node has that yet.
 
 use crate::available::eligibility::is_fast_enough;
 use crate::available::replica::held::JobId;
-use crate::available::replica::service::Replica;
+use crate::available::replica::service::LocalReplica;
 use crate::available::replica::writes::{Purpose, WriteJob};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -42,7 +42,7 @@ impl Purpose {
     }
 }
 
-impl Replica {
+impl LocalReplica {
     /// True if a write may load its records.
     pub(super) fn may_begin(&self, id: JobId, purpose: Purpose, site: &Site) -> bool {
         let is_paced = purpose.account() == Account::Copied;
@@ -108,12 +108,12 @@ impl Replica {
         self.unstamped_due = self.unstamped.values().map(|job| job.patience.until).min();
     }
 
-    /// Has those planned anew that a faster home can stamp. What was stamped here before has to end here.
+    /// Has those planned anew that a faster replica can stamp. What was stamped here before has to end here.
     pub fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
-            let homes = job.changes.first().map(|(key, _)| site.routing.homes_of(key));
+            let replicas = job.changes.first().map(|(key, _)| site.routing.replicas_of(key));
             job.asker.is_some_and(|asker| asker.attempt == 1)
-                && homes.is_some_and(|homes| !is_fast_enough(&homes, site))
+                && replicas.is_some_and(|replicas| !is_fast_enough(&replicas, site))
         };
         let handed = self.unstamped.extract_if(.., |_, job| is_better_elsewhere(job));
         let askers: Vec<_> = handed.filter_map(|(_, job)| job.asker).collect();

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::available::replica::held::{CommitId, Current, JobId};
 use crate::available::replica::reads::ReadJob;
-use crate::available::replica::service::{Awaited, Replica};
+use crate::available::replica::service::{Awaited, LocalReplica};
 use crate::base::id::{PartitionId, Place};
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::map::FastMap;
@@ -145,7 +145,7 @@ impl Cleared {
     }
 }
 
-impl Replica {
+impl LocalReplica {
     /// If the head of a page's partition is damaged, puts in what this node knows of it. A node that copies the partition would
     /// otherwise show what was cleared.
     pub fn add_damaged_head(&self, page: &mut ScanPage) {
@@ -231,8 +231,8 @@ impl Replica {
                 return self.end_survey(place, true, site);
             }
         };
-        // Other homes may hold what is damaged here, and give it back. Where there are none it is lost.
-        let has_others = site.routing.homes(place).len() > 1;
+        // Other replicas may hold what is damaged here, and give it back. Where there are none it is lost.
+        let has_others = site.routing.replicas(place).len() > 1;
         *is_sound &= page.damaged.is_empty() || !has_others;
         page.damaged.iter().for_each(|key| site.note_damage(key));
         let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();
@@ -271,7 +271,7 @@ impl Replica {
 }
 
 /// A put is stamped above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
-/// it: an older one would take the place of the note on the disk, and the other homes would never learn of the clear.
+/// it: an older one would take the place of the note on the disk, and the other replicas would never learn of the clear.
 pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change
         && let PutKind::Lww { floor, .. } = &mut put.kind

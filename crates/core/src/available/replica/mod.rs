@@ -1,4 +1,4 @@
-//! A node's replica of the partitions it is home to: reads answer durable state, writes merge, stamps stamp new versions.
+//! A node's replica of the partitions it is replica to: reads answer durable state, writes merge, stamps stamp new versions.
 
 mod asker;
 mod backpressure;
@@ -9,4 +9,4 @@ pub mod service;
 pub mod writes;
 
 pub use asker::Asker;
-pub use service::Replica;
+pub use service::LocalReplica;

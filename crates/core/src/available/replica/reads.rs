@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::available::replica::Asker;
 use crate::available::replica::held::{CommitId, Current, Held, JobId};
-use crate::available::replica::service::{Awaited, Job, Replica};
+use crate::available::replica::service::{Awaited, Job, LocalReplica};
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
@@ -30,7 +30,7 @@ pub struct ReadJob {
     pub awaited: u32,
     /// The store could not say: the read is refused as a whole.
     pub failed: bool,
-    /// The copy was handed over while a record was loaded: the asker has to ask the new homes.
+    /// The copy was handed over while a record was loaded: the asker has to ask the new replicas.
     pub is_late: bool,
     /// Of a range: records without a clock above this are left out.
     pub above: Hlc,
@@ -78,7 +78,7 @@ impl ReadJob {
     }
 }
 
-impl Replica {
+impl LocalReplica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
     pub fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
         // A read of what is being written waits for the commit. On a sound disk that is over before many have gathered.
@@ -105,7 +105,7 @@ impl Replica {
             } => {
                 job.above = above;
                 let class = site.class_of(range.bucket);
-                // A partition in it may have another home by now.
+                // A partition in it may have another replica by now.
                 job.answer.rebuilding = !site.routing.is_own_range(&range)
                     || !site.replica_states.are_complete(&range, site.routing.partitions());
                 job.awaited = 1;

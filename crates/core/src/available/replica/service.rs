@@ -59,7 +59,7 @@ pub(super) enum Job {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct Replica {
+pub struct LocalReplica {
     pub(super) held: HeldRecords,
     pub(super) awaited: FastMap<Token, Awaited>,
     pub(super) jobs: FastMap<JobId, Job>,
@@ -82,7 +82,7 @@ pub struct Replica {
     pub(super) missed: BTreeSet<Place>,
 }
 
-impl Replica {
+impl LocalReplica {
     /// A replica with what its disk holds.
     #[must_use]
     pub fn new(cleared: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {

@@ -10,7 +10,7 @@ use crate::available::apply;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::Patience;
 use crate::available::replica::held::{Current, JobId};
-use crate::available::replica::service::{Committer, Replica};
+use crate::available::replica::service::{Committer, LocalReplica};
 use crate::base::id::{CommitId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Conflict};
@@ -28,15 +28,15 @@ use crate::site::event::Event;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Purpose {
     /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to the
-    /// other homes in parallel.
+    /// other replicas in parallel.
     Stamp,
     /// Another replica's record, for an operation that counts it.
     Merge,
-    /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other homes.
+    /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other replicas.
     Repair,
     /// A page of a rebuild: the copy is complete only once all of them are durable.
     Rebuild,
-    /// All homes have agreed that the record may go.
+    /// All replicas have agreed that the record may go.
     Gc,
 }
 
@@ -84,7 +84,7 @@ impl WriteJob {
     }
 }
 
-impl Replica {
+impl LocalReplica {
     /// Merges a page of a rebuild.
     pub fn merge_rebuilt(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
@@ -192,7 +192,7 @@ impl Replica {
             unreachable!("a put without a request id is new, and a register's stamp is a timestamp")
         };
         self.cleared.note_record(key, &record);
-        // Other partitions of the bucket may have a second home already.
+        // Other partitions of the bucket may have a second replica already.
         if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
             site.trees.on_asked(self.last_commit + 1, [delta].into());
         }
@@ -238,12 +238,12 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     is_unasked && place.is_some_and(|place| !site.routing.is_to_hold(place))
 }
 
-/// True for a hint that must replace a damaged record: no other home is left to repair that, and a node can't clear out of the
+/// True for a hint that must replace a damaged record: no other replica is left to repair that, and a node can't clear out of the
 /// partition before its hints are delivered.
 pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
     let part = site.routing.part(site.routing.place_of(key));
     let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
-    purpose == Purpose::Merge && is_awaited && site.routing.living(&site.routing.homes_of(key)) == 1
+    purpose == Purpose::Merge && is_awaited && site.routing.living(&site.routing.replicas_of(key)) == 1
 }
 
 /// True if the place is being cleared out: what is written now would go with the leftovers.
@@ -276,7 +276,7 @@ pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &S
     let place = changes.first().map(|change| site.routing.place_of(&change.0));
     place.is_none_or(|place| {
         site.routing.is_in_time(asker.epoch, place)
-            && (site.routing.is_home(site.id, place) || active(Mutant::FormerTakesWrites))
+            && (site.routing.is_replica(site.id, place) || active(Mutant::FormerTakesWrites))
     })
 }
 

@@ -9,7 +9,7 @@ use crate::model::key::RecordKey;
 const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 
 /// True if a record shows nothing, now and for ever, given the head above it and what cleared its partition. A head is
-/// dead only without fields, which is for its homes to see. A request that may still be repeated must find its answer.
+/// dead only without fields, which is for its replicas to see. A request that may still be repeated must find its answer.
 #[must_use]
 pub fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>, cleared: Hlc, wall: Wall) -> bool {
     if key.is_partition_head() {

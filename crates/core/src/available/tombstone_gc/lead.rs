@@ -1,16 +1,16 @@
-//! The side of tombstone GC that the first home of each partition has: it finds dead records, and leads them to their end; and
+//! The side of tombstone GC that the primary replica of each partition has: it finds dead records, and leads them to their end; and
 //! records that live, whose contexts it has folded in the same steps.
 //!
 //! ```text
-//! found ─all homes hold exactly this─▶ aging ─185 s─▶ clearing ─nobody keeps hints─▶ pinning ─all homes have─▶ collected, or folded
-//!   ▲ a home was away, or holds something else: dropped, and found again by the next walk
+//! found ─all replicas hold exactly this─▶ aging ─185 s─▶ clearing ─nobody keeps hints─▶ pinning ─all replicas have─▶ collected, or folded
+//!   ▲ a replica was away, or holds something else: dropped, and found again by the next walk
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smallvec::SmallVec;
 
-use crate::available::tombstone_gc::home::Ending;
+use crate::available::tombstone_gc::replica::Ending;
 use crate::available::tombstone_gc::walk::Candidate;
 use crate::base::id::{ActorEpoch, ActorId, Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
@@ -30,7 +30,7 @@ const ANSWER_MS: u64 = 5_000;
 const CLEAR_RETRY_MS: u64 = 10_000;
 /// How long a batch waits for those who keep hints, in milliseconds; then it is dropped, to be found again.
 const CLEAR_MS_MAX: u64 = 30 * 60 * 1_000;
-/// How often homes are told to forget: a lost message leaves a tombstone behind, no more.
+/// How often replicas are told to forget: a lost message leaves a tombstone behind, no more.
 const TELLS: u8 = 3;
 /// How long after one another, in milliseconds.
 const TELL_MS: u64 = 2_000;
@@ -50,7 +50,7 @@ struct Batch {
     place: Place,
     /// Of the place, when this began: it ends with it.
     epoch: Epoch,
-    homes: SmallVec<[NodeId; 3]>,
+    replicas: SmallVec<[NodeId; 3]>,
     /// Who may keep hints for them.
     keepers: SmallVec<[NodeId; 3]>,
     goal: Ending,
@@ -59,7 +59,7 @@ struct Batch {
     entries: Vec<(RecordKey, u128)>,
     /// To be folded: the actors without a sibling, of each entry.
     idle: Vec<Vec<ActorId>>,
-    /// What each has said of its life since all homes were seen to hold the entries.
+    /// What each has said of its life since all replicas were seen to hold the entries.
     actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     stage: Stage,
     since: Time,
@@ -140,7 +140,12 @@ impl Lead {
             op: OpId(0),
             place,
             epoch: site.routing.epoch_at(place),
-            homes: site.routing.homes(place).iter().map(|home| home.node).collect(),
+            replicas: site
+                .routing
+                .replicas(place)
+                .iter()
+                .map(|replica| replica.node)
+                .collect(),
             keepers: site.routing.fallbacks(place).iter().copied().collect(),
             goal,
             found_at: site.expiry_wall(),
@@ -232,24 +237,24 @@ impl Lead {
         OpId(self.next_op)
     }
 
-    /// Asks all homes whether they hold exactly these; false if one is away.
+    /// Asks all replicas whether they hold exactly these; false if one is away.
     fn ask(&mut self, batch: &mut Batch, generation: u64, site: &Site, questions: &mut Questions) -> bool {
-        let homes: SmallVec<[NodeId; 3]> = batch
-            .homes
+        let replicas: SmallVec<[NodeId; 3]> = batch
+            .replicas
             .iter()
             .copied()
-            .filter(|&node| !active(Mutant::GcWithoutAHome) || site.is_reachable(node))
+            .filter(|&node| !active(Mutant::GcWithoutAReplica) || site.is_reachable(node))
             .collect();
-        if let Some(&away) = homes.iter().find(|&&node| !site.is_reachable(node)) {
+        if let Some(&away) = replicas.iter().find(|&&node| !site.is_reachable(node)) {
             self.block(away, Block::Away, site.now.time);
             return false;
         }
         batch.op = self.next_op();
-        batch.waiting.clone_from(&homes);
+        batch.waiting.clone_from(&replicas);
         batch.differing.clear();
         batch.is_refused = false;
         batch.due = site.now.time.plus_ms(ANSWER_MS);
-        for &node in &homes {
+        for &node in &replicas {
             let ask = GcMessage::Ask {
                 op: batch.op,
                 partition: batch.place.0,
@@ -305,7 +310,7 @@ impl Lead {
         true
     }
 
-    /// Asks all homes to pin; first those who may keep hints once more if another batch has taken the generation.
+    /// Asks all replicas to pin; first those who may keep hints once more if another batch has taken the generation.
     fn pin(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         let generation = batch.generation;
         // If the clock was set back since, what had expired may live again.
@@ -321,7 +326,7 @@ impl Lead {
         self.ask(batch, generation, site, questions)
     }
 
-    /// A home has looked.
+    /// A replica has looked.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
@@ -437,12 +442,12 @@ impl Lead {
     /// A peer went away: who knows on which disk it comes back. Its batches are begun anew by the next walk.
     pub(super) fn on_peer_down(&mut self, node: NodeId) {
         self.actor_epochs.remove(&node);
-        if active(Mutant::GcWithoutAHome) {
+        if active(Mutant::GcWithoutAReplica) {
             return;
         }
         let before = self.batches.len();
         self.batches
-            .retain(|batch| matches!(batch.stage, Stage::Telling { .. }) || !batch.homes.contains(&node));
+            .retain(|batch| matches!(batch.stage, Stage::Telling { .. }) || !batch.replicas.contains(&node));
         self.has_left_some |= self.batches.len() < before;
     }
 
@@ -470,7 +475,7 @@ fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeI
     };
 }
 
-/// Keeps the entries of which something can be folded: of the homes it is known by now, of those who may have stood in for
+/// Keeps the entries of which something can be folded: of the replicas it is known by now, of those who may have stood in for
 /// them as far as they were heard.
 fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
     let actor_epochs: ActorEpochs = batch
@@ -489,12 +494,12 @@ fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
     batch.idle.retain(|_| at.next() == Some(&true));
 }
 
-/// Tells all homes to forget, or to fold; false once that was said often enough.
+/// Tells all replicas to forget, or to fold; false once that was said often enough.
 fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &mut Questions) -> bool {
     if left == 0 {
         return false;
     }
-    for &node in batch.homes.iter().filter(|&&node| site.is_reachable(node)) {
+    for &node in batch.replicas.iter().filter(|&&node| site.is_reachable(node)) {
         let (partition, bucket) = batch.place;
         let spared = batch.differing.iter().copied().collect();
         let agreed = match batch.goal {
@@ -535,7 +540,7 @@ mod tests {
     const PLACE: Place = (PartitionId(3), BucketId(1));
     const KEEPER: NodeId = NodeId(99);
 
-    /// Of which all homes hold the same, and of which only hints may keep something else.
+    /// Of which all replicas hold the same, and of which only hints may keep something else.
     fn aged(number: u8, site: &Site, lead: &mut Lead) {
         let key = RecordKey::new(PLACE.1, 7, &[number], &[]);
         let found = Candidate {

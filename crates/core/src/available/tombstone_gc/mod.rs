@@ -1,12 +1,12 @@
-//! Tombstone GC: a deleted or expired record is forgotten once every home holds exactly it, and nothing older is outstanding
+//! Tombstone GC: a deleted or expired record is forgotten once every replica holds exactly it, and nothing older is outstanding
 //! anywhere; a record that lives is rid of the entries of lives that are over by the same proof.
 //! Nothing is forgotten for its age alone. See `docs/reaping.md`.
 
 mod copies;
 mod dead;
-mod home;
 mod lead;
 pub mod quarantine;
+mod replica;
 mod walk;
 
 use std::collections::VecDeque;
@@ -24,8 +24,8 @@ use crate::site::background::Runs;
 pub use copies::Copies;
 pub use lead::Block;
 
-use home::{Ending, HomeSide, say};
 use lead::{Lead, Questions};
+use replica::{Ending, ReplicaSide, say};
 use walk::{Candidate, Walk};
 
 /// Tombstone GC draws its numbers from a generator of its own, so that what it does moves no other choice.
@@ -53,7 +53,7 @@ pub struct GcProgress {
 /// See the module.
 #[derive(Debug)]
 pub struct TombstoneGc {
-    home: HomeSide,
+    replica: ReplicaSide,
     lead: Lead,
     walk: Walk,
     /// What this node says to itself.
@@ -70,7 +70,7 @@ impl TombstoneGc {
     #[must_use]
     pub fn new(seed: u64, now: Time) -> Self {
         Self {
-            home: HomeSide::default(),
+            replica: ReplicaSide::default(),
             lead: Lead::new(seed ^ SEED),
             walk: Walk::new(now),
             own: VecDeque::new(),
@@ -105,7 +105,7 @@ impl TombstoneGc {
     /// Questions of others that are being looked into.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.home.in_flight()
+        self.replica.in_flight()
     }
 
     /// Goes on with what is due.
@@ -170,7 +170,7 @@ impl TombstoneGc {
             self.on_page(reply, copies, site);
             return None;
         }
-        match self.home.on_stored(token, reply, copies, site) {
+        match self.replica.on_stored(token, reply, copies, site) {
             Err(reply) => return Some(reply),
             Ok(None) => {}
             Ok(Some((asker, answer))) => {
@@ -188,7 +188,7 @@ impl TombstoneGc {
 
     /// Runs every half second.
     pub fn on_tick(&mut self, site: &mut Site) {
-        self.home.on_tick(site.now.time);
+        self.replica.on_tick(site.now.time);
         self.lead.on_tick(site);
         if site.stamper.is_worn() {
             site.new_actor_epoch("too many records of the life before were collected to tell them apart");
@@ -214,7 +214,7 @@ impl TombstoneGc {
             if found.is_empty() {
                 continue;
             }
-            if home::decides_alone(goal) {
+            if replica::decides_alone(goal) {
                 carry_out_alone(goal, found, copies, site);
             } else if self.lead.has_room() {
                 self.lead.add(place, goal, found, site);
@@ -237,11 +237,11 @@ impl TombstoneGc {
                 entries,
             } => {
                 let place = (partition, bucket);
-                // A home may have been a fallback, and still keep something for another home.
+                // A replica may have been a fallback, and still keep something for another replica.
                 let keeps_hints = generation > 0 && !copies.is_clear_of_hints(place, site);
                 if keeps_hints || !is_of_this_epoch(from, place, site) {
-                    self.answer(from, home::unable(op, place, site), site);
-                } else if let Some(answer) = self.home.on_ask(from, op, place, generation, entries, site) {
+                    self.answer(from, replica::unable(op, place, site), site);
+                } else if let Some(answer) = self.replica.on_ask(from, op, place, generation, entries, site) {
                     self.answer(from, answer, site);
                 }
             }
@@ -265,7 +265,7 @@ impl TombstoneGc {
                 let is_clear = is_of_this_epoch(from, (partition, bucket), site)
                     && copies.is_clear_of_hints((partition, bucket), site);
                 let answer = if is_clear {
-                    self.home.on_clear(from, op, (partition, bucket), generation, site)
+                    self.replica.on_clear(from, op, (partition, bucket), generation, site)
                 } else {
                     let actor_epoch = site.stamper.settled_actor_epoch();
                     Some(GcMessage::Clear {
@@ -293,7 +293,7 @@ impl TombstoneGc {
                 spared,
             } => {
                 let place = (partition, bucket);
-                let dead = self.home.on_agreed(from, place, generation, &spared, site);
+                let dead = self.replica.on_agreed(from, place, generation, &spared, site);
                 if !dead.is_empty() {
                     copies.gc(dead, site);
                 }
@@ -306,7 +306,7 @@ impl TombstoneGc {
                 actor_epochs,
             } => {
                 let place = (partition, bucket);
-                let long = self.home.on_agreed(from, place, generation, &spared, site);
+                let long = self.replica.on_agreed(from, place, generation, &spared, site);
                 if !long.is_empty() {
                     copies.fold(long, &Arc::new(actor_epochs), site);
                 }
@@ -337,7 +337,7 @@ impl TombstoneGc {
     }
 }
 
-/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new homes and fallbacks.
+/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new replicas and fallbacks.
 fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     let part = site.routing.part(place);
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)

@@ -1,9 +1,9 @@
 //! A node that works on an older disk than it had (a restored backup) may hold records that were deleted since, and that
-//! all homes have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the collect
-//! generations of the other homes; what it holds of places whose generation it had not reached are leftovers.
+//! all replicas have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the collect
+//! generations of the other replicas; what it holds of places whose generation it had not reached are leftovers.
 //!
 //! ```text
-//! regressed ──every place: one complete other home has said its generation──▶ known ──what is behind is removed──▶ settled
+//! regressed ──every place: one complete other replica has said its generation──▶ known ──what is behind is removed──▶ settled
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ pub struct Quarantine {
     is_open: bool,
     /// The directory is new: nothing in it is older than anything, and nothing is removed.
     is_new: bool,
-    /// Places of which no complete home has said anything, with the homes that have said nothing at all.
+    /// Places of which no complete replica has said anything, with the replicas that have said nothing at all.
     unknown: BTreeMap<Place, BTreeSet<NodeId>>,
     /// Places of which others have said that they have a generation.
     heard: BTreeSet<Place>,
@@ -42,13 +42,13 @@ impl Quarantine {
         self.ask_about(|_| true, site);
     }
 
-    /// The disk's ring was an old one too: the homes of today are asked about the places that have changed.
+    /// The disk's ring was an old one too: the replicas of today are asked about the places that have changed.
     pub fn on_ring(&mut self, before: &Ring, site: &Site) {
         if self.is_open {
             let has_changed = |place| before.epoch_of(place) != site.routing.ring().epoch_of(place);
-            self.unknown.retain(|place, homes| {
-                homes.retain(|home| site.peers.is_known(*home));
-                !has_changed(*place) && !homes.is_empty()
+            self.unknown.retain(|place, replicas| {
+                replicas.retain(|replica| site.peers.is_known(*replica));
+                !has_changed(*place) && !replicas.is_empty()
             });
             self.ask_about(has_changed, site);
         }
@@ -61,10 +61,10 @@ impl Quarantine {
             }
             for partition in site.routing.partitions().all() {
                 let place = (partition, bucket.id);
-                let homes = site.routing.homes(place);
-                let others = homes
+                let replicas = site.routing.replicas(place);
+                let others = replicas
                     .iter()
-                    .map(|home| home.node)
+                    .map(|replica| replica.node)
                     .filter(|&node| site.peers.is_known(node));
                 let others: BTreeSet<NodeId> = others.collect();
                 // Also in a memory bucket: this node may have handed an old hint to itself.
@@ -82,15 +82,15 @@ impl Quarantine {
         self.is_open
     }
 
-    /// Homes that have yet to say what was collected, while it matters.
+    /// Replicas that have yet to say what was collected, while it matters.
     #[must_use]
     pub fn waits_for(&self) -> BTreeSet<NodeId> {
         self.unknown.values().flatten().copied().collect()
     }
 
-    /// Another home says what was collected.
+    /// Another replica says what was collected.
     pub fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
-        // It is asked again once this node knows who is a home today.
+        // It is asked again once this node knows who is a replica today.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.routing.ring_epoch().number {
             return;
@@ -102,8 +102,8 @@ impl Quarantine {
             .collect();
         for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
-            // Of a place with one home nobody else can say what it holds: those who stand in for it have promised as well.
-            if !site.routing.is_home(from, place) {
+            // Of a place with one replica nobody else can say what it holds: those who stand in for it have promised as well.
+            if !site.routing.is_replica(from, place) {
                 continue;
             }
             self.heard.insert(place);
@@ -126,14 +126,14 @@ impl Quarantine {
             }
         }
         let rebuilding: BTreeSet<Place> = collected.rebuilding.iter().copied().collect();
-        self.unknown.retain(|place, homes| {
-            let was_there = theirs >= site.routing.epoch_at(*place).0 && homes.remove(&from);
+        self.unknown.retain(|place, replicas| {
+            let was_there = theirs >= site.routing.epoch_at(*place).0 && replicas.remove(&from);
             let is_known = was_there && !rebuilding.contains(place);
-            !is_known && !homes.is_empty()
+            !is_known && !replicas.is_empty()
         });
     }
 
-    /// True if another home has said that something of the place was forgotten.
+    /// True if another replica has said that something of the place was forgotten.
     #[must_use]
     pub fn is_collected(&self, place: Place) -> bool {
         self.heard.contains(&place)
@@ -141,7 +141,7 @@ impl Quarantine {
 
     /// Once nothing is left to learn or remove: the generations to take over.
     pub fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
-        // Also a peer whose connection has broken since: its ring may name homes that this node has not asked.
+        // Also a peer whose connection has broken since: its ring may name replicas that this node has not asked.
         let mut members = site.routing.members().iter().map(|member| member.id);
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| cleanup.is_clear(*place));

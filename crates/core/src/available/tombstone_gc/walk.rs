@@ -1,11 +1,11 @@
-//! Finds dead records, and contexts worth folding: walks, page by page, over the partitions whose first home this node is.
+//! Finds dead records, and contexts worth folding: walks, page by page, over the partitions whose primary replica this node is.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::available::tombstone_gc::copies::Copies;
 use crate::available::tombstone_gc::dead::is_dead;
-use crate::available::tombstone_gc::home::{ENTRIES_MAX, Ending};
+use crate::available::tombstone_gc::replica::{ENTRIES_MAX, Ending};
 use crate::base::id::{ActorId, NodeId, Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -13,7 +13,7 @@ use crate::model::bucket::{Mode, StorageClass};
 use crate::model::causality::codec::record_hash;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
-use crate::model::quorum::Home;
+use crate::model::quorum::Replica;
 use crate::model::storage::{Range, ScanPage, StoreOp};
 use crate::site::Site;
 
@@ -97,7 +97,7 @@ impl Walk {
         self.reading.is_some() || self.range.is_some() || !self.left.is_empty()
     }
 
-    /// Asks for the next page. Places of which a home is away are left out, as none of their records could go: `away` is
+    /// Asks for the next page. Places of which a replica is away are left out, as none of their records could go: `away` is
     /// told of them. True if a walk begins.
     pub(super) fn go_on(&mut self, site: &mut Site, mut away: impl FnMut(NodeId)) -> bool {
         let now = site.now.time;
@@ -113,10 +113,10 @@ impl Walk {
             let Some(place) = self.left.pop_front() else {
                 return begins;
             };
-            let homes = site.routing.homes(place);
-            let is_away = |home: &&Home| !site.is_reachable(home.node) && !active(Mutant::GcWithoutAHome);
-            if let Some(home) = homes.iter().find(is_away) {
-                away(home.node);
+            let replicas = site.routing.replicas(place);
+            let is_away = |replica: &&Replica| !site.is_reachable(replica.node) && !active(Mutant::GcWithoutAReplica);
+            if let Some(replica) = replicas.iter().find(is_away) {
+                away(replica.node);
                 continue;
             }
             self.head = None;
@@ -217,14 +217,14 @@ fn idle_actors(record: &Record, site: &Site) -> Vec<ActorId> {
     }
 }
 
-/// The partitions of all buckets whose first home this node is.
+/// The partitions of all buckets whose primary replica this node is.
 fn places(site: &Site) -> VecDeque<Place> {
     let mut places = VecDeque::new();
     for bucket in site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available) {
         for partition in site.routing.partitions().all() {
             let place = (partition, bucket.id);
-            let homes = site.routing.homes(place);
-            let is_first = homes.first().is_some_and(|home| home.node == site.id);
+            let replicas = site.routing.replicas(place);
+            let is_first = replicas.first().is_some_and(|replica| replica.node == site.id);
             if is_first && site.routing.is_at_rest(place) {
                 places.push_back(place);
             }

@@ -1,4 +1,4 @@
-//! Who takes writes for homes that are away. The lot decides, for each partition and node alone: so a node that comes or goes
+//! Who takes writes for replicas that are away. The lot decides, for each partition and node alone: so a node that comes or goes
 //! changes the fallbacks of few partitions, and what a lost node had to take is shared out among all.
 
 use smallvec::SmallVec;
@@ -9,15 +9,15 @@ use crate::cluster::ring::spread::{Balance, Located, Topology};
 /// Indices of nodes, the first one to ask first.
 pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 
-/// As many as there are homes, if there are so many other nodes. Each is where the fewest are so far: in another data centre,
+/// As many as there are replicas, if there are so many other nodes. Each is where the fewest are so far: in another data centre,
 /// else another rack.
-pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, homes: &[u16]) -> Fallbacks {
-    let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(homes);
+pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
+    let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];
-    // Not the lot that decided between equals who is a home: whoever is none has lost there.
+    // Not the lot that decided between equals who is a replica: whoever is none has lost there.
     let lot = |node: &Located| draw(!partition, node.id) / f64::from(node.capacity);
     let lots: Vec<f64> = topology.nodes.iter().map(lot).collect();
-    for _ in homes {
+    for _ in replicas {
         let rank = |&node: &u16| {
             let (dc, rack) = (place(node).dc, place(node).rack);
             let beside_in_dc = chosen.iter().filter(|&&other| place(other).dc == dc).count();
@@ -30,5 +30,5 @@ pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usi
         let next = ranked.min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
         chosen.extend(next.map(|(_, _, node)| node));
     }
-    SmallVec::from_slice(&chosen[homes.len()..])
+    SmallVec::from_slice(&chosen[replicas.len()..])
 }

@@ -1,4 +1,4 @@
-//! Which members hold which partition. For one `n`, every partition gets homes on distinct nodes, spread over data
+//! Which members hold which partition. For one `n`, every partition gets replicas on distinct nodes, spread over data
 //! centres, then racks, as evenly as there is room (`spread.rs`); each node's load is its fair share rounded up or down
 //! (`share.rs`); of all placements that do so it is one that copies the least (`balance.rs`).
 //!
@@ -9,27 +9,27 @@ use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::ring::balance::{Exchange, level, save};
 use crate::cluster::ring::fallbacks::{Fallbacks, fallbacks_of};
 use crate::cluster::ring::share::shares_of;
-use crate::cluster::ring::spread::{Balance, HomeCounts, Topology};
+use crate::cluster::ring::spread::{Balance, ReplicaCounts, Topology};
 use crate::cluster::ring::{RingNode, Wanted};
 
 /// What there is of a partition before it is placed anew.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Before {
-    /// Who has a copy, the first home first.
+    /// Who has a copy, the primary replica first.
     pub holders: Vec<NodeId>,
     /// Who can't get one now.
     pub barred: Vec<NodeId>,
 }
 
-/// For each partition its homes in order, and who takes writes for those that are away.
+/// For each partition its replicas in order, and who takes writes for those that are away.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement {
-    /// The members, by id; homes and fallbacks are indices into this.
+    /// The members, by id; replicas and fallbacks are indices into this.
     nodes: Vec<NodeId>,
-    /// Homes of each partition: never more than there are members.
+    /// Replicas of each partition: never more than there are members.
     copies: usize,
     /// `partitions × copies` indices.
-    homes: Vec<u16>,
+    replicas: Vec<u16>,
     /// By partition.
     fallbacks: Vec<Fallbacks>,
 }
@@ -45,7 +45,7 @@ impl Placement {
     }
 
     /// The placement for these members that copies the least. Balance and spread are those of a new placement, except where
-    /// nodes are barred. One of them is a home only if there is nobody else.
+    /// nodes are barred. One of them is a replica only if there is nobody else.
     ///
     /// # Panics
     /// If there are no members, or two with one id: the cluster refuses both.
@@ -69,14 +69,14 @@ impl Placement {
         &self.nodes
     }
 
-    /// The homes of a partition in order, as indices into [`Placement::nodes`].
+    /// The replicas of a partition in order, as indices into [`Placement::nodes`].
     #[must_use]
-    pub fn homes(&self, partition: PartitionId) -> &[u16] {
+    pub fn replicas(&self, partition: PartitionId) -> &[u16] {
         let start = usize::from(partition.0) * self.copies;
-        &self.homes[start..start + self.copies]
+        &self.replicas[start..start + self.copies]
     }
 
-    /// Who takes writes for homes that are away, the first one first; as [`Placement::homes`].
+    /// Who takes writes for replicas that are away, the first one first; as [`Placement::replicas`].
     #[must_use]
     pub fn fallbacks(&self, partition: PartitionId) -> &[u16] {
         &self.fallbacks[usize::from(partition.0)]
@@ -86,8 +86,8 @@ impl Placement {
     #[must_use]
     pub fn loads(&self) -> Vec<u32> {
         let mut loads = vec![0; self.nodes.len()];
-        for &home in &self.homes {
-            loads[usize::from(home)] += 1;
+        for &replica in &self.replicas {
+            loads[usize::from(replica)] += 1;
         }
         loads
     }
@@ -108,14 +108,14 @@ struct Draft {
     spread: Balance,
     shares: Vec<f64>,
     loads: Vec<u32>,
-    /// Homes of each partition, unordered until `order` has run.
-    homes: Vec<Vec<u16>>,
+    /// Replicas of each partition, unordered until `order` has run.
+    replicas: Vec<Vec<u16>>,
     /// Who has a copy already.
     kept: Vec<Vec<u16>>,
     /// Who can't get one.
     barred: Vec<Vec<u16>>,
-    tallies: Vec<HomeCounts>,
-    /// For each member, the partitions that it is home to, in no order.
+    tallies: Vec<ReplicaCounts>,
+    /// For each member, the partitions that it is replica to, in no order.
     held: Vec<Vec<u32>>,
 }
 
@@ -127,10 +127,10 @@ impl Draft {
         let indices = |nodes: &[NodeId]| nodes.iter().filter_map(|id| topology.index_of(*id)).collect();
         Self {
             loads: vec![0; topology.nodes.len()],
-            homes: vec![Vec::with_capacity(spread.copies); before.len()],
+            replicas: vec![Vec::with_capacity(spread.copies); before.len()],
             kept: before.iter().map(|before| indices(&before.holders)).collect(),
             barred: before.iter().map(|before| indices(&before.barred)).collect(),
-            tallies: vec![HomeCounts::new(&topology); before.len()],
+            tallies: vec![ReplicaCounts::new(&topology); before.len()],
             held: vec![Vec::new(); topology.nodes.len()],
             topology,
             spread,
@@ -138,12 +138,12 @@ impl Draft {
         }
     }
 
-    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: first homes first,
-    /// so that no partition changes all of its homes if it can keep one.
+    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: primary replicas first,
+    /// so that no partition changes all of its replicas if it can keep one.
     fn keep(&mut self) {
         let holders = self.kept.iter().map(Vec::len).max().unwrap_or(0);
         for at in 0..holders {
-            for partition in 0..self.homes.len() {
+            for partition in 0..self.replicas.len() {
                 let Some(node) = self.kept[partition].get(at).map(|&node| usize::from(node)) else {
                     continue;
                 };
@@ -155,16 +155,16 @@ impl Draft {
         }
     }
 
-    fn may_take(&self, partition: usize, tally: &HomeCounts, node: usize) -> bool {
+    fn may_take(&self, partition: usize, tally: &ReplicaCounts, node: usize) -> bool {
         let is_barred = self.barred[partition].contains(&(node as u16));
         !is_barred && self.spread.admits(&self.topology, tally, node)
     }
 
-    /// Gives every partition its missing homes: each time the node that is the furthest behind its share. A draw by
+    /// Gives every partition its missing replicas: each time the node that is the furthest behind its share. A draw by
     /// partition and node decides between equals, so that no two nodes share all their partitions.
     fn fill(&mut self) {
-        for partition in 0..self.homes.len() {
-            while self.homes[partition].len() < self.spread.copies {
+        for partition in 0..self.replicas.len() {
+            while self.replicas[partition].len() < self.spread.copies {
                 let node = self.furthest_behind(partition);
                 self.add(partition, node);
             }
@@ -173,7 +173,7 @@ impl Draft {
 
     fn furthest_behind(&self, partition: usize) -> usize {
         let tally = &self.tallies[partition];
-        let is_free = |&node: &usize| !self.homes[partition].contains(&(node as u16));
+        let is_free = |&node: &usize| !self.replicas[partition].contains(&(node as u16));
         let progress = |node: usize| {
             let load = f64::from(self.loads[node]) + draw(partition, self.topology.nodes[node].id);
             load / self.shares[node].max(1e-9)
@@ -185,11 +185,11 @@ impl Draft {
         };
         best(&|node| self.may_take(partition, tally, node))
             .or_else(|| best(&|node| self.spread.admits(&self.topology, tally, node)))
-            .expect("a set of homes that the spread admits can always be completed")
+            .expect("a set of replicas that the spread admits can always be completed")
     }
 
     fn add(&mut self, partition: usize, node: usize) {
-        self.homes[partition].push(node as u16);
+        self.replicas[partition].push(node as u16);
         self.tallies[partition].add(&self.topology, &self.spread, node);
         self.held[node].push(partition as u32);
         self.loads[node] += 1;
@@ -199,15 +199,15 @@ impl Draft {
         let shares = std::mem::take(&mut self.shares);
         level(&mut self, &shares);
         save(&mut self, &shares);
-        Primaries::order(&mut self.homes, &self.kept, &self.loads, &self.topology);
-        let fallbacks = self.homes.iter().enumerate();
+        Primaries::order(&mut self.replicas, &self.kept, &self.loads, &self.topology);
+        let fallbacks = self.replicas.iter().enumerate();
         let fallbacks =
-            fallbacks.map(|(partition, homes)| fallbacks_of(&self.topology, &self.spread, partition, homes));
+            fallbacks.map(|(partition, replicas)| fallbacks_of(&self.topology, &self.spread, partition, replicas));
         Placement {
             fallbacks: fallbacks.collect(),
             nodes: self.topology.nodes.iter().map(|node| node.id).collect(),
             copies: self.spread.copies,
-            homes: self.homes.concat(),
+            replicas: self.replicas.concat(),
         }
     }
 }
@@ -220,12 +220,12 @@ impl Exchange for Draft {
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8)) {
         for &partition in &self.held[from] {
             let partition = partition as usize;
-            let (homes, kept) = (&self.homes[partition], &self.kept[partition]);
+            let (replicas, kept) = (&self.replicas[partition], &self.kept[partition]);
             let leaving_is_free = !kept.contains(&(from as u16));
             let mut tally = self.tallies[partition].clone();
             tally.remove(&self.topology, &self.spread, from);
             for to in 0..self.loads.len() {
-                if homes.contains(&(to as u16)) || !self.may_take(partition, &tally, to) {
+                if replicas.contains(&(to as u16)) || !self.may_take(partition, &tally, to) {
                     continue;
                 }
                 let returns = kept.contains(&(to as u16));
@@ -240,57 +240,57 @@ impl Exchange for Draft {
             self.spread.admits(&self.topology, &self.tallies[partition], to),
             "a shortest chain of exchanges keeps every partition spread"
         );
-        self.homes[partition].retain(|&home| usize::from(home) != from);
+        self.replicas[partition].retain(|&replica| usize::from(replica) != from);
         self.held[from].retain(|&held| held as usize != partition);
         self.loads[from] -= 1;
         self.add(partition, to);
     }
 }
 
-/// Who comes first: the first home of a partition coordinates and stamps for it, so that role is shared out too.
+/// Who comes first: the primary replica of a partition coordinates and stamps for it, so that role is shared out too.
 struct Primaries<'a> {
-    homes: &'a mut [Vec<u16>],
+    replicas: &'a mut [Vec<u16>],
     loads: Vec<u32>,
     led: Vec<Vec<u32>>,
 }
 
 impl Primaries<'_> {
-    /// Orders the homes of every partition. Homes that stay keep their order where balance allows.
-    fn order(homes: &mut [Vec<u16>], kept: &[Vec<u16>], held: &[u32], topology: &Topology) {
-        let copies = homes.first().map_or(1, Vec::len).max(1);
+    /// Orders the replicas of every partition. Replicas that stay keep their order where balance allows.
+    fn order(replicas: &mut [Vec<u16>], kept: &[Vec<u16>], held: &[u32], topology: &Topology) {
+        let copies = replicas.first().map_or(1, Vec::len).max(1);
         let count = topology.nodes.len();
         let mut roles = vec![vec![0_u32; count]; copies];
-        for (partition, homes) in homes.iter_mut().enumerate() {
-            let mut left = std::mem::take(homes);
+        for (partition, replicas) in replicas.iter_mut().enumerate() {
+            let mut left = std::mem::take(replicas);
             for role in roles.iter_mut() {
-                let was = kept[partition].get(homes.len()).copied();
-                let next = match was.and_then(|node| left.iter().position(|&home| home == node)) {
+                let was = kept[partition].get(replicas.len()).copied();
+                let next = match was.and_then(|node| left.iter().position(|&replica| replica == node)) {
                     Some(at) => at,
                     None => least_served(&left, role, held, partition, topology),
                 };
                 let node = left.swap_remove(next);
                 role[usize::from(node)] += 1;
-                homes.push(node);
+                replicas.push(node);
             }
         }
         let mut led = vec![Vec::new(); count];
-        for (partition, homes) in homes.iter().enumerate() {
-            led[usize::from(homes[0])].push(partition as u32);
+        for (partition, replicas) in replicas.iter().enumerate() {
+            led[usize::from(replicas[0])].push(partition as u32);
         }
         let shares: Vec<f64> = held.iter().map(|&load| f64::from(load) / copies as f64).collect();
         let loads = roles.swap_remove(0);
-        level(&mut Primaries { homes, loads, led }, &shares);
+        level(&mut Primaries { replicas, loads, led }, &shares);
     }
 }
 
 fn least_served(left: &[u16], role: &[u32], held: &[u32], partition: usize, topology: &Topology) -> usize {
-    let served = |home: u16| {
-        let node = usize::from(home);
+    let served = |replica: u16| {
+        let node = usize::from(replica);
         (f64::from(role[node]) + draw(partition, topology.nodes[node].id)) / f64::from(held[node])
     };
     (0..left.len())
         .min_by(|&a, &b| served(left[a]).total_cmp(&served(left[b])))
-        .expect("a home is left")
+        .expect("a replica is left")
 }
 
 impl Exchange for Primaries<'_> {
@@ -300,20 +300,24 @@ impl Exchange for Primaries<'_> {
 
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8)) {
         for &partition in &self.led[from] {
-            for &to in &self.homes[partition as usize][1..] {
+            for &to in &self.replicas[partition as usize][1..] {
                 visit(usize::from(to), partition as usize, 0);
             }
         }
     }
 
     fn exchange(&mut self, partition: usize, from: usize, to: usize) {
-        let homes = &mut self.homes[partition];
-        assert_eq!(usize::from(homes[0]), from, "only the first home gives up the role");
-        let at = homes
+        let replicas = &mut self.replicas[partition];
+        assert_eq!(
+            usize::from(replicas[0]),
+            from,
+            "only the primary replica gives up the role"
+        );
+        let at = replicas
             .iter()
-            .position(|&home| usize::from(home) == to)
-            .expect("only a home can come first");
-        homes.swap(0, at);
+            .position(|&replica| usize::from(replica) == to)
+            .expect("only a replica can come first");
+        replicas.swap(0, at);
         self.led[from].retain(|&led| led as usize != partition);
         self.led[to].push(partition as u32);
         self.loads[from] -= 1;

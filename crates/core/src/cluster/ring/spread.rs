@@ -1,4 +1,4 @@
-//! How evenly a partition's homes must be spread: over data centres, then over the racks of each, as far as there is room;
+//! How evenly a partition's replicas must be spread: over data centres, then over the racks of each, as far as there is room;
 //! what is left over goes one each to those that have room. A set is admitted if this flow can route it.
 //!
 //! ```text
@@ -131,7 +131,7 @@ impl Layer {
 
 /// What the spread of one partition must be.
 pub struct Balance {
-    /// Homes of each partition.
+    /// Replicas of each partition.
     pub copies: usize,
     /// Over data centres.
     pub dcs: Layer,
@@ -175,8 +175,8 @@ impl Balance {
         self.dcs.base[dc] > 0 || self.dcs.has_room[dc]
     }
 
-    /// True if the flow can route the homes counted in `tally` and this node, which is not among them.
-    pub fn admits(&self, topology: &Topology, tally: &HomeCounts, node: usize) -> bool {
+    /// True if the flow can route the replicas counted in `tally` and this node, which is not among them.
+    pub fn admits(&self, topology: &Topology, tally: &ReplicaCounts, node: usize) -> bool {
         let place = &topology.nodes[node];
         let (base, has_room) = self.by_rack[place.rack];
         let held = usize::from(tally.in_rack[place.rack]);
@@ -195,18 +195,18 @@ impl Balance {
     }
 }
 
-/// The homes of one partition, counted by place.
+/// The replicas of one partition, counted by place.
 #[derive(Clone, Debug)]
-pub struct HomeCounts {
-    /// Homes in each rack.
+pub struct ReplicaCounts {
+    /// Replicas in each rack.
     in_rack: smallvec::SmallVec<[u8; 64]>,
-    /// Homes above their rack's base, by data centre.
+    /// Replicas above their rack's base, by data centre.
     extras_in_dc: smallvec::SmallVec<[u8; 16]>,
     /// Data centres that take one of the partition's extras.
     extras: u8,
 }
 
-impl HomeCounts {
+impl ReplicaCounts {
     pub fn new(topology: &Topology) -> Self {
         Self {
             in_rack: smallvec::smallvec![0; topology.nodes_of.len()],

@@ -1,4 +1,4 @@
-//! The ring as the rest of the core sees it: members, homes of each partition, preference lists. Everything a request
+//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Everything a request
 //! asks is looked up in arrays made once.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::base::id::{BucketId, Epoch, NodeId, PartitionId, Place};
 use crate::cluster::ring::Partitions;
 use crate::cluster::{self, Cluster, Part, PlacementId, Stage};
 use crate::model::bucket::{Catalog, Mode};
-use crate::model::quorum::{DcId, Home, Homes};
+use crate::model::quorum::{DcId, Replica, Replicas};
 
 /// What places copies on a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,17 +39,17 @@ impl From<(NodeId, &cluster::Member)> for RingNode {
     }
 }
 
-/// The nodes for one key: the homes in order, then fallbacks.
+/// The nodes for one key: the replicas in order, then fallbacks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct PreferenceList {
     /// The N rightful owners.
-    pub homes: Homes,
-    /// Who stands in for homes that are away, the first one first: distinct other nodes, at most N.
+    pub replicas: Replicas,
+    /// Who stands in for replicas that are away, the first one first: distinct other nodes, at most N.
     pub fallbacks: SmallVec<[NodeId; 4]>,
 }
 
 /// One state of the cluster, made quick to look things up in. Clients and peers may name places that are not there: those have no
-/// homes.
+/// replicas.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ring {
     cluster: Arc<Cluster>,
@@ -65,7 +65,7 @@ pub struct Ring {
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Layout {
     placement: PlacementId,
-    rows: Vec<Homes>,
+    rows: Vec<Replicas>,
 }
 
 impl Ring {
@@ -76,7 +76,7 @@ impl Ring {
             .members()
             .map(|(id, member)| (id, cluster.dc_of(member)))
             .collect();
-        let row = |part: &Part| homes_in(part, |node| dcs.get(&node).copied().unwrap_or_default());
+        let row = |part: &Part| replicas_in(part, |node| dcs.get(&node).copied().unwrap_or_default());
         let mut layouts = BTreeMap::new();
         for (placement, placed) in cluster.placements() {
             let rows = placed.parts.iter().map(row).collect();
@@ -162,40 +162,40 @@ impl Ring {
         self.layouts.get(&bucket).map(|layout| layout.placement)
     }
 
-    /// How many homes each partition of a bucket has at least.
+    /// How many replicas each partition of a bucket has at least.
     #[must_use]
     pub fn copies(&self, bucket: BucketId) -> u8 {
         let counts = self
             .partitions
             .all()
-            .map(|partition| self.home_slice((partition, bucket)).len());
+            .map(|partition| self.replica_slice((partition, bucket)).len());
         counts.min().unwrap_or(0) as u8
     }
 
-    /// The homes of a place, in order.
+    /// The replicas of a place, in order.
     #[must_use]
-    pub fn homes(&self, place: Place) -> Homes {
+    pub fn replicas(&self, place: Place) -> Replicas {
         self.row(place).cloned().unwrap_or_default()
     }
 
-    /// [`Ring::homes`] without a copy.
+    /// [`Ring::replicas`] without a copy.
     #[must_use]
-    pub fn home_slice(&self, place: Place) -> &[Home] {
-        self.row(place).map_or(&[], |homes| homes)
+    pub fn replica_slice(&self, place: Place) -> &[Replica] {
+        self.row(place).map_or(&[], |replicas| replicas)
     }
 
     /// Which change concerned a place last.
     #[must_use]
     pub fn epoch_of(&self, place: Place) -> Option<Epoch> {
-        self.row(place).map(|homes| homes.epoch)
+        self.row(place).map(|replicas| replicas.epoch)
     }
 
-    /// Homes and fallbacks.
+    /// Replicas and fallbacks.
     #[must_use]
     pub fn preference_list(&self, place: Place) -> PreferenceList {
         let fallbacks = self.part(place).map(|part| part.fallbacks.iter().copied());
         PreferenceList {
-            homes: self.homes(place),
+            replicas: self.replicas(place),
             fallbacks: fallbacks.into_iter().flatten().collect(),
         }
     }
@@ -207,21 +207,26 @@ impl Ring {
         self.cluster.part(cluster::PartId { placement, partition })
     }
 
-    /// True if `node` takes writes of the place: it is a home, or the one that comes or goes.
+    /// True if `node` takes writes of the place: it is a replica, or the one that comes or goes.
     #[must_use]
-    pub fn is_home(&self, node: NodeId, place: Place) -> bool {
-        let homes = self.row(place);
-        homes.is_some_and(|homes| homes.iter().chain(homes.others()).any(|home| home.node == node))
+    pub fn is_replica(&self, node: NodeId, place: Place) -> bool {
+        let replicas = self.row(place);
+        replicas.is_some_and(|replicas| {
+            replicas
+                .iter()
+                .chain(replicas.others())
+                .any(|replica| replica.node == node)
+        })
     }
 
-    /// The partitions of a bucket that `node` is home to.
+    /// The partitions of a bucket that `node` is replica to.
     pub fn partitions_of(&self, node: NodeId, bucket: BucketId) -> impl Iterator<Item = PartitionId> {
         self.partitions
             .all()
-            .filter(move |&partition| self.is_home(node, (partition, bucket)))
+            .filter(move |&partition| self.is_replica(node, (partition, bucket)))
     }
 
-    fn row(&self, (partition, bucket): Place) -> Option<&Homes> {
+    fn row(&self, (partition, bucket): Place) -> Option<&Replicas> {
         self.layouts.get(&bucket)?.rows.get(usize::from(partition.0))
     }
 }
@@ -235,14 +240,14 @@ pub struct RingEpoch {
     pub hash: u64,
 }
 
-fn homes_in(part: &Part, dc_of: impl Fn(NodeId) -> DcId) -> Homes {
-    let placed = |nodes: &[NodeId]| nodes.iter().map(|&node| Home { node, dc: dc_of(node) }).collect();
+fn replicas_in(part: &Part, dc_of: impl Fn(NodeId) -> DcId) -> Replicas {
+    let placed = |nodes: &[NodeId]| nodes.iter().map(|&node| Replica { node, dc: dc_of(node) }).collect();
     let (nodes, others) = match part.change.map(|change| change.stage) {
-        None => (placed(&part.homes), SmallVec::new()),
-        Some(Stage::Joining) => (placed(&part.homes), placed(&part.next_homes())),
-        Some(Stage::Leaving) => (placed(&part.next_homes()), placed(&part.homes)),
+        None => (placed(&part.replicas), SmallVec::new()),
+        Some(Stage::Joining) => (placed(&part.replicas), placed(&part.next_replicas())),
+        Some(Stage::Leaving) => (placed(&part.next_replicas()), placed(&part.replicas)),
     };
-    Homes::new(Epoch(part.epoch), nodes, others)
+    Replicas::new(Epoch(part.epoch), nodes, others)
 }
 
 #[cfg(test)]
@@ -279,12 +284,12 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_is_not_there_has_no_homes() {
+    fn a_place_that_is_not_there_has_no_replicas() {
         let ring = ring(5);
         for place in [(PartitionId(16), DEFAULT), (PartitionId(0), BucketId(77))] {
-            assert!(ring.homes(place).is_empty());
+            assert!(ring.replicas(place).is_empty());
             assert!(ring.preference_list(place).fallbacks.is_empty());
-            assert!(!ring.is_home(NodeId(1), place));
+            assert!(!ring.is_replica(NodeId(1), place));
         }
     }
 

@@ -20,13 +20,13 @@ fn cluster(nodes: u32, dcs: u32) -> Group {
     };
     join(&mut group, 1..=nodes, dcs);
     let bucket = Bucket::available(BucketId(0), "carts", Conflict::Siblings);
-    let homes = group.cluster.place_new(&Wanted::Copies(3));
+    let replicas = group.cluster.place_new(&Wanted::Copies(3));
     let expected = group.cluster.epoch();
     let create = Command::Create {
         expected,
         wanted: Wanted::Copies(bucket.n),
         bucket,
-        homes,
+        replicas,
     };
     assert_eq!(group.apply(create), Ok(Answer::Bucket(BucketId(1))));
     group
@@ -61,13 +61,13 @@ fn carry_out(group: &mut Group, plan: Plan) {
     settle(group, &mut Random::new(1));
 }
 
-/// How many partitions each node has, and of how many it is the first home.
+/// How many partitions each node has, and of how many it is the primary replica.
 fn loads(cluster: &Cluster) -> BTreeMap<NodeId, (usize, usize)> {
     let mut loads: BTreeMap<NodeId, (usize, usize)> = BTreeMap::new();
     for place in places(cluster) {
-        let homes = &cluster.part(place).expect("it is one of the cluster's").homes;
-        for (at, home) in homes.iter().enumerate() {
-            let (held, led) = loads.entry(*home).or_default();
+        let replicas = &cluster.part(place).expect("it is one of the cluster's").replicas;
+        for (at, replica) in replicas.iter().enumerate() {
+            let (held, led) = loads.entry(*replica).or_default();
             *held += 1;
             *led += usize::from(at == 0);
         }
@@ -141,13 +141,16 @@ fn a_bucket_gets_so_many_copies_in_each_data_centre() {
     for place in places(&group.cluster) {
         let part = group.cluster.part(place).expect("it is one of the cluster's");
         let is_first = |node: &&NodeId| &*group.cluster.members[node].dc == "dc1";
-        assert_eq!((part.homes.len(), part.homes.iter().filter(is_first).count()), (4, 3));
+        assert_eq!(
+            (part.replicas.len(), part.replicas.iter().filter(is_first).count()),
+            (4, 3)
+        );
     }
     group.resize(1, 1).expect("nothing moves");
     let plan = Plan::new(&group.cluster, &Conditions::default()).expect("there is room");
     assert!(
         plan.moves.iter().filter(|next| next.target.is_some()).count() <= 32,
-        "one of four homes stays"
+        "one of four replicas stays"
     );
 }
 
@@ -219,7 +222,7 @@ fn who_is_away_keeps_its_copies_and_gets_none() {
 }
 
 #[test]
-fn homes_stay_spread_while_they_change_one_by_one() {
+fn replicas_stay_spread_while_they_change_one_by_one() {
     let mut group = cluster(12, 3);
     for node in [1, 2, 3, 5, 6, 7] {
         drain(&mut group, node);

@@ -5,7 +5,7 @@ use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::random::Random;
 use crate::cluster::ring::Wanted;
 use crate::cluster::tests::{Group, member};
-use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Homes, Member, Part, PartId, Plan, Stage, Step};
+use crate::cluster::{Change, Cluster, Command, Conditions, Copies, Member, Part, PartId, Plan, Replicas, Stage, Step};
 use crate::model::bucket::{Bucket, Conflict};
 
 const PARTITIONS: u16 = 4;
@@ -57,7 +57,7 @@ pub(super) fn settle(group: &mut Group, random: &mut Random) {
         if steps.is_empty() {
             break;
         }
-        // A partition changes at most nine homes, in three steps each, and every node clears out once.
+        // A partition changes at most nine replicas, in three steps each, and every node clears out once.
         assert!(taken < parts * 60, "a goal does not end");
         let step = steps[random.below(steps.len() as u64) as usize].clone();
         group
@@ -122,12 +122,12 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
         5 => {
             let mut bucket = Bucket::available(BucketId(0), &format!("b{}", random.below(4)), Conflict::Lww);
             bucket.n = 1 + random.below(4) as u8;
-            let homes = cluster.place_new(&Wanted::Copies(bucket.n));
+            let replicas = cluster.place_new(&Wanted::Copies(bucket.n));
             Command::Create {
                 expected,
                 wanted: Wanted::Copies(bucket.n),
                 bucket,
-                homes,
+                replicas,
             }
         }
         6 if random.rng(1, 3) => Command::Drop(any_bucket(random)),
@@ -149,7 +149,7 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
         }
         12..15 => {
             let copies = Copies {
-                homes: (0..1 + random.below(4)).map(|_| any_node(random)).collect(),
+                replicas: (0..1 + random.below(4)).map(|_| any_node(random)).collect(),
                 fallbacks: (0..random.below(3)).map(|_| any_node(random)).collect(),
             };
             let goals = vec![(place, copies)];
@@ -195,31 +195,31 @@ fn check(before: &Cluster, group: &Group, command: &Command) {
 }
 
 fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
-    let is_distinct = |nodes: &Homes| (1..nodes.len()).all(|at| !nodes[at..].contains(&nodes[at - 1]));
-    let next = after.next_homes();
+    let is_distinct = |nodes: &Replicas| (1..nodes.len()).all(|at| !nodes[at..].contains(&nodes[at - 1]));
+    let next = after.next_replicas();
     assert!(
-        !next.is_empty() && is_distinct(&next) && is_distinct(&after.homes),
+        !next.is_empty() && is_distinct(&next) && is_distinct(&after.replicas),
         "{command:?}: {after:?}"
     );
     // All writes since the last change have gone to whom reads ask now.
     let mut readers = after.readers();
-    let mut written = [before.homes.clone(), before.next_homes()];
+    let mut written = [before.replicas.clone(), before.next_replicas()];
     readers.sort_unstable();
     written.iter_mut().for_each(|side| side.sort_unstable());
     assert!(
         written.contains(&readers),
         "{command:?}: reads ask others than writes did: {before:?} {after:?}"
     );
-    let serves = |node: &NodeId| next.contains(node) || after.homes.contains(node) || after.fallbacks.contains(node);
+    let serves = |node: &NodeId| next.contains(node) || after.replicas.contains(node) || after.fallbacks.contains(node);
     assert!(
         !after.former.iter().any(serves),
         "{command:?}: a node serves with an old copy: {after:?}"
     );
-    // Whoever was or became a home, or copied, is still in use or has to clear out.
+    // Whoever was or became a replica, or copied, is still in use or has to clear out.
     let goal = after.goal.iter().flatten();
     let stood_in = before.fallbacks.iter();
     let had = before
-        .homes
+        .replicas
         .iter()
         .chain(before.goal.iter().flatten())
         .chain(&written[1])
@@ -234,7 +234,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
         let is_fallback_there = before.fallbacks.contains(node) && after.fallbacks.contains(node);
         is_fallback_there
             || next.contains(node)
-            || after.homes.contains(node)
+            || after.replicas.contains(node)
             || goal.clone().any(|wanted| wanted == node)
     };
     for node in had.filter(|node| is_known(node) && !has_use(node)) {
@@ -243,24 +243,24 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
             "{command:?}: {node} keeps an old copy: {before:?} {after:?}"
         );
     }
-    let homes_of = |change: &Change| (change.source, change.target);
+    let replicas_of = |change: &Change| (change.source, change.target);
     let (old, new) = (
-        before.change.as_ref().map(homes_of),
-        after.change.as_ref().map(homes_of),
+        before.change.as_ref().map(replicas_of),
+        after.change.as_ref().map(replicas_of),
     );
     assert!(
         old.is_none() || new.is_none() || old == new,
         "{command:?}: a change began before the last one had ended: {before:?} {after:?}"
     );
     if before.change.is_none() && after.change.is_some() {
-        let sizes = [after.homes.len(), after.goal.iter().flatten().count()];
+        let sizes = [after.replicas.len(), after.goal.iter().flatten().count()];
         let range = sizes[0].min(sizes[1])..=sizes[0].max(sizes[1]);
         assert!(range.contains(&next.len()), "{command:?}: {after:?}");
     }
-    let is_home = |node: &NodeId| next.contains(node) || after.homes.contains(node);
+    let is_replica = |node: &NodeId| next.contains(node) || after.replicas.contains(node);
     assert!(
-        !after.fallbacks.iter().any(is_home),
-        "{command:?}: a home stands in: {after:?}"
+        !after.fallbacks.iter().any(is_replica),
+        "{command:?}: a replica stands in: {after:?}"
     );
     assert!(
         !after
@@ -276,7 +276,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
     );
     let is_known = |node: &NodeId| group.cluster.members().any(|(id, _)| id == *node);
     assert!(
-        after.homes.iter().chain(&next).chain(&after.former).all(is_known),
+        after.replicas.iter().chain(&next).chain(&after.former).all(is_known),
         "{command:?}: {after:?}"
     );
 }
@@ -313,7 +313,7 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
             group.call_off().expect("it always may be");
         }
         settle(&mut group, &mut random);
-        // The second plan names those as fallbacks that were homes before the first.
+        // The second plan names those as fallbacks that were replicas before the first.
         for _ in 0..2 {
             if let Ok(plan) = Plan::new(&group.cluster, &Conditions::default()) {
                 assert_eq!(plan.waiting, [], "nothing moves, so nothing stands in the way");
@@ -331,6 +331,6 @@ fn no_history_makes_the_cluster_unsound_and_every_goal_ends() {
     }
     assert!(
         moved > 500 && planned > 50,
-        "only {moved} homes have changed, by {planned} plans"
+        "only {moved} replicas have changed, by {planned} plans"
     );
 }

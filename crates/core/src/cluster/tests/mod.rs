@@ -10,7 +10,7 @@ use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::random::Random;
 use crate::cluster::ring::Wanted;
 use crate::cluster::{
-    Answer, Cluster, Command, Copies, Homes, Member, Part, PartId, PlacementId, Refusal, Stage, Step,
+    Answer, Cluster, Command, Copies, Member, Part, PartId, PlacementId, Refusal, Replicas, Stage, Step,
 };
 use crate::model::bucket::{Bucket, Conflict};
 
@@ -26,10 +26,10 @@ pub(super) fn member(number: u32) -> Member {
     }
 }
 
-pub(super) fn copies(homes: &[u32]) -> Copies {
+pub(super) fn copies(replicas: &[u32]) -> Copies {
     Copies {
-        homes: homes.iter().map(|node| NodeId(*node)).collect(),
-        fallbacks: Homes::new(),
+        replicas: replicas.iter().map(|node| NodeId(*node)).collect(),
+        fallbacks: Replicas::new(),
     }
 }
 
@@ -53,14 +53,14 @@ impl Group {
             );
         }
         let bucket = Bucket::available(BucketId(0), "carts", Conflict::Siblings);
-        let homes = vec![copies(&[1, 2, 3]); usize::from(partitions)];
+        let replicas = vec![copies(&[1, 2, 3]); usize::from(partitions)];
         let expected = group.cluster.epoch();
         assert_eq!(
             group.apply(Command::Create {
                 expected,
                 wanted: Wanted::Copies(bucket.n),
                 bucket,
-                homes
+                replicas
             }),
             Ok(Answer::Bucket(BucketId(1)))
         );
@@ -72,8 +72,8 @@ impl Group {
         self.cluster.apply(self.index, command)
     }
 
-    pub(super) fn plan(&mut self, homes: &[u32]) -> Result<Answer, Refusal> {
-        let goals = vec![(PLACE, copies(homes))];
+    pub(super) fn plan(&mut self, replicas: &[u32]) -> Result<Answer, Refusal> {
+        let goals = vec![(PLACE, copies(replicas))];
         let expected = self.cluster.epoch();
         self.apply(Command::Plan { expected, goals })
     }
@@ -104,7 +104,7 @@ impl Group {
     }
 }
 
-fn nodes(nodes: &[u32]) -> Homes {
+fn nodes(nodes: &[u32]) -> Replicas {
     nodes.iter().map(|node| NodeId(*node)).collect()
 }
 
@@ -114,30 +114,30 @@ const SWAP: Step = Step::Join {
 };
 
 #[test]
-fn a_home_hands_over_to_another_in_three_steps() {
+fn a_replica_hands_over_to_another_in_three_steps() {
     let mut group = Group::new(1);
     assert_eq!(group.step(SWAP), Err(Refusal::NotNext), "nobody has planned it");
     group.plan(&[4, 2, 3]).expect("they are members");
     group.step(SWAP).expect("it is the next step");
     assert_eq!(group.part().readers(), nodes(&[1, 2, 3]));
-    assert_eq!(group.part().next_homes(), nodes(&[4, 2, 3]));
+    assert_eq!(group.part().next_replicas(), nodes(&[4, 2, 3]));
     assert_eq!(group.step(Step::Finish), Err(Refusal::NotNext));
     group.step(Step::Switch).expect("it is the next step");
     assert_eq!(group.part().readers(), nodes(&[4, 2, 3]));
     group.step(Step::Finish).expect("it is the next step");
-    assert_eq!(group.part().homes, nodes(&[4, 2, 3]));
+    assert_eq!(group.part().replicas, nodes(&[4, 2, 3]));
     assert_eq!(
         group.plan(&[1, 2, 3]),
         Err(Refusal::Moving),
         "its old copy is still there"
     );
     assert_eq!(group.resize(1, 2), Err(Refusal::Moving));
-    group.step(Step::Clear(NodeId(1))).expect("it was a home");
+    group.step(Step::Clear(NodeId(1))).expect("it was a replica");
     assert!(group.part().is_at_rest());
     group.plan(&[3, 2, 4]).expect("only the order is another");
     assert_eq!(group.part().outgoing_first(), Some(NodeId(4)));
     group.step(Step::Switch).expect("it is the next step");
-    assert_eq!(group.part().homes, nodes(&[3, 2, 4]));
+    assert_eq!(group.part().replicas, nodes(&[3, 2, 4]));
     group.resize(1, 2).expect("nothing moves");
 }
 
@@ -151,16 +151,20 @@ fn a_step_that_is_proposed_again_is_refused() {
     assert_eq!(group.apply(command), Err(Refusal::Stale));
     let (source, target) = (Some(NodeId(2)), Some(NodeId(5)));
     let second = Step::Join { source, target };
-    assert_eq!(group.step(second), Err(Refusal::NotNext), "one home changes at a time");
+    assert_eq!(
+        group.step(second),
+        Err(Refusal::NotNext),
+        "one replica changes at a time"
+    );
     // A plan that the step has overtaken holds only if it fits the step.
-    for (homes, verdict) in [([1, 2, 5], Err(Refusal::Stale)), ([4, 2, 5], Ok(Answer::Done))] {
-        let goals = vec![(PLACE, copies(&homes))];
+    for (replicas, verdict) in [([1, 2, 5], Err(Refusal::Stale)), ([4, 2, 5], Ok(Answer::Done))] {
+        let goals = vec![(PLACE, copies(&replicas))];
         assert_eq!(group.apply(Command::Plan { expected, goals }), verdict);
     }
 }
 
 #[test]
-fn a_change_is_called_off_until_reads_ask_the_new_homes() {
+fn a_change_is_called_off_until_reads_ask_the_new_replicas() {
     let mut group = Group::new(1);
     for is_switched in [false, true] {
         group.plan(&[4, 2, 3]).expect("they are members");
@@ -175,7 +179,7 @@ fn a_change_is_called_off_until_reads_ask_the_new_homes() {
         );
         if !is_switched {
             assert_eq!(group.part().former, nodes(&[4]), "it took part in writes");
-            group.step(Step::Clear(NodeId(4))).expect("it was to be a home");
+            group.step(Step::Clear(NodeId(4))).expect("it was to be a replica");
         }
     }
 }
@@ -197,7 +201,7 @@ fn a_node_joins_once_and_never_returns_when_it_was_removed() {
     assert!(group.cluster.was_removed(NodeId(2)));
     assert!(
         group.cluster.members().any(|(id, _)| id == NodeId(2)),
-        "it is still a home"
+        "it is still a replica"
     );
     assert_eq!(group.plan(&[1, 2, 4]), Err(Refusal::Unknown), "it can't be one again");
     group.plan(&[1, 4, 3]).expect("they are members");
@@ -217,7 +221,7 @@ fn nobody_waits_for_a_newcomer_that_is_gone() {
     group.step(SWAP).expect("it is the next step");
     group.apply(Command::Remove(NodeId(4))).expect("it is a member");
     assert!(group.part().is_at_rest());
-    assert_eq!(group.part().homes, nodes(&[1, 2, 3]));
+    assert_eq!(group.part().replicas, nodes(&[1, 2, 3]));
 }
 
 #[test]
@@ -255,7 +259,7 @@ fn what_was_decided_and_is_said_again_late_changes_nothing() {
         expected,
         wanted: Wanted::Copies(bucket.n),
         bucket,
-        homes: Vec::new(),
+        replicas: Vec::new(),
     };
     let commands = [describe, resize, create, Command::CallOff { expected }];
     let fresh = group.cluster.clone();
@@ -338,9 +342,9 @@ fn a_feature_is_on_when_the_last_member_that_lacks_it_is_removed() {
     assert_eq!(group.cluster.features(), 3);
 }
 
-/// The rescue removed one after another. The first called the goal off, since the homes still seemed to live.
+/// The rescue removed one after another. The first called the goal off, since the replicas still seemed to live.
 #[test]
-fn a_rescue_that_removes_all_homes_leaves_the_newcomer_its_copy() {
+fn a_rescue_that_removes_all_replicas_leaves_the_newcomer_its_copy() {
     let mut group = Group::new(1);
     let mut bucket = Bucket::available(BucketId(0), "pairs", Conflict::Lww);
     bucket.n = 2;
@@ -348,7 +352,7 @@ fn a_rescue_that_removes_all_homes_leaves_the_newcomer_its_copy() {
         expected: group.cluster.epoch(),
         wanted: Wanted::Copies(2),
         bucket,
-        homes: vec![copies(&[4, 5])],
+        replicas: vec![copies(&[4, 5])],
     };
     group.apply(create).expect("it is new");
     let place = PartId {
@@ -373,7 +377,7 @@ fn buckets_share_a_placement_until_one_changes_its_copies() {
             wanted: Wanted::Copies(bucket.n),
             expected,
             bucket: bucket.clone(),
-            homes: Vec::new(),
+            replicas: Vec::new(),
         })
     };
     assert_eq!(create(&mut group, &bucket), Ok(Answer::Bucket(BucketId(2))));

@@ -1,6 +1,6 @@
 //! What keeps contexts short. Folding takes out the entries of actors that will never stamp again, once it is
 //! proven that nothing older is left anywhere. Pruning is the last resort, of client puts alone: it drops the entries that
-//! have not grown for longest, and what they had replaced may come back. Folding needs every home, so only pruning bounds a
+//! have not grown for longest, and what they had replaced may come back. Folding needs every replica, so only pruning bounds a
 //! context while one is away. Neither touches an actor with a live sibling.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
@@ -58,8 +58,8 @@ impl SiblingsRecord {
     }
 
     /// Drops the oldest entries of a context that is too long; gives their actors. Entries of live siblings stay, and so do
-    /// `fresh` ones: those of siblings that were just replaced, which other homes still hold until they hear of it, and those
-    /// that this home had not heard of, which may be of siblings elsewhere. So the rest may stay longer than the limit says.
+    /// `fresh` ones: those of siblings that were just replaced, which other replicas still hold until they hear of it, and those
+    /// that this replica had not heard of, which may be of siblings elsewhere. So the rest may stay longer than the limit says.
     pub fn prune(&mut self, limits: &ContextLimits, fresh: &[ActorId]) -> Vec<ActorId> {
         if self.seen.entries() <= limits.entries_max {
             return Vec::new();

@@ -1,5 +1,5 @@
 //! When the entries of a long context last grew, as far as is known: what pruning goes by. Short contexts
-//! have none. Merging takes the later moment of each actor, whatever the rest of the record holds, so that two homes that
+//! have none. Merging takes the later moment of each actor, whatever the rest of the record holds, so that two replicas that
 //! have heard the same hold the same.
 
 use crate::base::id::ActorId;

@@ -1,5 +1,5 @@
 //! Which client request ids a record has answered. So a repeated put is answered, not applied twice; and versions that one
-//! request left at homes which did not hear of one another are known to be one write under several names. The marks live
+//! request left at replicas which did not hear of one another are known to be one write under several names. The marks live
 //! inside the record and replicate with it.
 
 use smallvec::{SmallVec, smallvec};
@@ -16,7 +16,7 @@ pub struct RequestMark {
     /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so that marks
     /// sort by it. In an lww record the clock of the write's timestamp, which answers a repeat.
     pub order: Hlc,
-    /// By how much `order` was ahead of the clock of the home that stamped, in milliseconds.
+    /// By how much `order` was ahead of the clock of the replica that stamped, in milliseconds.
     pub ahead_ms: u64,
     /// What the client called it.
     pub id: ClientRequestId,
@@ -39,7 +39,7 @@ impl RequestMark {
         }
     }
 
-    /// When it was stamped, by the clock of the home that did.
+    /// When it was stamped, by the clock of the replica that did.
     #[must_use]
     pub fn at(&self) -> Wall {
         stamped_at(self.order, self.ahead_ms)
@@ -58,7 +58,7 @@ pub struct ReplacedRequest {
 }
 
 impl ReplacedRequest {
-    /// When it was stamped, by the clock of the home that did.
+    /// When it was stamped, by the clock of the replica that did.
     #[must_use]
     pub fn at(&self) -> Wall {
         stamped_at(self.order, self.ahead_ms)
@@ -82,7 +82,7 @@ pub type Dots = SmallVec<[Dot; 2]>;
 /// What one request made, wherever it was stamped.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Stampings {
-    /// The names of the write: one for each home that stamped it.
+    /// The names of the write: one for each replica that stamped it.
     pub dots: Dots,
     /// Something replaced it long ago.
     pub is_replaced: bool,

@@ -27,7 +27,7 @@ impl Version {
     }
 }
 
-/// `seen` covers the dot of every sibling and of everything they replaced. A request that homes stamped without hearing of
+/// `seen` covers the dot of every sibling and of everything they replaced. A request that replicas stamped without hearing of
 /// one another is one write under several dots: whatever replaces it under one replaces it under all.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SiblingsRecord {
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn one_request_stamped_at_two_homes_is_one_version_with_the_smallest_dot() {
+    fn one_request_stamped_at_two_replicas_is_one_version_with_the_smallest_dot() {
         let (mut at_x, mut at_y) = (SiblingsRecord::default(), SiblingsRecord::default());
         at_x.put(&Context::new(), dot(SX, 1), version("once"));
         at_x.mark(mark(1_000, "pay-42", 7, dot(SX, 1)));
@@ -307,7 +307,7 @@ mod tests {
             deleted.put(&seen, dot(second, 2), version("next"));
             deleted.merge(&unheard);
             assert_eq!(dots(&deleted), [dot(second, 2)]);
-            // At a home that knows the other name alone.
+            // At a replica that knows the other name alone.
             unheard.put(&seen, dot(first, 2), version("next"));
             assert_eq!(dots(&unheard), [dot(first, 1), dot(first, 2)]);
             unheard.merge(&heard);
@@ -315,8 +315,8 @@ mod tests {
         }
     }
 
-    /// A home whose clock was 300 ms ahead had answered sixteen requests. Marks were sorted by time: that of the next request,
-    /// answered by another home, was the first to go.
+    /// A replica whose clock was 300 ms ahead had answered sixteen requests. Marks were sorted by time: that of the next request,
+    /// answered by another replica, was the first to go.
     #[test]
     fn the_request_that_was_answered_last_is_remembered_whatever_clocks_say() {
         let id = |number: u64| ClientRequestId::parse(&format!("r{number}")).expect("legal");

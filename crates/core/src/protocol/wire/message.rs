@@ -157,7 +157,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             attempt: u32::from(write.attempt),
             epoch: write.epoch.0,
             session_list: lists::push_sessions(&write.sessions),
-            fallback_for: write.fallback_for.map(|home| home.0),
+            fallback_for: write.fallback_for.map(|replica| replica.0),
             frees_space: write.space == Space::NotNeeded,
             record_list: lists::push_records(&write.records),
         }),
@@ -333,7 +333,7 @@ fn unpack_timestamp(timestamp: v1::Timestamp) -> Timestamp {
 fn pack_refusal(reason: Refusal) -> u32 {
     match reason {
         Refusal::WrongEpoch => 1,
-        Refusal::NotHome => 2,
+        Refusal::NotReplica => 2,
         Refusal::Busy => 3,
         Refusal::StaleSession => 4,
         Refusal::CannotStamp => 5,
@@ -345,7 +345,7 @@ fn pack_refusal(reason: Refusal) -> u32 {
 fn unpack_refusal(code: u32) -> Option<Refusal> {
     Some(match code {
         1 => Refusal::WrongEpoch,
-        2 => Refusal::NotHome,
+        2 => Refusal::NotReplica,
         3 => Refusal::Busy,
         4 => Refusal::StaleSession,
         5 => Refusal::CannotStamp,

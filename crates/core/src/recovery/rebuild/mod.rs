@@ -1,8 +1,8 @@
-//! Reading places from other homes: for a home that may have lost something, and for moves. With each question the node names the
+//! Reading places from other replicas: for a replica that may have lost something, and for moves. With each question the node names the
 //! records that it has there, so it is sent only what it lacks. A second reading, or one after a restart, sends little.
 //!
 //! ```text
-//! look at an own page ──▶ ask a home for what else it has there ──▶ merge ──▶ … ──enough homes are read──▶ pulled
+//! look at an own page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas are read──▶ pulled
 //! ```
 
 mod sources;
@@ -28,7 +28,7 @@ use crate::site::backlog::Account;
 const PULL_TIMEOUT_MS: u64 = 5_000;
 /// How long a place rests of which something could not be given or merged, in milliseconds.
 const AGAIN_MS: u64 = 5_000;
-/// How long a home that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
+/// How long a replica that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
 const REFUSED_MS: u64 = 100;
 /// How soon to look whether pages have become durable, in milliseconds.
 const MERGE_MS: u64 = 2;
@@ -39,7 +39,7 @@ const RECORD_COST_BYTES: u64 = 128;
 const GAP_FACTOR: u64 = 8;
 /// No gap is shorter, in microseconds.
 const GAP_US_MIN: u64 = 2_000;
-/// No gap is longer, in microseconds: a page may have taken long only because its home is far away.
+/// No gap is longer, in microseconds: a page may have taken long only because its replica is far away.
 const GAP_US_MAX: u64 = 12_000;
 
 /// A page on its way.
@@ -70,7 +70,7 @@ pub struct Rebuild {
     /// Places of which nothing is left.
     pulled: BTreeMap<Place, Aim>,
     begun: BTreeMap<BucketId, Begun>,
-    /// Homes that are not asked before then.
+    /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
     /// The pace allows the next page then.
     paced_until: Time,
@@ -217,7 +217,7 @@ impl Rebuild {
         })
     }
 
-    /// This node's own page is read: the other home is asked. Gives the reply back if it was not asked for here.
+    /// This node's own page is read: the other replica is asked. Gives the reply back if it was not asked for here.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
             return Some(reply);
@@ -258,7 +258,7 @@ impl Rebuild {
         };
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
         let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
-        // A page that was read long ago may hold what all homes have forgotten since.
+        // A page that was read long ago may hold what all replicas have forgotten since.
         if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
             if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
                 sources.on_failed(from);
@@ -310,8 +310,8 @@ impl Rebuild {
             Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
         }
         // A copy that is missing is more urgent than the clients' latency.
-        let homes = site.routing.homes(place);
-        let is_urgent = !self.begun.is_empty() || site.routing.living(&homes) < homes.len();
+        let replicas = site.routing.replicas(place);
+        let is_urgent = !self.begun.is_empty() || site.routing.living(&replicas) < replicas.len();
         let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
         self.gap_until = spares_clients.then(|| self.gap_until.unwrap_or_default());
         let mut pace = site.background.transfers;
@@ -354,7 +354,7 @@ impl Rebuild {
         done as f64 / (done + self.left_of(bucket).count()).max(1) as f64
     }
 
-    /// The homes without which a bucket's rebuild can't end, each once, and what they lack.
+    /// The replicas without which a bucket's rebuild can't end, each once, and what they lack.
     #[must_use]
     pub fn waits_for(&self, bucket: BucketId, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lacks: BTreeMap<_, _> = self
@@ -374,11 +374,11 @@ impl Rebuild {
     }
 }
 
-/// A target takes over what the homes have promised of the partition. A home that has lost something must find out what.
+/// A target takes over what the replicas have promised of the partition. A replica that has lost something must find out what.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_target =
-        site.replica_states.of((partition, bucket)) == Some(ReplicaState::Copying) && !active(Mutant::NewHomeIsOld);
+        site.replica_states.of((partition, bucket)) == Some(ReplicaState::Copying) && !active(Mutant::NewReplicaIsOld);
     if is_target && (given.pinned > own.pinned || given.collected > own.collected) {
         let last = if given.collected > own.collected { given } else { own };
         let pinned = given.pinned.max(own.pinned);

@@ -8,22 +8,22 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::site::Site;
 
-/// A home that goes and can't read a page so many times in a row has a damaged disk: the other homes are read instead.
+/// A replica that goes and can't read a page so many times in a row has a damaged disk: the other replicas are read instead.
 const FAILURES_MAX: u8 = 12;
 
-/// Why a place is read from other homes, the most urgent first.
+/// Why a place is read from other replicas, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Aim {
-    /// The homes change, and this node must have all that was acknowledged before. The complete copy of the home that goes is
-    /// enough. If there is none, all homes are read: that also proves that each of them knows of the change.
+    /// The replicas change, and this node must have all that was acknowledged before. The complete copy of the replica that goes is
+    /// enough. If there is none, all replicas are read: that also proves that each of them knows of the change.
     CatchUp,
-    /// A home may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
+    /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
     Restore,
     /// A target reads any one complete copy, so that little is left to catch up with.
     FirstCopy,
 }
 
-/// Why a home can't give what is needed of it.
+/// Why a replica can't give what is needed of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Shortfall {
     /// It can't be asked.
@@ -57,11 +57,11 @@ impl Shortfall {
 pub(super) struct Sources {
     /// So many complete copies more.
     needed: usize,
-    /// This home is read before all others, and its complete copy is enough.
+    /// This replica is read before all others, and its complete copy is enough.
     leaver: Option<NodeId>,
     /// Pages in a row that could not be read.
     failures: u8,
-    /// Homes that have not been read to their end; one that is being read comes first.
+    /// Replicas that have not been read to their end; one that is being read comes first.
     sources: SmallVec<[Source; 3]>,
 }
 
@@ -78,23 +78,26 @@ struct Source {
 
 impl Sources {
     pub fn new(place: Place, aim: Aim, site: &Site) -> Self {
-        let (homes, own_dc) = (site.routing.homes(place), site.routing.own_dc());
-        let mut others: SmallVec<[_; 3]> = homes.iter().filter(|home| site.peers.is_known(home.node)).collect();
+        let (replicas, own_dc) = (site.routing.replicas(place), site.routing.own_dc());
+        let mut others: SmallVec<[_; 3]> = replicas
+            .iter()
+            .filter(|replica| site.peers.is_known(replica.node))
+            .collect();
         if others.is_empty() {
-            // The only home has lost its copy: the one before it may not have cleared out yet.
-            let before = homes.others().iter();
-            others.extend(before.filter(|home| site.peers.is_known(home.node)));
+            // The only replica has lost its copy: the one before it may not have cleared out yet.
+            let before = replicas.others().iter();
+            others.extend(before.filter(|replica| site.peers.is_known(replica.node)));
         }
-        others.sort_by_key(|home| home.dc != own_dc);
+        others.sort_by_key(|replica| replica.dc != own_dc);
         let needed = match aim {
             Aim::CatchUp if active(Mutant::LostSourceUnread) => 1,
             Aim::CatchUp => others.len(),
             Aim::Restore => {
                 let w = site
                     .bucket(place.1)
-                    .and_then(|bucket| bucket.w.need(&homes, own_dc).ok());
+                    .and_then(|bucket| bucket.w.need(&replicas, own_dc).ok());
                 let w = w.map_or(1, |need| usize::from(need.count()));
-                (homes.len() + 1).saturating_sub(w).max(1)
+                (replicas.len() + 1).saturating_sub(w).max(1)
             }
             Aim::FirstCopy => 1,
         };
@@ -103,7 +106,7 @@ impl Sources {
             failures: 0,
             needed: needed.min(others.len()),
             leaver: source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node)),
-            sources: others.iter().map(|home| Source::new(home.node)).collect(),
+            sources: others.iter().map(|replica| Source::new(replica.node)).collect(),
         }
     }
 
@@ -141,7 +144,7 @@ impl Sources {
         }
     }
 
-    /// A home could not read a page.
+    /// A replica could not read a page.
     pub fn on_failed(&mut self, from: NodeId) {
         self.failures = self.failures.saturating_add(1);
         if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.sources.len() > 1 {
@@ -149,7 +152,7 @@ impl Sources {
         }
     }
 
-    /// This home, or with `None` every home, is not asked before then.
+    /// This replica, or with `None` every replica, is not asked before then.
     pub fn rest(&mut self, node: Option<NodeId>, until: Time) {
         let resting = self
             .sources
@@ -158,13 +161,13 @@ impl Sources {
         resting.for_each(|source| source.due = until);
     }
 
-    /// A home went away. It may come back with another disk, so it is read from the beginning.
+    /// A replica went away. It may come back with another disk, so it is read from the beginning.
     pub fn on_peer_down(&mut self, node: NodeId) {
         let gone = self.sources.iter_mut().filter(|source| source.node == node);
         gone.for_each(|source| *source = Source::new(node));
     }
 
-    /// The homes without which it can't end, and what they lack.
+    /// The replicas without which it can't end, and what they lack.
     pub fn waits_for(&self, site: &Site) -> Vec<(NodeId, Shortfall)> {
         let lack = |source: &Source| {
             if !site.peers.is_up(source.node) {

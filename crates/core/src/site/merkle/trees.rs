@@ -41,7 +41,7 @@ impl TreeId {
         let (placement, partition) = (self.group.placement, self.partition);
         let part = ring.cluster().part(cluster::PartId { placement, partition });
         let target = |change: cluster::Change| change.target == Some(node);
-        part.is_some_and(|part| part.homes.contains(&node) || part.change.is_some_and(target))
+        part.is_some_and(|part| part.replicas.contains(&node) || part.change.is_some_and(target))
     }
 }
 
@@ -93,7 +93,7 @@ impl Trees {
         }
     }
 
-    /// Has a tree for each partition that `node` is home to on this ring, and no others. A bucket of one copy has none.
+    /// Has a tree for each partition that `node` is replica to on this ring, and no others. A bucket of one copy has none.
     pub fn follow(&mut self, node: NodeId, ring: &Ring) {
         let groups = ring
             .catalog()
@@ -173,7 +173,7 @@ impl Trees {
         (counted, counted + self.uncounted.len())
     }
 
-    /// What a commit changes, if the record is compared with other homes. `new` of `None`: it is removed.
+    /// What a commit changes, if the record is compared with other replicas. `new` of `None`: it is removed.
     #[must_use]
     pub fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
         let group = self.group(key.bucket())?;
@@ -390,7 +390,7 @@ impl Count {
 
 /// The group of a bucket, if there is anything to compare.
 fn group_of(bucket: &Bucket, ring: &Ring) -> Option<TreeSet> {
-    let is_shared = |partition| ring.homes((partition, bucket.id)).writers().count() > 1;
+    let is_shared = |partition| ring.replicas((partition, bucket.id)).writers().count() > 1;
     let (placement, class) = (ring.placement_of(bucket.id)?, bucket.storage);
     (bucket.mode == Mode::Available && ring.partitions().all().any(is_shared)).then_some(TreeSet { placement, class })
 }

@@ -22,7 +22,7 @@ impl Cluster {
                 expected,
                 wanted: Wanted::Copies(3),
                 bucket,
-                homes: Vec::new(),
+                replicas: Vec::new(),
             });
         }
         self.run_for_ms(1_000);

@@ -61,30 +61,33 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
     let id = |&node: &u16| placement.nodes()[usize::from(node)];
     prop_assert_eq!(placement.partitions(), partitions);
     for partition in (0..partitions).map(|partition| PartitionId(partition as u16)) {
-        let homes: Vec<&RingNode> = placement
-            .homes(partition)
+        let replicas: Vec<&RingNode> = placement
+            .replicas(partition)
             .iter()
-            .map(|&home| by_id[&placement.nodes()[usize::from(home)]])
+            .map(|&replica| by_id[&placement.nodes()[usize::from(replica)]])
             .collect();
-        let distinct: BTreeSet<NodeId> = homes.iter().map(|home| home.id).collect();
-        prop_assert_eq!(distinct.len(), copies, "homes are distinct");
+        let distinct: BTreeSet<NodeId> = replicas.iter().map(|replica| replica.id).collect();
+        prop_assert_eq!(distinct.len(), copies, "replicas are distinct");
         let fallbacks: BTreeSet<NodeId> = placement.fallbacks(partition).iter().map(id).collect();
         prop_assert_eq!(
             fallbacks.len(),
             copies.min(members.len() - copies),
-            "each home has a fallback"
+            "each replica has a fallback"
         );
-        prop_assert!(fallbacks.is_disjoint(&distinct), "no home stands in");
+        prop_assert!(fallbacks.is_disjoint(&distinct), "no replica stands in");
         let in_dc = |dc: &str, of: &[&RingNode]| of.iter().filter(|member| &*member.dc == dc).count();
         let everyone: Vec<&RingNode> = members.iter().collect();
-        let counts: Vec<_> = dcs.keys().map(|dc| (in_dc(dc, &homes), in_dc(dc, &everyone))).collect();
+        let counts: Vec<_> = dcs
+            .keys()
+            .map(|dc| (in_dc(dc, &replicas), in_dc(dc, &everyone)))
+            .collect();
         prop_assert!(!could_be_more_even(&counts), "data centres {:?}", counts);
         for (dc, racks) in &dcs {
             let in_rack =
                 |rack: &str, of: &[&RingNode]| of.iter().filter(|m| &*m.dc == *dc && &*m.rack == rack).count();
             let counts: Vec<_> = racks
                 .iter()
-                .map(|rack| (in_rack(rack, &homes), in_rack(rack, &everyone)))
+                .map(|rack| (in_rack(rack, &replicas), in_rack(rack, &everyone)))
                 .collect();
             prop_assert!(!could_be_more_even(&counts), "racks of {} {:?}", dc, counts);
         }
@@ -103,10 +106,10 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
             share
         );
     }
-    // First homes: each node leads its part of the partitions that it holds.
+    // Primary replicas: each node leads its part of the partitions that it holds.
     let mut leads = vec![0_u32; members.len()];
     for partition in (0..partitions).map(|partition| PartitionId(partition as u16)) {
-        leads[usize::from(placement.homes(partition)[0])] += 1;
+        leads[usize::from(placement.replicas(partition)[0])] += 1;
     }
     for (lead, load) in leads.into_iter().zip(placement.loads()) {
         let share = f64::from(load) / copies as f64;
@@ -122,13 +125,13 @@ fn check(placement: &Placement, members: &[RingNode], partitions: u32, n: u8) ->
 
 /// Who has a copy of each partition.
 fn held(placement: &Placement) -> Vec<Before> {
-    let id = |&home: &u16| placement.nodes()[usize::from(home)];
-    let homes = (0..placement.partitions()).map(|partition| placement.homes(PartitionId(partition as u16)));
-    let before = |homes: &[u16]| Before {
-        holders: homes.iter().map(id).collect(),
+    let id = |&replica: &u16| placement.nodes()[usize::from(replica)];
+    let replicas = (0..placement.partitions()).map(|partition| placement.replicas(PartitionId(partition as u16)));
+    let before = |replicas: &[u16]| Before {
+        holders: replicas.iter().map(id).collect(),
         barred: Vec::new(),
     };
-    homes.map(before).collect()
+    replicas.map(before).collect()
 }
 
 /// Copies that are new.
@@ -187,7 +190,7 @@ fn a_newcomer_changes_the_fallbacks_only_where_it_is_one() {
     };
     let mut changed = 0;
     for partition in (0..256).map(PartitionId) {
-        if names(&before, before.homes(partition)) == names(&after, after.homes(partition)) {
+        if names(&before, before.replicas(partition)) == names(&after, after.replicas(partition)) {
             let old = names(&before, before.fallbacks(partition));
             let new = names(&after, after.fallbacks(partition));
             assert!(new.difference(&old).all(|node| *node == members[20].id));

@@ -194,7 +194,7 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
     lines
 }
 
-/// What more can be lost because of homes that are not ready. Gossip does not say why they aren't.
+/// What more can be lost because of replicas that are not ready. Gossip does not say why they aren't.
 fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey) -> Option<String> {
     if removed.is_empty() {
         return None;
@@ -221,14 +221,17 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey
 /// The warning for a consistent bucket that can't go on without these members.
 fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Option<String> {
     cluster.descriptor(bucket.id)?;
-    let (name, homes) = (&bucket.name, &cluster.part(cluster.place_of_group(bucket.id)?)?.homes);
-    homes.iter().find(|home| removed.contains(home))?;
-    let stays = |home: &&NodeId| !removed.contains(home) && !cluster.was_removed(**home);
-    match homes.iter().filter(stays).count() {
+    let (name, replicas) = (
+        &bucket.name,
+        &cluster.part(cluster.place_of_group(bucket.id)?)?.replicas,
+    );
+    replicas.iter().find(|replica| removed.contains(replica))?;
+    let stays = |replica: &&NodeId| !removed.contains(replica) && !cluster.was_removed(**replica);
+    match replicas.iter().filter(stays).count() {
         0 => Some(format!(
             "DATA LOSS: bucket '{name}' has no other copy. `torc cluster rescue` starts it empty."
         )),
-        left if left * 2 <= homes.len() => Some(format!(
+        left if left * 2 <= replicas.len() => Some(format!(
             "DATA LOSS is possible: bucket '{name}' loses its majority for good. It answers nothing until `torc cluster rescue`."
         )),
         _ => None,

@@ -16,7 +16,8 @@ pub struct BucketGroupView {
     message: String,
     leader: Option<String>,
     voters: Vec<String>,
-    homes: Vec<String>,
+    #[serde(rename = "homes")]
+    replicas: Vec<String>,
     missing: Vec<String>,
     copy: Option<CopyRow>,
     calls: usize,
@@ -53,7 +54,7 @@ impl BucketGroupView {
     fn of(mut group: GroupView, node: &Node) -> Option<Self> {
         let cluster = node.ring().cluster();
         group.voters.sort_unstable();
-        group.homes.sort_unstable();
+        group.replicas.sort_unstable();
         let mut missing = group.electorate().to_vec();
         missing.retain(|voter| !node.is_reachable(*voter));
         missing.dedup();
@@ -64,7 +65,7 @@ impl BucketGroupView {
             message: format!("{state}: {words}"),
             leader: group.leader.map(|leader| name_of(cluster, leader)),
             voters: names_of(cluster, &group.voters),
-            homes: names_of(cluster, &group.homes),
+            replicas: names_of(cluster, &group.replicas),
             missing: names_of(cluster, &missing),
             copy: group.copy.map(|copy| CopyRow {
                 whole: copy.is_caught_up,
@@ -86,7 +87,7 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
     if !group.is_founded {
         return (
             "unused",
-            format!("its first request founds a group on {}", names(&group.homes)),
+            format!("its first request founds a group on {}", names(&group.replicas)),
         );
     }
     let away = names(&Vec::from_iter(
@@ -110,17 +111,17 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
             "degraded",
             format!("{who}; missing {away}. Start what is down, or replace it"),
         )
-    } else if group.homes.contains(&own) && !group.is_sound_here() {
+    } else if group.replicas.contains(&own) && !group.is_sound_here() {
         ("changing", format!("{who}; {} is copying it", name_of(cluster, own)))
-    } else if group.voters != group.homes {
-        let (removed, homes): (Vec<NodeId>, _) = group.homes.iter().partition(|node| cluster.was_removed(**node));
-        if homes == group.voters {
+    } else if group.voters != group.replicas {
+        let (removed, replicas): (Vec<NodeId>, _) = group.replicas.iter().partition(|node| cluster.was_removed(**node));
+        if replicas == group.voters {
             (
                 "changing",
                 format!("{who}; no node has taken the place of {} yet", names(&removed)),
             )
         } else {
-            ("changing", format!("{who}; they will be {}", names(&homes)))
+            ("changing", format!("{who}; they will be {}", names(&replicas)))
         }
     } else {
         ("serving", who)
@@ -137,7 +138,7 @@ mod tests {
 
     /// It said "voters n1, n2; they will be n1, n2".
     #[test]
-    fn a_group_says_that_a_removed_home_has_no_successor_yet() {
+    fn a_group_says_that_a_removed_replica_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);
         let (mut change_request, mut survey) = (ChangeRequest::default(), Survey::default());
         change_request.remove.push("n3".into());
@@ -147,7 +148,7 @@ mod tests {
         let group = GroupView {
             bucket: BucketId(3),
             is_founded: true,
-            homes: [1, 2, 3].map(NodeId).into(),
+            replicas: [1, 2, 3].map(NodeId).into(),
             leader: Some(NodeId(1)),
             voters: [1, 2].map(NodeId).into(),
             copy: None,

@@ -128,7 +128,7 @@ pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Words {
     let (what, advice) = match duty {
         Duty::Give => ("is to give them, and is away", bring_back(name)),
         Duty::Take => ("is to take them, and is away", bring_back(name)),
-        Duty::Stay => ("is one of their homes, and is away", bring_back(name)),
+        Duty::Stay => ("is one of their replicas, and is away", bring_back(name)),
         Duty::Clear => ("is to clear them out, and is away", bring_back(name)),
         Duty::MakeRoom => (
             "is to take them, and its disk is full",
@@ -171,12 +171,12 @@ pub fn may_stop(node: &Node) -> HttpReply {
         "its majority needs this copy even while all other nodes run; give it three copies".into()
     } else if unfit.is_empty() {
         "its r or w needs this copy even while all other nodes run; give it more copies or smaller quorums".into()
-    } else if unfit.iter().all(|home| cluster.was_removed(*home)) {
+    } else if unfit.iter().all(|replica| cluster.was_removed(*replica)) {
         let removed = names_of(cluster, &unfit).join(", ");
         format!("the copies of {removed} are not replaced yet; `torc cluster status` shows how far that is")
     } else {
         format!(
-            "other homes are away, full or not ready; wait for {}",
+            "other replicas are away, full or not ready; wait for {}",
             names_of(cluster, &unfit).join(", ")
         )
     };
@@ -200,9 +200,9 @@ fn all_ready(cluster: &Cluster) -> Survey {
     }
 }
 
-/// True if no bucket is about to get more homes or voters.
+/// True if no bucket is about to get more replicas or voters.
 fn will_stay(cluster: &Cluster, groups: &[GroupView]) -> bool {
-    let has_its_voters = |group: &GroupView| group.electorate().len() >= group.homes.len();
+    let has_its_voters = |group: &GroupView| group.electorate().len() >= group.replicas.len();
     matches!(cluster.phase(), Phase::Settled | Phase::Aborted)
         && cluster.is_at_rest()
         && groups.iter().all(has_its_voters)

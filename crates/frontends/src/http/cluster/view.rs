@@ -115,12 +115,12 @@ impl ClusterView {
 fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
     let mut counts = BTreeMap::new();
     if let Some(widest) = ring.catalog().iter().max_by_key(|bucket| bucket.n) {
-        for home in ring
+        for replica in ring
             .partitions()
             .all()
-            .flat_map(|partition| ring.home_slice((partition, widest.id)))
+            .flat_map(|partition| ring.replica_slice((partition, widest.id)))
         {
-            *counts.entry(home.node).or_default() += 1;
+            *counts.entry(replica.node).or_default() += 1;
         }
     }
     counts

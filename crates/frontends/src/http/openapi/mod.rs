@@ -184,8 +184,8 @@ fn about(parameter: Parameter) -> String {
     let meaning = match parameter {
         Parameter::Sort => "The sort key; empty if absent.",
         Parameter::R => "Answers to await.",
-        Parameter::W => "Homes that must hold the write.",
-        Parameter::Strict => "Only homes count; a strict read writes back before it answers.",
+        Parameter::W => "Replicas that must hold the write.",
+        Parameter::Strict => "Only replicas count; a strict read writes back before it answers.",
         Parameter::Consistency => {
             "eventual: r is one; quorum: r is a quorum; strong: a strict quorum. Not together with r."
         }

@@ -227,7 +227,7 @@ fn batch_result() -> Value {
 
 fn inspected() -> Value {
     let record_or_null = json!({ "oneOf": [reference("Record"), { "type": "null" }] });
-    let home = object(
+    let replica = object(
         &[
             ("node", text()),
             ("state", one_of(&["record", "absent", "damaged", "silent"])),
@@ -240,7 +240,7 @@ fn inspected() -> Value {
             ("bucket", text()),
             ("key", text()),
             ("sort", text()),
-            ("homes", list(&home)),
+            ("homes", list(&replica)),
             ("merged", record_or_null),
         ],
         &[],
@@ -375,8 +375,8 @@ fn status() -> Value {
         ("cache", object(&wholes(&["bytes", "bytes_max", "hits", "misses"]), &[])),
     ]);
     let mut hints = wholes(&["pending", "bytes", "bytes_max", "delivered"]);
-    let for_home = object(&[("home", text()), ("records", whole()), ("oldest_at", moment())], &[]);
-    hints.extend([("homes", list(&for_home)), ("run_going", truth())]);
+    let for_replica = object(&[("home", text()), ("records", whole()), ("oldest_at", moment())], &[]);
+    hints.extend([("homes", list(&for_replica)), ("run_going", truth())]);
     let mut anti_entropy = wholes(&["exchanges", "keys_repaired", "bytes", "trees", "trees_counted"]);
     anti_entropy.extend([("running", truth()), ("run_going", truth())]);
     let mut tombstone_gc = wholes(&["waiting", "reaped", "quarantined", "walks"]);

@@ -35,7 +35,7 @@ pub enum Endpoint {
     RenewLock,
     /// Gives it back.
     ReleaseLock,
-    /// What each home holds for a key.
+    /// What each replica holds for a key.
     Inspect,
     /// The whole records of a bucket.
     ExportRecords,

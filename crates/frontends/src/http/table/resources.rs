@@ -12,7 +12,7 @@ use crate::http::table::{
 
 const WRITTEN: &[Answer] = &[Answer {
     status: 204,
-    about: "Acknowledged by w homes, or by a majority in a consistent bucket.",
+    about: "Acknowledged by w replicas, or by a majority in a consistent bucket.",
     headers: &[
         ReplyHeader::Context,
         ReplyHeader::ETag,
@@ -195,11 +195,11 @@ pub static RESOURCES: &[Resource] = &[
         operations: &[Operation {
             method: Method::GET,
             endpoint: Endpoint::Inspect,
-            summary: "What each home holds for a key.",
+            summary: "What each replica holds for a key.",
             parameters: &[P::Sort, P::TimeoutMs],
             headers: &[],
             body: Content::Nothing,
-            answers: &[ok("Per home, and merged.", &[], Content::Json("Inspected"))],
+            answers: &[ok("Per replica, and merged.", &[], Content::Json("Inspected"))],
             errors: &[
                 Code::BadRequest,
                 Code::NoSuchBucket,
@@ -231,7 +231,7 @@ pub static RESOURCES: &[Resource] = &[
             Operation {
                 method: Method::GET,
                 endpoint: Endpoint::ExportRecord,
-                summary: "A whole record in its stored form, merged from all homes that answer.",
+                summary: "A whole record in its stored form, merged from all replicas that answer.",
                 parameters: &[P::Sort, P::TimeoutMs],
                 headers: &[],
                 body: Content::Nothing,
@@ -300,7 +300,7 @@ pub static RESOURCES: &[Resource] = &[
             parameters: &[P::Key, P::Bucket],
             headers: &[],
             body: Content::Nothing,
-            answers: &[ok("Homes, then fallbacks.", &[], Content::Json("Ring"))],
+            answers: &[ok("Replicas, then fallbacks.", &[], Content::Json("Ring"))],
             errors: &[Code::BadRequest, Code::NoSuchBucket, Code::KeyTooLarge],
         }],
     },

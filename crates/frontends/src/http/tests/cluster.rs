@@ -155,8 +155,8 @@ fn there_are_only_so_many_buckets() {
 fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
     let (mut cluster, bucket) = (four_nodes(), BucketId(3));
     let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
-    let homes = part.expect("its place").homes.clone();
-    let voters = homes.iter().map(|&node| MemberId { node, number: 1 }).collect();
+    let replicas = part.expect("its place").replicas.clone();
+    let voters = replicas.iter().map(|&node| MemberId { node, number: 1 }).collect();
     cluster
         .apply(
             2,
@@ -167,7 +167,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
             },
         )
         .expect("it is sound");
-    for lost in [&homes[..1], &homes[..2]] {
+    for lost in [&replicas[..1], &replicas[..2]] {
         let mut survey = Survey::default();
         survey.away.extend(lost);
         survey.dead.extend(lost);
@@ -183,7 +183,7 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
 
 /// n3 had lost its disk, and waited for n4 to rebuild it. The removal of n4 warned only of writes with w = 1, and a tenth of the keys was gone.
 #[test]
-fn a_removal_warns_of_homes_that_may_be_rebuilding_and_of_quorums_that_cannot_be_met() {
+fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot_be_met() {
     let mut cluster = four_nodes();
     put(&mut cluster, "pair", &json!({ "n": 2 })).expect("it is sound");
     put(&mut cluster, "all", &json!({ "n": 4, "w": 4 })).expect("it is sound");

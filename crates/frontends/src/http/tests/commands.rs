@@ -82,7 +82,7 @@ fn deadlines_and_w_reach_the_core() {
     }
 }
 
-/// A relative time to live would be fixed anew by each home that a forward reaches.
+/// A relative time to live would be fixed anew by each replica that a forward reaches.
 #[test]
 fn a_ttl_becomes_a_moment_when_the_request_arrives() {
     let server = Server::new();

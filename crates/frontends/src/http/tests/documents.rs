@@ -63,7 +63,7 @@ fn a_pace_says_whether_a_run_is_going() {
 }
 
 #[test]
-fn the_ring_names_homes_then_fallbacks() {
+fn the_ring_names_replicas_then_fallbacks() {
     let server = Server::new();
     let request = server.node_request("GET", "/v1/ring?key=a%2Fb&bucket=default", b"");
     let NodeRequest::Ring { bucket, key } = request else {
@@ -217,7 +217,7 @@ fn a_pace_is_an_object_and_nothing_else() {
 }
 
 #[test]
-fn an_inspection_shows_each_homes_record_and_what_they_make_together() {
+fn an_inspection_shows_each_replicas_record_and_what_they_make_together() {
     let mut server = Server::new();
     server.ask("PUT", "/v1/kv/default/k?ttl=60", &[("torc-request-id", "id-1")], b"one");
     server.put("/v1/kv/default/k", &[7; 5_000]);
@@ -226,9 +226,9 @@ fn an_inspection_shows_each_homes_record_and_what_they_make_together() {
         (&body["bucket"], &body["key"], &body["sort"]),
         (&"default".into(), &"k".into(), &"".into())
     );
-    let home = &body["homes"][0];
-    assert_eq!((&home["node"], &home["state"]), (&"n1".into(), &"record".into()));
-    let record = &home["record"];
+    let replica = &body["homes"][0];
+    assert_eq!((&replica["node"], &replica["state"]), (&"n1".into(), &"record".into()));
+    let record = &replica["record"];
     assert_eq!(*record, body["merged"]);
     assert_eq!(record["siblings"][0]["value"], "b25l");
     assert!(record["siblings"][0]["expires_at"].is_string());
@@ -250,17 +250,18 @@ fn an_inspection_shows_each_homes_record_and_what_they_make_together() {
 }
 
 #[test]
-fn homes_that_are_silent_or_damaged_are_shown_so() {
+fn replicas_that_are_silent_or_damaged_are_shown_so() {
     let server = Server::new();
     let Route::Command(planned) = server.route(&http::Method::GET, "/v1/inspect/default/k", &[], b"") else {
         panic!("a command")
     };
-    let homes = [("n1", InspectedState::Damaged), ("n9", InspectedState::Silent)].map(|(name, state)| InspectedCopy {
-        node: server.ring.cluster().named(name).unwrap_or(NodeId(9)),
-        state,
-    });
+    let replicas =
+        [("n1", InspectedState::Damaged), ("n9", InspectedState::Silent)].map(|(name, state)| InspectedCopy {
+            node: server.ring.cluster().named(name).unwrap_or(NodeId(9)),
+            state,
+        });
     let outcome = Outcome::Inspected(Inspected {
-        homes: homes.into(),
+        replicas: replicas.into(),
         merged: None,
     });
     let body = body_of(&planned.rendering.reply(outcome, &*server.ring));

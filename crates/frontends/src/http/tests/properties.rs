@@ -48,7 +48,7 @@ fn outcome_of(command: &Command) -> Outcome {
         }),
         Command::Batch(batch) => Outcome::Batch(batch.commands.iter().map(outcome_of).collect()),
         Command::Inspect(_) => Outcome::Inspected(Inspected {
-            homes: Vec::new(),
+            replicas: Vec::new(),
             merged: None,
         }),
         Command::Update(_) | Command::View(_) | Command::Clear(_) => {

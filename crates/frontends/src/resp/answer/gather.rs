@@ -1,5 +1,5 @@
 //! Commands of many words: asked part by part, each when the one before is done, and answered as one. So nobody who serves
-//! them, here or at the keys' homes, has more to do at a time than a part, and others have their turn between the parts.
+//! them, here or at the keys' replicas, has more to do at a time than a part, and others have their turn between the parts.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -166,7 +166,7 @@ impl Gather {
     pub fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
-            // The fields hold more than homes send at once, and nothing was done.
+            // The fields hold more than replicas send at once, and nothing was done.
             Outcome::Failed(Failure {
                 cause: Cause::ResultTooLarge { .. },
                 certainty: Certainty::NotApplied,

@@ -24,7 +24,7 @@ use crate::resp::refused;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
-/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has other homes.
+/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has other replicas.
 const PAGES_MAX: u32 = 20;
 /// Such an INFO uses the count of an available bucket again for so long, in milliseconds: if it took one page, or more.
 const KEPT_MS: [u64; 2] = [1_000, 5_000];

@@ -165,7 +165,7 @@ fn a_hash_that_expires_between_two_parts_is_answered_as_none() {
     }
 }
 
-/// A part had 512 fields however long their values were. Homes could not send so much, so these commands failed for good.
+/// A part had 512 fields however long their values were. Replicas could not send so much, so these commands failed for good.
 #[test]
 fn fields_with_long_values_are_read_and_written_a_few_at_a_time() {
     const FIELDS: usize = 70;

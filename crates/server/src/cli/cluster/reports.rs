@@ -101,7 +101,7 @@ impl<'a> Reports<'a> {
         for peer in items(&status["queues"]["peers"]).filter(|peer| peer["reachable"] == false) {
             let other = shown(&peer["node"]);
             let its = self.of(&peer["node"]).filter(|its| !its.status.is_null());
-            let kept = items(&status["hints"]["homes"]).find(|home| clears && home["home"] == peer["node"]);
+            let kept = items(&status["hints"]["homes"]).find(|replica| clears && replica["home"] == peer["node"]);
             // A node whose store has failed greets no new peer, however good the network is.
             if its.is_some_and(|its| !its.has_failed()) && (takes || kept.is_some() || self.is_changing) {
                 blocks.push(format!(

@@ -234,10 +234,10 @@ fn left_at_nodes(cluster: &Value, args: &WaitArgs) -> Left {
         if !status["hints"].is_object() {
             left.words.push(format!("{name} does not say what it keeps for others"));
         }
-        for home in items(&status["hints"]["homes"]) {
-            let (records, home) = (number(&home["records"]), shown(&home["home"]));
+        for replica in items(&status["hints"]["homes"]) {
+            let (records, replica) = (number(&replica["records"]), shown(&replica["home"]));
             left.count += records;
-            left.words.push(format!("{name} keeps {records} records for {home}"));
+            left.words.push(format!("{name} keeps {records} records for {replica}"));
         }
     }
     if left.words.is_empty() {

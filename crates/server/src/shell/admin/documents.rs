@@ -95,10 +95,10 @@ fn scrub(engine: &Engine) -> ScrubView {
 
 fn hints(shell: &Shell, engine: &Engine) -> HintsView {
     let hints = engine.node().hints();
-    let homes = hints.homes().map(|of_home| HintsForView {
-        home: name(&shell.common.ring(), of_home.home),
-        records: of_home.records,
-        oldest_at: rfc3339(of_home.oldest),
+    let replicas = hints.replicas().map(|of_replica| HintsForView {
+        replica: name(&shell.common.ring(), of_replica.replica),
+        records: of_replica.records,
+        oldest_at: rfc3339(of_replica.oldest),
     });
     HintsView {
         run_going: engine.node().is_run_going(Work::Hints),
@@ -106,7 +106,7 @@ fn hints(shell: &Shell, engine: &Engine) -> HintsView {
         bytes: hints.bytes(),
         bytes_max: hints.limits().bytes_max,
         delivered: hints.delivered(),
-        homes: homes.collect(),
+        replicas: replicas.collect(),
     }
 }
 
@@ -333,7 +333,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
         warnings.push(format!("{lacking}: {still_passes}"));
     }
     if health.slow {
-        warnings.push("syncs are slow: other homes stamp this node's writes while they can".into());
+        warnings.push("syncs are slow: other replicas stamp this node's writes while they can".into());
     }
     if engine.node().admission().waiting > 0 {
         warnings.push("clients wait for their turn, and those that wait too long are turned away: see queues".into());
@@ -373,7 +373,7 @@ fn warnings(shell: &Shell) -> Vec<String> {
     let damaged = engine.node().damaged_records();
     if damaged > 0 {
         warnings.push(format!(
-            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other homes"
+            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other replicas"
         ));
     }
     if let Some(long) = engine.node().long_context() {

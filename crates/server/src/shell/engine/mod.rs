@@ -283,7 +283,7 @@ impl Engine {
         self.step(Input::Peer { node, up });
     }
 
-    /// This node is about to stop: the others give their commands to other homes from now on.
+    /// This node is about to stop: the others give their commands to other replicas from now on.
     pub fn leave(&mut self) {
         self.begin_turn();
         self.step(Input::Leave);
@@ -336,7 +336,7 @@ impl Engine {
         self.node.set_admission(limits);
     }
 
-    /// Changes how long all homes must have held a dead record before it is forgotten, in milliseconds.
+    /// Changes how long all replicas must have held a dead record before it is forgotten, in milliseconds.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.node.set_gc_grace_ms(age_ms);
     }

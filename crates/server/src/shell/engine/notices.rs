@@ -35,11 +35,11 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         // Every new node begins so. Where something was lost, another line says that.
         Notice::Rebuilding { bucket } => tracing::info!(
             bucket = name_of(*bucket),
-            "this node asks the other homes for their records"
+            "this node asks the other replicas for their records"
         ),
         Notice::Rebuilt { bucket } => tracing::info!(bucket = name_of(*bucket), "this node's copy is complete"),
         Notice::DamagedRecord { key } => {
-            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another home repairs it");
+            tracing::error!(key = ?key, "a record is damaged on disk: it counts as unknown until another replica repairs it");
         }
         Notice::LostRecord { key } => {
             tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held is lost");
@@ -64,7 +64,7 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         }
         Notice::Contradiction { key } => tracing::error!(
             key = ?key,
-            "two homes hold different values under the same dots, and neither follows from the other: both are left as they \
+            "two replicas hold different values under the same dots, and neither follows from the other: both are left as they \
              are; GET /v1/inspect shows them, and a write of the key settles it"
         ),
         Notice::ContextPruned { key, dropped } => tracing::warn!(
@@ -174,7 +174,7 @@ pub fn store_health(before: StoreHealth, after: StoreHealth) {
         }
     }
     match (before.slow, after.slow) {
-        (false, true) => tracing::warn!("syncs take long: writes are stamped by other homes while they can"),
+        (false, true) => tracing::warn!("syncs take long: writes are stamped by other replicas while they can"),
         (true, false) => tracing::info!("syncs are fast again"),
         (true, true) | (false, false) => {}
     }

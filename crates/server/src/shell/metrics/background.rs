@@ -21,27 +21,27 @@ fn hints(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_hints_kept",
-            "Records taken to keep them for a home that was away",
+            "Records taken to keep them for a replica that was away",
             stats.hints_kept,
         ),
         (
             "torc_hints_signed",
-            "Puts stamped here in the place of a home, since no home could",
+            "Puts stamped here in the place of a replica, since no replica could",
             stats.hints_stamped,
         ),
         (
             "torc_hints_refused",
-            "Writes that this node had no room to keep for a home",
+            "Writes that this node had no room to keep for a replica",
             stats.hints_refused,
         ),
         (
             "torc_hints_dropped",
-            "Records kept for homes that were dropped because they were on an older disk",
+            "Records kept for replicas that were dropped because they were on an older disk",
             stats.hints_dropped,
         ),
         (
             "torc_hints_delivered",
-            "Records delivered to the home that they were kept for",
+            "Records delivered to the replica that they were kept for",
             node.hints().delivered(),
         ),
     ] {
@@ -50,12 +50,12 @@ fn hints(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_hints_pending",
-            "Records kept for homes that have not taken them yet",
+            "Records kept for replicas that have not taken them yet",
             node.hints().pending() as f64,
         ),
         (
             "torc_hints_bytes",
-            "Bytes of the records kept for homes",
+            "Bytes of the records kept for replicas",
             node.hints().bytes() as f64,
         ),
     ] {
@@ -69,12 +69,12 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_anti_entropy_exchanges",
-            "Comparisons with other homes, whole or broken off",
+            "Comparisons with other replicas, whole or broken off",
             stats.entropy_exchanges,
         ),
         (
             "torc_anti_entropy_keys_repaired",
-            "Records found to differ and merged, here or at the other home",
+            "Records found to differ and merged, here or at the other replica",
             stats.entropy_keys_repaired,
         ),
         (
@@ -93,7 +93,7 @@ fn anti_entropy(node: &Node, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_anti_entropy_dirty_ranges",
-            "Partitions known to differ from another home's",
+            "Partitions known to differ from another replica's",
             anti_entropy.dirty_ranges as f64,
         ),
         (
@@ -117,7 +117,7 @@ fn scrub(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_mended_records",
-            "Damaged records replaced by what the other homes hold",
+            "Damaged records replaced by what the other replicas hold",
             stats.repaired_records,
         ),
         (
@@ -173,12 +173,12 @@ fn tombstone_gc(node: &Node, now: Time, exposition: &mut Exposition) {
     for (name, help, value) in [
         (
             "torc_reaped_records",
-            "Deleted and expired records forgotten here, because all homes had agreed",
+            "Deleted and expired records forgotten here, because all replicas had agreed",
             stats.collected_records,
         ),
         (
             "torc_quarantined_records",
-            "Records removed because this disk was older than what the other homes had forgotten",
+            "Records removed because this disk was older than what the other replicas had forgotten",
             stats.quarantined_records,
         ),
     ] {

@@ -22,7 +22,7 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         ("torc_commits", "Commits asked of the store", stats.commits),
         (
             "torc_read_repairs",
-            "Homes that a read found behind and repaired",
+            "Replicas that a read found behind and repaired",
             stats.read_repairs,
         ),
         (
@@ -40,10 +40,10 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             "Updates that shared the read and the sync of another of the same key",
             stats.updates_carried,
         ),
-        ("torc_forwards", "Commands sent to a home", stats.forwards),
+        ("torc_forwards", "Commands sent to a replica", stats.forwards),
         (
             "torc_merges_refused",
-            "Writes of other homes and repairs that were refused because too much waited for the disk",
+            "Writes of other replicas and repairs that were refused because too much waited for the disk",
             stats.merges_refused,
         ),
     ] {
@@ -71,7 +71,7 @@ fn contexts(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_folded_contexts",
-            "Contexts rid of the entries of lives that are over, because all homes had agreed to",
+            "Contexts rid of the entries of lives that are over, because all replicas had agreed to",
             stats.folded_contexts,
         ),
         (

@@ -28,7 +28,7 @@ pub enum Operation {
     Clear,
     /// Several at once.
     Batch,
-    /// What each home holds.
+    /// What each replica holds.
     Inspect,
     /// A whole record from elsewhere.
     Import,

@@ -91,13 +91,13 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
         ("torc_hedged_reads", "Reads that asked other nodes", stats.remote_reads),
         (
             "torc_hedged_reads_held_back",
-            "Reads that left out a slow home",
+            "Reads that left out a slow replica",
             stats.reads_held_back,
         ),
         (
             "torc_hedged_called",
-            "Slow homes that were asked after all, because the others failed or took long",
-            stats.slow_homes_called,
+            "Slow replicas that were asked after all, because the others failed or took long",
+            stats.slow_replicas_called,
         ),
     ] {
         exposition.counter(name, help, value);

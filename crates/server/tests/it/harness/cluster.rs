@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     /// The same for stories that time their writes, or depend on who stamps them. A node whose syncs are slow gives its writes to
-    /// another home, even to one that has just been cut off.
+    /// another replica, even to one that has just been cut off.
     pub fn with_quick_syncs() -> Self {
         Self::start(&Settings {
             below: quick_disk(),

@@ -153,7 +153,7 @@ impl Expected {
         }
     }
 
-    /// Every home holds its copy. Asking so repairs nothing.
+    /// Every replica holds its copy. Asking so repairs nothing.
     pub fn check_copies(&self, client: &mut Client) {
         for Question { bucket, kind, .. } in &self.asks {
             let is_of = |other: &&BTreeMap<String, Value>| other["name"] == *bucket;
@@ -165,8 +165,8 @@ impl Expected {
                     .get(&get.replacen("/v1/kv/", "/v1/inspect/", 1))
                     .expect(200)
                     .json();
-                let homes = found["homes"].as_array().expect("homes");
-                let is_whole = !homes.is_empty() && homes.iter().all(|home| home["state"] == "record");
+                let replicas = found["homes"].as_array().expect("homes");
+                let is_whole = !replicas.is_empty() && replicas.iter().all(|replica| replica["state"] == "record");
                 assert!(is_whole, "{get}: {found}");
             }
         }

@@ -24,7 +24,7 @@ type Reply = Result<UpdateReply, Cause>;
 
 /// One replica of one key, with the clock of the node that updates it.
 #[derive(Clone)]
-struct Replica {
+struct LocalReplica {
     records: BTreeMap<RecordKey, LwwRecord>,
     partition_cleared_at: Hlc,
     clock: HlcClock,
@@ -34,7 +34,7 @@ struct Replica {
 }
 
 struct Stamper<'a> {
-    replica: &'a mut Replica,
+    replica: &'a mut LocalReplica,
     floor: Hlc,
 }
 
@@ -61,7 +61,7 @@ fn head_key() -> RecordKey {
     RecordKey::new(BucketId(2), 3, b"key", b"")
 }
 
-impl Replica {
+impl LocalReplica {
     fn new(node: u32) -> Self {
         Self {
             records: BTreeMap::new(),
@@ -274,7 +274,7 @@ proptest! {
 
     #[test]
     fn a_key_on_one_replica_is_what_redis_would_have(steps in steps()) {
-        let (mut replica, mut model) = (Replica::new(1), RedisKey::default());
+        let (mut replica, mut model) = (LocalReplica::new(1), RedisKey::default());
         for step in steps {
             match step {
                 Step::PassTime(ms) => {
@@ -304,7 +304,7 @@ proptest! {
         steps in proptest::collection::vec((any::<bool>(), any::<bool>(), groups()), 1..30), seed in any::<u64>(),
     ) {
         // Two nodes update the key, seeing one another's writes only now and then.
-        let mut nodes = [Replica::new(1), Replica::new(2)];
+        let mut nodes = [LocalReplica::new(1), LocalReplica::new(2)];
         let (mut all, mut seen) = (Vec::new(), [0, 0]);
         for (at, (which, meets, updates)) in steps.into_iter().enumerate() {
             let which = usize::from(which);
@@ -326,7 +326,7 @@ proptest! {
         for at in (1..shuffled.len()).rev() {
             shuffled.swap(at, random.below(at as u64 + 1) as usize);
         }
-        let (mut third, mut fourth) = (Replica::new(3), Replica::new(4));
+        let (mut third, mut fourth) = (LocalReplica::new(3), LocalReplica::new(4));
         for (key, record) in &all {
             third.merge(key, record);
         }

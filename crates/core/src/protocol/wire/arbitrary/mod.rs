@@ -317,7 +317,7 @@ fn message() -> impl Strategy<Value = Message> {
     ];
     let reason = prop::sample::select(vec![
         Refusal::WrongEpoch,
-        Refusal::NotHome,
+        Refusal::NotReplica,
         Refusal::Busy,
         Refusal::StaleSession,
         Refusal::CannotStamp,

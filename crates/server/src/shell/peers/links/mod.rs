@@ -18,7 +18,7 @@ use crate::shell::peers::outgoing::Outgoing;
 const LONG_ANSWER_BYTES: usize = 16 << 10;
 /// Reads of one peer that wait until earlier answers have left: as many as it ever has in flight.
 const POSTPONED_MAX: usize = 16_384;
-/// For so long. Whoever asked has gone on to other homes by then, and an envelope so old still carries a session token that
+/// For so long. Whoever asked has gone on to other replicas by then, and an envelope so old still carries a session token that
 /// its sender accepts (`SESSION_ROTATION_MS` is a minute).
 const POSTPONED_MS_MAX: u64 = 1_000;
 /// Outcomes of forwarded commands up to here are queued whatever waits, like acknowledgements.

@@ -1,5 +1,5 @@
-//! The side of tombstone GC that every home has: it says whether it holds records exactly so, pins them, and forgets them when
-//! all homes have. Its generations are durable: whoever has a lower one than another home had when records were collected
+//! The side of tombstone GC that every replica has: it says whether it holds records exactly so, pins them, and forgets them when
+//! all replicas have. Its generations are durable: whoever has a lower one than another replica had when records were collected
 //! works on an older disk.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ const CHECKS_MAX: usize = 64;
 /// How long what is pinned stays so, in milliseconds.
 const PIN_MS: u64 = 30_000;
 
-/// What becomes of records of which all homes hold the same.
+/// What becomes of records of which all replicas hold the same.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
     /// They are dead, and are forgotten.
@@ -67,7 +67,7 @@ struct Pin {
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(super) struct HomeSide {
+pub(super) struct ReplicaSide {
     checks: BTreeMap<u64, Check>,
     looking: BTreeMap<Token, Looking>,
     saving: BTreeMap<Token, Check>,
@@ -79,7 +79,7 @@ pub(super) struct HomeSide {
     next: u64,
 }
 
-impl HomeSide {
+impl ReplicaSide {
     /// Looks into a question; the answer goes to whoever asked.
     pub(super) fn on_ask(
         &mut self,
@@ -97,10 +97,10 @@ impl HomeSide {
                 site.routing.place_of(key) == place && !key.is_partition_head()
             });
         let found = site.bucket(bucket);
-        let is_home = site.routing.is_home(site.id, place);
+        let is_replica = site.routing.is_replica(site.id, place);
         let is_able = site.replica_states.is_complete(place) && site.routing.is_at_rest(place) && !site.out_of_service;
         let is_new = generation == 0 || generation > site.generation(partition, bucket).pinned;
-        if !is_sound || !is_home || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
+        if !is_sound || !is_replica || !is_able || !is_new || self.checks.len() >= CHECKS_MAX {
             return Some(unable(op, place, site));
         }
         self.next += 1;
@@ -275,7 +275,7 @@ impl HomeSide {
         None
     }
 
-    /// All homes have pinned: what may be forgotten now, or folded. Empty if it is not pinned here.
+    /// All replicas have pinned: what may be forgotten now, or folded. Empty if it is not pinned here.
     pub(super) fn on_agreed(
         &mut self,
         lead: NodeId,
@@ -315,7 +315,7 @@ impl HomeSide {
     }
 }
 
-/// This home can't take part now.
+/// This replica can't take part now.
 pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> GcMessage {
     GcMessage::Answer {
         op,
@@ -393,21 +393,21 @@ mod tests {
     #[test]
     fn nothing_is_said_to_be_clear_before_the_generation_is_durable_whoever_asked_for_it() {
         let mut site = alone();
-        let mut home = HomeSide::default();
+        let mut replica = ReplicaSide::default();
         let place = (PartitionId(3), BucketId(1));
         let (first, second) = ((NodeId(8), OpId(1)), (NodeId(9), OpId(2)));
         for (asker, op) in [first, second] {
-            assert_eq!(home.on_clear(asker, op, place, 5, &mut site), None);
+            assert_eq!(replica.on_clear(asker, op, place, 5, &mut site), None);
         }
         let tokens = tokens(&mut site);
         assert_eq!(tokens.len(), 2);
         for (token, (asker, op)) in tokens.into_iter().zip([first, second]) {
-            let answer = home.on_stored(token, StoreReply::Done, &NoCopies, &mut site);
+            let answer = replica.on_stored(token, StoreReply::Done, &NoCopies, &mut site);
             let is_clear =
                 |message: &GcMessage| matches!(message, GcMessage::Clear { op: of, is_clear: true, .. } if *of == op);
             assert!(matches!(answer, Ok(Some((to, message))) if to == asker && is_clear(&message)));
         }
-        let known = home.on_clear(NodeId(8), OpId(3), place, 5, &mut site);
+        let known = replica.on_clear(NodeId(8), OpId(3), place, 5, &mut site);
         assert!(matches!(known, Some(GcMessage::Clear { is_clear: true, .. })));
     }
 }

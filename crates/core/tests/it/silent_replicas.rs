@@ -1,4 +1,4 @@
-//! A home that says nothing any more, though its connections are up: a process that stands still, a host that hangs.
+//! A replica that says nothing any more, though its connections are up: a process that stands still, a host that hangs.
 
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
@@ -10,7 +10,7 @@ use torc_core::protocol::effect::Input;
 
 use crate::cluster::{Cluster, REDIS, target};
 
-/// Sets one field through a node that is not the key's first home.
+/// Sets one field through a node that is not the key's primary replica.
 fn set(cluster: &mut Cluster, at: NodeId, field: &'static str) -> RequestId {
     let command = UpdateKey {
         target: target(REDIS, "k"),
@@ -31,30 +31,30 @@ fn waited_ms(cluster: &mut Cluster, asked: RequestId) -> u64 {
     panic!("no answer within ten seconds");
 }
 
-/// Each waited for its whole deadline, and so did all that came until gossip suspected the home: seconds without progress.
+/// Each waited for its whole deadline, and so did all that came until gossip suspected the replica: seconds without progress.
 #[test]
-fn updates_pass_a_first_home_that_has_fallen_silent() {
+fn updates_pass_a_primary_that_has_fallen_silent() {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
-    let warm = set(&mut cluster, homes[1], "a");
+    let replicas = cluster.preference_list(REDIS, "k").0;
+    let warm = set(&mut cluster, replicas[1], "a");
     assert!(waited_ms(&mut cluster, warm) < 100);
     cluster.outcome(warm);
     cluster.run_for_ms(10_000);
-    cluster.down.push(homes[0]);
-    let lost = set(&mut cluster, homes[1], "b");
+    cluster.down.push(replicas[0]);
+    let lost = set(&mut cluster, replicas[1], "b");
     let gap_ms = waited_ms(&mut cluster, lost);
     let Some(Outcome::Failed(failure)) = cluster.outcome(lost) else {
         panic!("nobody can tell whether it was run")
     };
     assert_eq!(failure.certainty, Certainty::Unknown);
     assert!(gap_ms < 500, "{gap_ms} ms without progress");
-    for at in [homes[1], homes[2]] {
+    for at in [replicas[1], replicas[2]] {
         for field in ["c", "d", "e"] {
             let next = set(&mut cluster, at, field);
             let waited_ms = waited_ms(&mut cluster, next);
             let outcome = cluster.outcome(next);
             // Each node finds out for itself.
-            if at == homes[1] || field != "c" {
+            if at == replicas[1] || field != "c" {
                 assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
                 assert!(waited_ms < 100, "{waited_ms} ms");
             }
@@ -62,39 +62,39 @@ fn updates_pass_a_first_home_that_has_fallen_silent() {
     }
 }
 
-/// Whoever waits there for a slow disk is not given up: the home answers, though not that.
+/// Whoever waits there for a slow disk is not given up: the replica answers, though not that.
 #[test]
-fn a_home_that_is_merely_slow_is_waited_for() {
+fn a_replica_that_is_merely_slow_is_waited_for() {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
-    cluster.asleep.push(homes[0]);
-    let asked = set(&mut cluster, homes[1], "a");
+    let replicas = cluster.preference_list(REDIS, "k").0;
+    cluster.asleep.push(replicas[0]);
+    let asked = set(&mut cluster, replicas[1], "a");
     cluster.run_for_ms(2_000);
     assert!(!cluster.is_answered(asked));
     cluster.wake();
     cluster.run_for_ms(100);
     let Some(Outcome::Updated(reply, _)) = cluster.outcome(asked) else {
-        panic!("its home was there all the time")
+        panic!("its replica was there all the time")
     };
     assert_eq!(reply, UpdateReply::Integer(1));
 }
 
-/// A command that one home had refused was looked after twice as often. So a pause of the node that asks looked like two silences of
-/// the next home at once, before anything that had come from it was read.
+/// A command that one replica had refused was looked after twice as often. So a pause of the node that asks looked like two silences of
+/// the next replica at once, before anything that had come from it was read.
 #[test]
-fn a_node_that_stood_still_itself_gives_up_no_home() {
+fn a_node_that_stood_still_itself_gives_up_no_replica() {
     let mut cluster = Cluster::new(3);
-    let homes = cluster.preference_list(REDIS, "k").0;
+    let replicas = cluster.preference_list(REDIS, "k").0;
     cluster.run_for_ms(10_000);
-    cluster.asleep.push(homes[1]);
-    // The first home refuses, and the one that asks has not heard yet that it would.
-    cluster.step(homes[0], Input::Leave);
-    cluster.hold_back(homes[2]);
-    let asked = set(&mut cluster, homes[2], "a");
+    cluster.asleep.push(replicas[1]);
+    // The primary replica refuses, and the one that asks has not heard yet that it would.
+    cluster.step(replicas[0], Input::Leave);
+    cluster.hold_back(replicas[2]);
+    let asked = set(&mut cluster, replicas[2], "a");
     cluster.run_for_ms(20);
-    assert!(!cluster.is_answered(asked), "the second home's disk is slow");
+    assert!(!cluster.is_answered(asked), "the second replica's disk is slow");
     cluster.stand_still_for_ms(350);
-    cluster.step(homes[2], Input::Tick);
+    cluster.step(replicas[2], Input::Tick);
     assert!(!cluster.is_answered(asked), "{:?}", cluster.outcome(asked));
     cluster.run_for_ms(1_000);
     cluster.wake();
@@ -104,16 +104,16 @@ fn a_node_that_stood_still_itself_gives_up_no_home() {
 }
 
 #[test]
-fn the_only_home_is_waited_for_although_it_says_nothing() {
+fn the_only_replica_is_waited_for_although_it_says_nothing() {
     let bucket = Bucket {
         n: 1,
         ..Bucket::available(REDIS, "redis", Conflict::Lww)
     };
     let mut cluster = Cluster::with_buckets(2, 1, vec![bucket]);
-    let (homes, others) = cluster.preference_list(REDIS, "k");
+    let (replicas, others) = cluster.preference_list(REDIS, "k");
     let asked = set(&mut cluster, others[0], "a");
-    let late = cluster.hold_back(homes[0]);
-    cluster.down.push(homes[0]);
+    let late = cluster.hold_back(replicas[0]);
+    cluster.down.push(replicas[0]);
     cluster.run_for_ms(1_000);
     cluster.down.clear();
     cluster.wire.extend(late);

@@ -1,4 +1,4 @@
-//! Homes by time: the history follows the world's ring.
+//! Replicas by time: the history follows the world's ring.
 
 use torc_core::model::quorum::QuorumSize;
 
@@ -12,17 +12,17 @@ impl Key {
     pub fn answers(&self, size: QuorumSize, asked: Option<usize>, dcs: usize) -> u8 {
         match asked {
             _ if dcs == 1 => answers_of(size, self.n),
-            Some(host) => data_centres::asks(size, &self.homes, host, dcs)
+            Some(host) => data_centres::asks(size, &self.replicas, host, dcs)
                 .iter()
                 .map(|ask| ask.1)
                 .sum(),
-            None => data_centres::least(size, &self.homes, dcs),
+            None => data_centres::least(size, &self.replicas, dcs),
         }
     }
 
-    /// Its homes by the ring on which a host acts.
+    /// Its replicas by the ring on which a host acts.
     #[must_use]
-    pub fn homes_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
+    pub fn replicas_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
         let ring = world.hosts[host].node.as_ref()?.ring();
         let part = ring.part(ring.partitions().place_of(&self.name))?;
         Some(part.readers().iter().map(|node| world.index_of(*node)).collect())
@@ -30,23 +30,24 @@ impl Key {
 }
 
 impl History {
-    /// A key's homes are those that reads ask. True if they are other nodes than before.
+    /// A key's replicas are those that reads ask. True if they are other nodes than before.
     pub fn follow(&mut self, id: KeyId, world: &World) -> bool {
         let key = &mut self.keys[id];
         let Some(part) = world.ring.part(world.ring.partitions().place_of(&key.name)) else {
             return false;
         };
-        let homes = part.readers().iter().map(|node| world.index_of(*node)).collect();
-        let before: Vec<usize> = std::mem::replace(&mut key.homes, homes);
-        let has_changed = before.len() != key.homes.len() || before.iter().any(|home| !key.homes.contains(home));
-        if before.len() < key.homes.len() {
+        let replicas = part.readers().iter().map(|node| world.index_of(*node)).collect();
+        let before: Vec<usize> = std::mem::replace(&mut key.replicas, replicas);
+        let has_changed =
+            before.len() != key.replicas.len() || before.iter().any(|replica| !key.replicas.contains(replica));
+        if before.len() < key.replicas.len() {
             key.grown.push((world.now_us, before.clone()));
         }
         key.fallbacks = match world.setup.ring {
             Some(_) => (0..world.hosts.len()).collect(),
             None => part.fallbacks.iter().map(|node| world.index_of(*node)).collect(),
         };
-        // A copy was lost after the home that goes may have been read. That is as if it had been lost after the change.
+        // A copy was lost after the replica that goes may have been read. That is as if it had been lost after the change.
         let is_harmed = key.changing_since_us.is_some_and(|since| key.lost_at_us >= Some(since));
         key.changing_since_us = part.change.map(|_| key.changing_since_us.unwrap_or(world.now_us));
         if has_changed && is_harmed {
