@@ -7,7 +7,9 @@ use libfuzzer_sys::fuzz_target;
 use torc_core::protocol::wire::{Frame, FrameDecoder, HEADER_BYTES, WireError, encode_hello_frame, encode_reply_frame};
 
 fuzz_target!(|data: &[u8]| {
-    let Some((&cut, stream)) = data.split_first() else { return };
+    let Some((&cut, stream)) = data.split_first() else {
+        return;
+    };
     let stream = with_checksums(stream);
     let whole = frames(&[&stream]);
     let cut = usize::from(cut).min(stream.len());

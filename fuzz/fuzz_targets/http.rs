@@ -4,11 +4,11 @@
 use std::sync::{Arc, LazyLock};
 
 use libfuzzer_sys::fuzz_target;
+use torc_core::base::limits::BATCH_ITEMS_MAX;
+use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog};
 use torc_core::model::command::Command;
-use torc_core::base::limits::BATCH_ITEMS_MAX;
 use torc_core::model::seal::Seals;
-use torc_core::base::time::Wall;
 use torc_frontends::http::{Route, limits_of, parse_raw, route, too_large};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));

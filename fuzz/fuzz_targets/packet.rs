@@ -6,7 +6,9 @@ use libfuzzer_sys::fuzz_target;
 use torc_core::protocol::wire::{decode, encode};
 
 fuzz_target!(|data: &[u8]| {
-    let Ok(envelope) = decode(Bytes::copy_from_slice(data)) else { return };
+    let Ok(envelope) = decode(Bytes::copy_from_slice(data)) else {
+        return;
+    };
     let mut written = BytesMut::new();
     if encode(&envelope, &mut written).is_err() {
         // Kinds of outcome that are understood here and never forwarded.

@@ -7,13 +7,13 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::{Bytes, BytesMut};
 use libfuzzer_sys::fuzz_target;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog};
 use torc_core::model::command::{Command, Options};
-use torc_core::base::id::BucketId;
 use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
-use torc_core::base::time::Wall;
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
 use torc_redis::{Replies, Reply};
 

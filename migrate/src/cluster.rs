@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torc_core::model::bucket::{Bucket, Mode};
-use torc_core::cluster::{Cluster, Copies, Member, Snapshot};
 use torc_core::base::id::{BucketId, NodeId};
-use torc_core::raft::{Position, MemberId, Start};
 use torc_core::cluster::ring::Wanted;
+use torc_core::cluster::{Cluster, Copies, Member, Snapshot};
+use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::storage::LogChange;
+use torc_core::raft::{MemberId, Position, Start};
 use twox_hash::XxHash3_64;
 
 use crate::old::{self, Identity, Layout};
@@ -73,7 +73,12 @@ impl Derived {
 
     /// What this node's disk is to hold of the cluster group's log. `rng` is drawn at random.
     pub fn log(&self, rng: u64) -> LogChange {
-        let votes = self.snapshot.start.voters.iter().any(|member_id| member_id.node == self.own);
+        let votes = self
+            .snapshot
+            .start
+            .voters
+            .iter()
+            .any(|member_id| member_id.node == self.own);
         self.snapshot.log_of(self.own, if votes { VOTER_SEED } else { rng })
     }
 

@@ -8,14 +8,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use torc_core::base::id::{ActorEpoch, BucketId, PartitionId};
+use torc_core::base::time::Hlc;
+use torc_core::cluster::ring::Ring;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
-use torc_core::cluster;
-use torc_core::base::id::{BucketId, ActorEpoch, PartitionId};
 use torc_core::model::key::RecordKey;
-use torc_core::cluster::ring::Ring;
-use torc_core::model::storage::{CleanMarker, HintMemory, ReplicaState, Meta, Range, StoreOp, StoreReply, Write};
-use torc_core::base::time::Hlc;
+use torc_core::model::storage::{CleanMarker, HintMemory, Meta, Range, ReplicaState, StoreOp, StoreReply, Write};
 
 use crate::cluster::Derived;
 use crate::new_store::NewStore;
@@ -170,7 +169,9 @@ impl Conversion {
         }
         let cluster = (self.derived.own, self.derived.snapshot.cluster.clone());
         ensure!(
-            found == self.written && boot.hints.len() == self.hints && cluster::known(&boot) == Some(cluster),
+            found == self.written
+                && boot.hints.len() == self.hints
+                && torc_core::metadata::known(&boot) == Some(cluster),
             "the new store does not give back what was written to it: see to the disk, and run this again"
         );
         // A node that was killed gets no marker, and so mistrusts its buffered buckets as it would have. The life is a new

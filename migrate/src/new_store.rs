@@ -104,8 +104,8 @@ impl NewStore {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::model::bucket::StorageClass;
     use torc_core::base::id::BucketId;
+    use torc_core::model::bucket::StorageClass;
     use torc_core::model::key::RecordKey;
     use torc_core::model::storage::Range;
 

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use serde::Deserialize;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use torc_core::base::id::BucketId;
+use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 

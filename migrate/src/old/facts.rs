@@ -7,9 +7,9 @@
 //! ```
 
 use bytes::Bytes;
+use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::storage::Generation;
-use torc_core::base::time::{Hlc, Wall};
 
 use super::Name;
 

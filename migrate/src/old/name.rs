@@ -5,8 +5,8 @@
 //! ```
 
 use torc_core::base::id::{BucketId, PartitionId};
-use torc_core::model::key::RecordKey;
 use torc_core::cluster::ring::Partitions;
+use torc_core::model::key::RecordKey;
 
 /// A name, taken apart as far as it changes.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use torc_core::cluster;
 use torc_core::base::id::BucketId;
-use torc_core::model::key::RecordKey;
 use torc_core::cluster::ring::{Ring, placement_hash};
+use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{AtHand, ReplicaState};
 
 use crate::fixture::{Fixture, run};
@@ -69,7 +68,7 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
     let (mut clusters, mut hinted_heads, mut paid, mut promises) = (Vec::new(), 0, 0, 0);
     for node in 1..=5 {
         let (mut store, boot) = fixture.open(node);
-        let (own, cluster) = cluster::known(&boot).expect("a cluster");
+        let (own, cluster) = torc_core::metadata::known(&boot).expect("a cluster");
         assert_eq!(cluster.named(&format!("n{node}")), Some(own));
         assert_eq!(boot.marker.is_none(), node == 2, "only n2 was killed");
         assert!(boot.replica_states.iter().all(|held| held.1 == ReplicaState::Complete));

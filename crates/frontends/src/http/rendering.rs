@@ -17,11 +17,10 @@ use torc_core::model::seal::Seal;
 
 use crate::http::batch::{self, Slot};
 use crate::http::consistent::Awaited;
-use crate::http::json;
 use crate::http::names::NodeNames;
 use crate::http::problem::{Code, Problem};
 use crate::http::reply::{HttpReply, names};
-use crate::http::{dates, inspect};
+use crate::http::{dates, inspect, json};
 
 /// What a client is waiting for.
 #[derive(Debug)]

@@ -64,7 +64,12 @@ mod tests {
             let mut members: Vec<Member> = (0..=draw(0, 12)).map(member).collect();
             members.sort_by_key(Member::id);
             for list in preference_lists(&members, [16, 64, 100, 256][draw(4, 4) as usize], 1 + draw(5, 5) as u8) {
-                bytes.extend(list.replicas.iter().chain(&list.fallbacks).flat_map(|id| id.to_be_bytes()));
+                bytes.extend(
+                    list.replicas
+                        .iter()
+                        .chain(&list.fallbacks)
+                        .flat_map(|id| id.to_be_bytes()),
+                );
             }
         }
         assert_eq!(XxHash3_64::oneshot(&bytes), 0x5309_3761_dd1e_8fd0);

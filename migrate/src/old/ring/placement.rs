@@ -119,7 +119,9 @@ impl Exchange for FirstReplicas<'_> {
 
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize)) {
         for &partition in &self.led[from] {
-            self.replicas[partition][1..].iter().for_each(|&to| visit(to, partition));
+            self.replicas[partition][1..]
+                .iter()
+                .for_each(|&to| visit(to, partition));
         }
     }
 
