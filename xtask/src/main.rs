@@ -48,7 +48,7 @@ enum Task {
     Frameworks(frameworks::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),
-    /// Run units of Redis's own test suite against a cluster, and write docs/redis-suite.md.
+    /// Run units of Redis's own test suite against a cluster, and write docs/reference/redis-suite.md.
     RedisSuite(redis_suite::Options),
     /// Run many seeds of the simulator (arguments are the simulator's: `--seeds N`).
     Sweep {

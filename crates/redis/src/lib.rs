@@ -2,7 +2,7 @@
 //!
 //! The leader of a bucket hands its [`Database`] one [`Job`] at a time. The database asks for records, [`Step`] by
 //! step, and ends with the replies and the records to write. It has no IO, no clock and no chance of its own.
-//! Commands are `async fn`s that serve as coroutines, without a runtime. `docs/consistent-records.md` shows the records.
+//! Commands are `async fn`s that serve as coroutines, without a runtime. `docs/internals/transactions.md` shows the records.
 
 // Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]

@@ -10,7 +10,9 @@ pub enum OpenError {
     #[error("{0} {1}")]
     NotOurs(PathBuf, String),
     /// Torc 0.1.0 has written the directory, with another storage engine.
-    #[error("{0} has format 1, of Torc 0.1.0: stop the node, and convert it with `torc-migrate` (docs/upgrades.md)")]
+    #[error(
+        "{0} has format 1, of Torc 0.1.0: stop the node, and convert it with `torc-migrate` (docs/operations/upgrades.md)"
+    )]
     Unmigrated(PathBuf),
     /// A build between two releases has written the directory.
     #[error(

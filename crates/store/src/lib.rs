@@ -1,4 +1,4 @@
-//! Torc's store keeps the records of one node. `docs/storage.md` has the pictures. Read the code in this order:
+//! Torc's store keeps the records of one node. `docs/internals/storage.md` has the pictures. Read the code in this order:
 //!
 //! 1. **Log.** Every commit is written here first: `log/`. Beside records it holds facts (`meta`) and the logs of `groups`.
 //! 2. **Names** say where in the log a record is: `names`, `unflushed`.

@@ -37,7 +37,7 @@ const SUBJECTS: &[(&str, &str, &str, Work)] = &[
 ];
 const PROXY: &str = "proxy";
 /// The page with the configuration of HAProxy, which is tested as it stands there.
-const PAGE: &str = include_str!("../../../docs/connect.md");
+const PAGE: &str = include_str!("../../../docs/guide/connect.md");
 
 const TIME_MAX: Duration = Duration::from_secs(120);
 /// Clients work for so long after each event. The primary has followed the next leader by then.
@@ -247,7 +247,7 @@ fn start_proxy(server: &Server, folder: &Path) -> anyhow::Result<(Proxy, String)
         .and_then(|rest| rest.split("```").next());
     let address = format!("127.0.0.1:{}", server.spare_port());
     let mut text = block
-        .context("docs/connect.md has no configuration of HAProxy")?
+        .context("docs/guide/connect.md has no configuration of HAProxy")?
         .replace("127.0.0.1:6379", &address);
     for (node, real) in (1..).zip(&server.addresses) {
         text = text.replace(&format!("10.0.0.{node}:7003"), real);

@@ -30,7 +30,7 @@ pub enum Category {
     Persistence,
     /// Its expectation holds in one process and not on a cluster.
     Cluster,
-    /// Torc does it in another way, which docs/redis.md describes.
+    /// Torc does it in another way, which docs/reference/redis.md describes.
     Different,
     /// It should pass and does not yet.
     Missing,

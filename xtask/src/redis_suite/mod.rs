@@ -29,7 +29,7 @@ pub struct Options {
     /// Units to run instead of all that the expectations name.
     #[arg(long = "unit")]
     units: Vec<String>,
-    /// Write neither docs/redis-suite.md nor the tables in docs/redis.md (for servers other than Torc).
+    /// Write neither docs/reference/redis-suite.md nor the tables in docs/reference/redis.md (for servers other than Torc).
     #[arg(long)]
     no_page: bool,
 }
@@ -117,8 +117,11 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     if !options.no_page {
         if *units == all_units {
-            std::fs::write(root.join("docs/redis-suite.md"), table::page(&judged, units, &redis))?;
-            let summary = root.join("docs/redis.md");
+            std::fs::write(
+                root.join("docs/reference/redis-suite.md"),
+                table::page(&judged, units, &redis),
+            )?;
+            let summary = root.join("docs/reference/redis.md");
             let page = std::fs::read_to_string(&summary)?;
             std::fs::write(&summary, table::with_summary(&page, &judged, units)?)?;
         } else {

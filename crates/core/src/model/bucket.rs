@@ -83,7 +83,7 @@ impl Bucket {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
     }
 
-    /// An available bucket with the defaults of `docs/configuration.md`.
+    /// An available bucket with the defaults of `docs/reference/configuration.md`.
     #[must_use]
     pub fn available(id: BucketId, name: &str, conflict: Conflict) -> Self {
         Self {

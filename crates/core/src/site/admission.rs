@@ -23,7 +23,7 @@ const RETRY_AFTER_MS_MAX: u64 = 5_000;
 /// A forwarded command was let in where it came from. It never waits here, or two nodes could wait for one another.
 const FORWARDED_PER_RUNNING: usize = 2;
 
-/// The bounds, each named in docs/overload.md.
+/// The bounds, each named in docs/operations/overload.md.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AdmissionLimits {
     /// Most client requests that run at a time.

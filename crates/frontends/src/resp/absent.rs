@@ -1,4 +1,4 @@
-//! Commands that Redis has and Torc has not, once: a client that sends one is told so, and what there is instead. docs/redis.md
+//! Commands that Redis has and Torc has not, once: a client that sends one is told so, and what there is instead. docs/reference/redis.md
 //! names the same.
 
 use crate::resp::refused::Refused;
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_is_not_there_and_the_reference_names_it() {
-        let page = include_str!("../../../../docs/redis.md");
+        let page = include_str!("../../../../docs/reference/redis.md");
         for absent in ABSENT {
             assert!(absent.names.is_sorted(), "{}", absent.what);
             for name in absent.names {
@@ -90,7 +90,7 @@ mod tests {
                 .map(|name| format!("`{}`", name.to_uppercase()))
                 .collect();
             let row = format!("| {} | {} | {} |", absent.what, names.join(" "), absent.instead);
-            assert!(page.contains(&row), "docs/redis.md lacks\n{row}");
+            assert!(page.contains(&row), "docs/reference/redis.md lacks\n{row}");
         }
     }
 }

@@ -33,7 +33,7 @@ impl Config {
             // New nodes with the same list come to this one, so its data may well be the cluster's.
             Some(format!(
                 "this node is the only member of its cluster: {others} of `join` have yet to join it. If they run and do not \
-                 join, they may be in another cluster: see \"Founding and joining\" in docs/configuration.md"
+                 join, they may be in another cluster: see \"Founding and joining\" in docs/reference/configuration.md"
             ))
         }
     }

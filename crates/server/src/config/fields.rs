@@ -1,5 +1,5 @@
 //! Every field of a configuration: its name, what it may be, its default and what it is for. The page
-//! `docs/configuration.md` is held to this list by a test.
+//! `docs/reference/configuration.md` is held to this list by a test.
 
 use torc_core::base::limits::{
     PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX,
@@ -39,13 +39,13 @@ pub struct Field {
     /// Its default, as it would be written; empty if there is none.
     #[cfg_attr(
         not(test),
-        expect(dead_code, reason = "a test holds docs/configuration.md against it")
+        expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
     )]
     pub default: &'static str,
     /// What it is for.
     #[cfg_attr(
         not(test),
-        expect(dead_code, reason = "a test holds docs/configuration.md against it")
+        expect(dead_code, reason = "a test holds docs/reference/configuration.md against it")
     )]
     pub meaning: &'static str,
 }
@@ -434,7 +434,7 @@ mod tests {
 
     #[test]
     fn the_page_names_every_field_with_its_default_and_meaning() {
-        let page = include_str!("../../../../docs/configuration.md");
+        let page = include_str!("../../../../docs/reference/configuration.md");
         for field in FIELDS.iter().chain(LISTED_FIELDS) {
             let short = field.name.rsplit_once('.').map_or(field.name, |parts| parts.1);
             let default = if field.default.is_empty() {
@@ -443,7 +443,10 @@ mod tests {
                 format!("`{}`", field.default)
             };
             let row = format!("| `{short}` | {default} | {} |", field.meaning);
-            assert!(page.contains(&row), "docs/configuration.md lacks the row:\n{row}");
+            assert!(
+                page.contains(&row),
+                "docs/reference/configuration.md lacks the row:\n{row}"
+            );
         }
     }
 }

@@ -140,8 +140,8 @@ impl Layers {
     fn legal(&mut self, fields: &[Field], path: &str, told: &str, value: Value) -> Option<Value> {
         let Some(field) = fields.iter().find(|field| field.name == path) else {
             let remedy = match nearest(path, fields.iter().map(|field| field.name)) {
-                Some(name) => format!("did you mean `{name}`? docs/configuration.md lists all fields"),
-                None => "docs/configuration.md lists all fields".to_owned(),
+                Some(name) => format!("did you mean `{name}`? docs/reference/configuration.md lists all fields"),
+                None => "docs/reference/configuration.md lists all fields".to_owned(),
             };
             self.problems.push(Problem::new(
                 format!("unknown field {told}"),

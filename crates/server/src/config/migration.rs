@@ -35,7 +35,7 @@ impl Config {
         Some(Problem::new(
             format!("{} has format 1, of Torc 0.1.0", self.dir.display()),
             "it must be converted, and was left as it is",
-            format!("stop all nodes of the cluster, and run `{command}`{place} (docs/upgrades.md)"),
+            format!("stop all nodes of the cluster, and run `{command}`{place} (docs/operations/upgrades.md)"),
         ))
     }
 }

@@ -221,7 +221,7 @@ impl Config {
                 problems.push(Problem::new(
                     "the configuration",
                     error.to_string(),
-                    "see docs/configuration.md",
+                    "see docs/reference/configuration.md",
                 ));
                 return Err(Problems(problems));
             }

@@ -351,7 +351,7 @@ fn check_formats(dir: &Path) -> anyhow::Result<()> {
         .collect();
     ensure!(
         commands.is_empty(),
-        "{} holds a cluster of Torc 0.1.0, and was left as it is; stop it and convert it (docs/upgrades.md):\n  {}",
+        "{} holds a cluster of Torc 0.1.0, and was left as it is; stop it and convert it (docs/operations/upgrades.md):\n  {}",
         dir.display(),
         commands.join("\n  ")
     );

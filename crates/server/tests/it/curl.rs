@@ -1,4 +1,4 @@
-//! curl on every row of docs/http.md: what a person types, against three nodes.
+//! curl on every row of docs/reference/http.md: what a person types, against three nodes.
 
 use std::process::Command;
 use std::time::Duration;

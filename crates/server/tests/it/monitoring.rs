@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::harness::Cluster;
 
-const ALERTS: &str = include_str!("../../../../docs/monitoring/alerts.yaml");
-const DASHBOARD: &str = include_str!("../../../../docs/monitoring/dashboard.json");
+const ALERTS: &str = include_str!("../../../../docs/operations/alerts.yaml");
+const DASHBOARD: &str = include_str!("../../../../docs/operations/dashboard.json");
 
 /// What can be asked for, by name, with the labels that its series have. What is said twice fails: Prometheus refuses such a text.
 fn metrics_of(text: &str) -> BTreeMap<String, BTreeSet<String>> {

@@ -175,7 +175,7 @@ fn an_empty_node_doubts_the_ring_that_it_was_given() {
 }
 
 /// A wiped node got an old ring from a node that was restored, or had been down. All that knew better were down, so the two served
-/// a partition that had moved. That is a limit (`docs/cluster-group.md`), and the simulator's operator now follows the advice there.
+/// a partition that had moved. That is a limit (`docs/internals/cluster-group.md`), and the simulator's operator now follows the advice there.
 #[test]
 fn a_wiped_node_starts_after_one_that_knows_the_newest_ring() {
     [1_000_022_884, 1_000_035_209].into_iter().for_each(is_clean);

@@ -1,6 +1,6 @@
 //! Tombstone GC: a deleted or expired record is forgotten once every replica holds exactly it, and nothing older is outstanding
 //! anywhere; a record that lives is rid of the entries of lives that are over by the same proof.
-//! Nothing is forgotten for its age alone. See `docs/reaping.md`.
+//! Nothing is forgotten for its age alone. See `docs/internals/tombstone-gc.md`.
 
 mod copies;
 mod dead;

@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(record.expires_at(), None);
     }
 
-    /// What `docs/causality.md` says of retries here. The register can't give way to what it has replaced, which it no longer
+    /// What `docs/internals/versions.md` says of retries here. The register can't give way to what it has replaced, which it no longer
     /// holds: which record had met which first would decide.
     #[test]
     fn a_request_stamped_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {

@@ -8,7 +8,7 @@ use torc_core::node::Node;
 
 use crate::http::cluster::{name_of, names_of};
 
-/// The group of one bucket. `docs/http.md` explains the fields.
+/// The group of one bucket. `docs/reference/http.md` explains the fields.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BucketGroupView {
     bucket: String,

@@ -1,4 +1,4 @@
-//! `GET /v1/cluster`: the members as one node sees them, how far their moves are, and what is in the way. `docs/http.md`
+//! `GET /v1/cluster`: the members as one node sees them, how far their moves are, and what is in the way. `docs/reference/http.md`
 //! explains the fields.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! docs/http.md against the table and the schemas: what there is stands in it, and its examples are legal.
+//! docs/reference/http.md against the table and the schemas: what there is stands in it, and its examples are legal.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::http::problem::Code;
 use crate::http::table::RESOURCES;
 use crate::http::tests::schema;
 
-const REFERENCE: &str = include_str!("../../../../../docs/http.md");
+const REFERENCE: &str = include_str!("../../../../../docs/reference/http.md");
 
 #[test]
 fn every_path_parameter_header_and_error_stands_in_the_reference() {

@@ -17,7 +17,7 @@ pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
     );
     let salvaged = torc_store::salvage(dir, &boot)
         .context("the salvage failed. If space is short, free as much as the tables take. If the disk can't read a file, copy the \
-         directory to a sound disk with zeros for the bad sectors (docs/scrub.md). Then try again")?;
+         directory to a sound disk with zeros for the bad sectors (docs/operations/recovery.md). Then try again")?;
     match salvaged {
         Some((aside, entries_without_name)) => tracing::error!(
             aside = %aside.display(),
@@ -25,7 +25,7 @@ pub fn run(dir: &Path, Opened { store, boot }: Opened) -> anyhow::Result<()> {
             "the readable records were salvaged and the others are lost: check the data, and import your last backup"
         ),
         None => tracing::warn!(
-            "--rebuild=salvage changes nothing: no table of records was found damaged (for bad sectors see docs/scrub.md)"
+            "--rebuild=salvage changes nothing: no table of records was found damaged (for bad sectors see docs/operations/recovery.md)"
         ),
     }
     Ok(())

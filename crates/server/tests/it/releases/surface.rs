@@ -84,7 +84,7 @@ fn values(text: &str) -> Vec<&str> {
 /// The fields in the tables of the manual. The program must know each.
 fn settings(dir: &Path, lines: &mut Lines) {
     let (mut table, mut file) = (String::new(), String::new());
-    for line in read(&root().join("docs/configuration.md")).lines() {
+    for line in read(&root().join("docs/reference/configuration.md")).lines() {
         if let Some(heading) = line.strip_prefix("## ") {
             table.clear();
             if heading.starts_with("`[") {
