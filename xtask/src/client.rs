@@ -36,7 +36,6 @@ impl Answer {
     }
 }
 
-/// See the module.
 #[derive(Debug, Clone)]
 pub struct Client {
     agent: Agent,

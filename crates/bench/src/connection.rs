@@ -28,20 +28,14 @@ const READ_BYTES: usize = 16 << 10;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Link {
     /// Not connected; to be tried again at this time.
-    Down {
-        /// When.
-        retry_ns: u64,
-    },
+    Down { retry_ns: u64 },
     /// The handshake of TCP is under way since this time.
     Connecting {
         /// Since when.
         since_ns: u64,
     },
     /// The greeting's replies are awaited.
-    Greeting {
-        /// How many.
-        missing: usize,
-    },
+    Greeting { missing: usize },
     /// Operations may be sent.
     Ready,
 }
@@ -66,13 +60,11 @@ struct WriteBack {
 
 /// What a connection works with besides itself: its worker's parts.
 pub struct Workbench<'a, P> {
-    /// The protocol.
     pub protocol: &'a P,
     /// Operations.
     pub source: Source<'a>,
     /// Measurements.
     pub recorder: Recorder,
-    /// Values.
     pub values: &'a Values,
     /// Which errors HTTP and RESP gave are named here, reused.
     pub error_name: String,

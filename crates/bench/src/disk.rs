@@ -19,7 +19,6 @@ const APPEND_BYTES: usize = 4096;
 /// A directory's disk.
 #[derive(Debug, Clone, Serialize)]
 pub struct Disk {
-    /// The directory.
     pub directory: PathBuf,
     /// The type of its file system, as mount names it.
     pub file_system: String,
@@ -39,19 +38,13 @@ pub enum DiskError {
         "{directory} is on {file_system}, which keeps files in memory: durable results there mean nothing; choose a directory on a disk"
     )]
     InMemory {
-        /// The directory.
         directory: PathBuf,
         /// The file system.
         file_system: String,
     },
     /// It could not be read or written.
     #[error("cannot measure {directory}: {source}")]
-    Io {
-        /// The directory.
-        directory: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
+    Io { directory: PathBuf, source: io::Error },
 }
 
 /// Measures a directory for about a second.

@@ -25,9 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 pub struct Phase<'a, P> {
     /// Its name in the progress bar.
     pub name: &'static str,
-    /// The protocol.
     pub protocol: &'a P,
-    /// The nodes.
     pub addresses: &'a [SocketAddr],
     /// What every worker does.
     pub work: Work,

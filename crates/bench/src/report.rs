@@ -111,7 +111,6 @@ pub struct ServerReport {
     /// All of them together.
     #[serde(flatten)]
     pub total: CpuReport,
-    /// Each.
     pub processes: Vec<ServerProcess>,
 }
 

@@ -79,7 +79,6 @@ const REMEMBERED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/mutant_seeds.txt"
 /// What became of one planted bug.
 #[derive(Clone, Debug)]
 pub struct Hunt {
-    /// Which.
     pub mutant: Bug,
     /// The seed that caught it and what was broken; `None` if none did.
     pub caught: Option<(u64, &'static str)>,

@@ -56,7 +56,6 @@ const STEPS_MAX: u64 = 3_000_000;
 /// What became of a seed.
 #[derive(Debug)]
 pub struct Report {
-    /// Which.
     pub seed: u64,
     /// Of everything that happened.
     pub hash: u64,

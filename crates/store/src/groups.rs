@@ -48,7 +48,6 @@ struct Commit {
     _held: Arc<Segment>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     /// All that is needed, and where it is. A segment stays as long as something here is in it.

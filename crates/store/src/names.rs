@@ -27,7 +27,6 @@ fn ranked(name: &[u8]) -> (u128, Name) {
     (u128::from_be_bytes(first), Name::from_slice(name))
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     places: BTreeMap<(u128, Name), Spot>,

@@ -52,7 +52,6 @@ pub trait Completions: Send + Sync + 'static {
 
 /// An open store and what it found.
 pub struct Opened {
-    /// The store.
     pub store: Store,
     /// For the core. The incarnation is already durable and counted up, the marker already durably deleted.
     pub boot: BootState,

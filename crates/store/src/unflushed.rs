@@ -43,7 +43,6 @@ impl Found {
     }
 }
 
-/// See the module.
 #[derive(Default)]
 pub(crate) struct Unflushed {
     /// The oldest first. The last one is being written.

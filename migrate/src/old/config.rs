@@ -19,7 +19,6 @@ const INITIAL: [(&str, Mode, Conflict); 3] = [
     ("strong", Mode::Consistent, Conflict::Lww),
 ];
 
-/// See the module.
 #[derive(Debug, Deserialize)]
 #[serde(default)]
 pub struct Config {

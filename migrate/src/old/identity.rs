@@ -8,7 +8,6 @@ use std::path::Path;
 
 use anyhow::Context;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
     pub cluster: String,

@@ -13,7 +13,6 @@ use twox_hash::XxHash3_64;
 
 use super::{Config, Identity, Member};
 
-/// See the module.
 #[derive(Debug)]
 pub struct Layout {
     pub partitions: u32,

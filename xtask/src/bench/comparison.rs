@@ -9,7 +9,6 @@ use crate::server::Server;
 /// One case on both sides.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
-    /// The case.
     pub case: Case,
     /// Redis.
     pub redis: Side,
@@ -24,9 +23,7 @@ pub struct Comparison {
 /// One case on three nodes.
 #[derive(Debug, Serialize)]
 pub struct Cluster {
-    /// The case.
     pub case: Case,
-    /// The nodes.
     pub torc: Side,
 }
 

@@ -29,7 +29,6 @@ pub struct Generator {
 /// The disk as the generator saw it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Disk {
-    /// The directory.
     pub directory: PathBuf,
     /// Its file system.
     pub file_system: String,

@@ -57,7 +57,6 @@ pub struct Idle {
 /// Some keys were missing at one node, and were repaired.
 #[derive(Debug, Serialize)]
 pub struct Repaired {
-    /// How many.
     pub differing: u64,
     /// From the end of the cut until all were.
     pub seconds: f64,

@@ -56,7 +56,6 @@ impl View {
     }
 }
 
-/// See the module.
 pub struct Cluster {
     nodes: Vec<Node>,
     started: Instant,

@@ -41,7 +41,6 @@ struct Step {
     copied: u64,
 }
 
-/// See the module.
 pub struct Meter<'a> {
     cluster: &'a Cluster,
     writers: &'a mut [Writer],

@@ -17,7 +17,6 @@ use super::writer::Totals;
 /// What a process is promised to take at most.
 const MEMORY_BYTES_MAX: u64 = (MEMORY_MAX_MIB + 150) << 20;
 
-/// See the module.
 #[derive(Debug, Serialize)]
 pub struct Report {
     pub seed: u64,

@@ -26,7 +26,6 @@ pub struct Sample {
     pub memory_bytes_max: u64,
 }
 
-/// See the module.
 pub struct Sampler {
     cluster: Arc<Cluster>,
     tally: Arc<Mutex<Totals>>,
@@ -103,7 +102,6 @@ impl Sampler {
         self.samples.push(sample);
     }
 
-    /// All of them.
     pub fn into_samples(self) -> Vec<Sample> {
         self.samples
     }

@@ -51,7 +51,6 @@ struct Key {
     history: VecDeque<(f64, String)>,
 }
 
-/// See the module.
 pub struct Writer {
     number: usize,
     strict: bool,

@@ -21,7 +21,6 @@ pub enum Kind {
     Simulator,
 }
 
-/// See the module.
 pub struct Program {
     pub kind: Kind,
     pub path: PathBuf,

@@ -37,7 +37,6 @@ pub enum Extent {
     Everything,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Cleanup {
     left: BTreeMap<Place, Extent>,

@@ -79,7 +79,6 @@ impl Operations {
             .collect()
     }
 
-    /// All of them.
     pub fn all(&self) -> impl Iterator<Item = &Operation> {
         self.slots.iter().filter_map(|slot| slot.1.as_ref())
     }

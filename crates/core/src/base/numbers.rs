@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub struct Numbers {
     /// First and last of each range; ranges neither meet nor touch.

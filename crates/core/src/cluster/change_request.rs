@@ -67,7 +67,6 @@ pub enum Objection {
 /// What a bucket loses with nodes that are removed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loss {
-    /// Its name.
     pub bucket: Arc<str>,
     /// The most copies that one partition loses. A write with no higher w may have had no others.
     pub copies_max: usize,

@@ -16,7 +16,6 @@ pub enum Command {
     Describe {
         /// The epoch on which this was decided.
         expected: u64,
-        /// Who.
         id: NodeId,
         /// All that is known of it. A node that describes itself leaves its capacity as the cluster knows it.
         member: Member,
@@ -94,7 +93,6 @@ pub enum Command {
     Steps(Vec<(PartId, u64, Step)>),
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
-        /// Whose.
         bucket: BucketId,
         /// The era that ends; 0 if there was none.
         after: u64,

@@ -30,7 +30,6 @@ pub enum Phase {
     Aborted,
 }
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Course {
     pub(super) phase: Phase,

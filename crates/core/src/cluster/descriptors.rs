@@ -8,7 +8,6 @@ use crate::cluster::{Answer, Cluster, PartId, Refusal};
 use crate::model::bucket::Mode;
 use crate::raft::MemberId;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupDescriptor {
     /// The entry that gave it. Members of different eras ignore one another.

@@ -5,7 +5,6 @@ use crate::base::id::{BucketId, NodeId};
 /// The group of one bucket.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupView {
-    /// Whose.
     pub bucket: BucketId,
     /// False until the bucket is used.
     pub is_founded: bool,

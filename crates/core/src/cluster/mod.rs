@@ -56,7 +56,6 @@ pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
 use crate::model::bucket::{Bucket, Databases};
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cluster {
     /// Drawn at random when it was founded.

@@ -6,7 +6,6 @@ use crate::cluster::{Cluster, PartId, Replicas};
 /// One replica that is to change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Move {
-    /// Where.
     pub place: PartId,
     /// Who goes; `None` if there will be one replica more.
     pub source: Option<NodeId>,

@@ -16,7 +16,6 @@ use crate::cluster::{Copies, Refusal, Step};
 /// Distinct nodes, in order.
 pub type Replicas = SmallVec<[NodeId; 3]>;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Part {
     /// The replicas, as long as nothing changes; with a change, those before it.

@@ -15,11 +15,9 @@ pub struct PlacementId(pub u32);
 pub struct PartId {
     /// The placement.
     pub placement: PlacementId,
-    /// The partition.
     pub partition: PartitionId,
 }
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Placement {
     /// What its buckets want. There are fewer copies where the cluster has fewer nodes.

@@ -18,7 +18,6 @@ pub struct Conditions {
     pub partition_bytes: BTreeMap<PlacementId, u64>,
 }
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Plan {
     /// Why a placement was left out: the data centres that it names have lost their nodes.
@@ -52,10 +51,7 @@ pub enum Obstacle {
         room: u64,
     },
     /// All that is left to do needs a node that does not answer.
-    Away {
-        /// Which.
-        node: NodeId,
-    },
+    Away { node: NodeId },
 }
 
 impl Plan {

@@ -16,7 +16,6 @@ use crate::model::quorum::{DcId, Replica, Replicas};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Routing {
     own: NodeId,
@@ -107,7 +106,6 @@ impl Routing {
         self.ring.dc_of(self.own)
     }
 
-    /// The partitions.
     #[must_use]
     pub fn partitions(&self) -> Partitions {
         self.ring.partitions()

@@ -13,7 +13,6 @@ use crate::raft::{Ballot, Head, MemberId, Position, Start};
 /// No honest log comes this far, and sums of such numbers don't overflow.
 const INDEX_MAX: u64 = 1 << 49;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
     /// The entry, and who voted then.

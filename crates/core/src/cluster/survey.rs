@@ -10,7 +10,6 @@ use crate::gossip::member::Usage;
 use crate::model::bucket::{Bucket, Mode};
 use crate::model::quorum::{Need, QuorumSize, Replica};
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Survey {
     /// Members that this node can't reach.

@@ -13,7 +13,6 @@ pub enum Liveness {
 }
 
 impl Liveness {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Alive, Self::Suspect, Self::Dead];
 
     /// Its name in logs, metrics and answers.

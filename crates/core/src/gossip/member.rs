@@ -79,7 +79,6 @@ pub struct Witnesses {
 /// What gossip says of a member.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberState {
-    /// Whom.
     pub node: NodeId,
     /// Its incarnation.
     pub incarnation: Incarnation,

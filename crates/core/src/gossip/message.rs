@@ -25,7 +25,6 @@ pub enum GossipMessage {
         /// Given back.
         nonce: u64,
     },
-    /// Yes.
     ProbeReply {
         /// Of the probe.
         nonce: u64,
@@ -34,14 +33,12 @@ pub enum GossipMessage {
     },
     /// I can't reach this member: can you?
     ProbeFor {
-        /// Whom.
         node: NodeId,
         /// Given back.
         nonce: u64,
     },
     /// Whether I could: the sender's own probe was answered, or failed.
     ProbeReport {
-        /// Whom.
         node: NodeId,
         /// Of the request.
         nonce: u64,

@@ -56,36 +56,28 @@ pub enum Output {
     Send {
         /// To whom.
         to: SmallVec<[NodeId; 3]>,
-        /// What.
         message: GossipMessage,
     },
     /// Something else is believed of a member.
     Liveness {
-        /// Whom.
         node: NodeId,
         /// Before.
         from: Liveness,
         /// Now.
         to: Liveness,
-        /// Why.
         reason: Reason,
     },
     /// A member answers none of this node's probes, whatever others hear of it; or does so again.
     Reachable {
-        /// Whom.
         node: NodeId,
         /// It answers.
         is_reachable: bool,
     },
     /// There is nobody to ask about a silent member: its connection must be made anew, so that a broken one is not taken
     /// for a broken node.
-    Reconnect {
-        /// Whom.
-        node: NodeId,
-    },
+    Reconnect { node: NodeId },
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Gossip {
     table: Table,

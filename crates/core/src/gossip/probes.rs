@@ -29,7 +29,6 @@ pub struct Probe {
     pub until: Time,
 }
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub struct Probes {
     /// In the order of `until`.

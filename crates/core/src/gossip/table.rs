@@ -36,7 +36,6 @@ struct Entry {
     news: u8,
 }
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub struct Table {
     /// By id.

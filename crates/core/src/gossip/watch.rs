@@ -68,7 +68,6 @@ pub enum Reason {
     },
 }
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub struct Watch {
     phi: Phi,
@@ -136,7 +135,6 @@ impl Watch {
         self.liveness
     }
 
-    /// Why.
     #[must_use]
     pub fn reason(&self) -> Reason {
         self.reason

@@ -9,7 +9,6 @@ const WAIT_MS: u64 = 5;
 /// Proposals share an entry only up to so many steps. That keeps it small enough to send.
 const STEPS_MAX: usize = 10_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Gathering {
     steps: Vec<(PartId, u64, Step)>,

@@ -32,7 +32,6 @@ const AWAY_MS: u64 = 600_000;
 /// A group may be rescued when no leader was heard of for so long, in milliseconds: several elections.
 const LEADERLESS_MS: u64 = 10_000;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Group {
     random: Random,

@@ -19,7 +19,6 @@ use crate::site::Site;
 /// So many entries are kept for those who lack them; with twice as many the log is trimmed. A node that lacks more gets the snapshot.
 const KEPT: u64 = 1_000;
 
-/// See the module.
 #[derive(Debug)]
 pub struct MetadataLog {
     member_id: MemberId,

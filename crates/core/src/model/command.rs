@@ -21,7 +21,6 @@ pub struct Request {
 /// Where a command applies.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Target {
-    /// The bucket.
     pub bucket: BucketId,
     /// The partition key, 1 to 2,048 bytes.
     pub key: Bytes,
@@ -72,9 +71,7 @@ pub enum Command {
 /// Commands for the leader of a consistent bucket.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Call {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The commands.
     pub job: Job,
     /// How long a job of one blocking command may wait for an element, in milliseconds; else 0.
     pub wait_ms: u64,
@@ -85,7 +82,6 @@ pub struct Call {
 /// Read one record.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Get {
-    /// Which.
     pub target: Target,
     /// Quorum and deadline.
     pub options: Options,
@@ -168,7 +164,6 @@ pub enum PutContext {
 /// Write or delete one record.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Put {
-    /// Which.
     pub target: Target,
     /// Value or tombstone.
     pub action: PutAction,
@@ -205,9 +200,7 @@ pub struct ViewKey {
 /// The sort keys of one key, in byte order.
 #[derive(Clone, PartialEq, Debug)]
 pub struct List {
-    /// The bucket.
     pub bucket: BucketId,
-    /// The partition key.
     pub key: Bytes,
     /// Only sort keys that start so.
     pub prefix: Bytes,
@@ -255,7 +248,6 @@ pub enum KeysStart {
 /// The keys of a bucket in ring order.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Keys {
-    /// The bucket.
     pub bucket: BucketId,
     /// From where.
     pub start: KeysStart,
@@ -268,7 +260,6 @@ pub struct Keys {
 /// Forget everything in an `lww` bucket that was written before.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Clear {
-    /// The bucket.
     pub bucket: BucketId,
     /// Quorum and deadline.
     pub options: Options,
@@ -284,7 +275,6 @@ pub struct Batch {
 /// What each replica holds for a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Inspect {
-    /// Which.
     pub target: Target,
     /// Deadline.
     pub options: Options,
@@ -293,7 +283,6 @@ pub struct Inspect {
 /// Merge a whole record, as an export gave it, at its replicas.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Import {
-    /// Which.
     pub target: Target,
     /// Of the bucket's kind.
     pub record: Box<Record>,

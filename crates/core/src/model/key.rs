@@ -86,7 +86,6 @@ impl RecordKey {
         Bytes::copy_from_slice(&self.0)
     }
 
-    /// The bucket.
     #[must_use]
     pub fn bucket(&self) -> BucketId {
         BucketId(u32::from_be_bytes(*self.0.first_chunk().expect("four bytes")))

@@ -76,7 +76,6 @@ pub struct Answered {
 /// One visible version.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Sibling {
-    /// Its name.
     pub dot: Dot,
     /// Its bytes.
     pub value: Value,
@@ -113,7 +112,6 @@ pub struct Written {
 /// One item of a listing.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Item {
-    /// The partition key.
     pub key: Bytes,
     /// The sort key.
     pub sort: Bytes,
@@ -135,7 +133,6 @@ pub struct Listed {
 /// One key of a walk.
 #[derive(Clone, PartialEq, Debug)]
 pub struct KeyItem {
-    /// The partition key.
     pub key: Bytes,
     /// The sort key; empty for `KeysWant::Keys`.
     pub sort: Bytes,

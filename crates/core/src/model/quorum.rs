@@ -147,7 +147,6 @@ impl DcId {
 /// One rightful owner of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Replica {
-    /// The node.
     pub node: NodeId,
     /// Its data centre.
     pub dc: DcId,

@@ -14,7 +14,6 @@ use crate::model::key::RecordKey;
 /// One write of one key: the whole new record, or that there is none any more.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Write {
-    /// Which.
     pub key: RecordKey,
     /// What it holds from now on; `None`: nothing.
     pub record: Option<Arc<Record>>,
@@ -25,7 +24,6 @@ pub struct Write {
 /// The records of one bucket in the range `start..end` of names; `end` of `None` is the end of the bucket's.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Range {
-    /// The bucket.
     pub bucket: BucketId,
     /// First name included.
     pub start: Bytes,
@@ -38,7 +36,6 @@ pub struct Range {
 pub enum StoreOp {
     /// Read one record.
     Get {
-        /// Which.
         key: RecordKey,
         /// Where its bucket lives.
         class: StorageClass,
@@ -72,7 +69,6 @@ pub enum StoreOp {
     ChangeLog(Box<LogChange>),
     /// Read durable entries of the log of a group, as many as [`one_batch`] takes.
     ReadLog {
-        /// Whose.
         group: GroupId,
         /// The entry before the first one.
         after: u64,
@@ -94,7 +90,6 @@ pub enum StoreOp {
 /// The log that this node keeps as a member of a group. The store looks into none of it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupLog {
-    /// Whose.
     pub group: GroupId,
     /// What is to be known of it beside its entries. Small.
     pub head: Bytes,
@@ -109,7 +104,6 @@ pub struct GroupLog {
 /// A change of such a log.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LogChange {
-    /// Whose.
     pub group: GroupId,
     /// Replaces the one before.
     pub head: Bytes,
@@ -239,7 +233,6 @@ pub struct Generation {
 pub struct HintMemory {
     /// For whom.
     pub replica: NodeId,
-    /// Its name.
     pub key: RecordKey,
     /// What the replica is to merge.
     pub record: Arc<Record>,

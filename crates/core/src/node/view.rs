@@ -126,7 +126,6 @@ impl Node {
         self.site.routing.ring().member(node).map_or("", |member| &member.name)
     }
 
-    /// Counters.
     #[must_use]
     pub fn stats(&self) -> &Stats {
         &self.site.stats

@@ -46,7 +46,6 @@ pub enum AntiEntropyMessage {
         /// By number.
         digests: Vec<(u16, u128)>,
     },
-    /// These.
     Differing {
         /// Whose answer it is.
         op: OpId,
@@ -64,7 +63,6 @@ pub enum AntiEntropyMessage {
         /// Names and hashes, in order.
         entries: Vec<(RecordKey, u128)>,
     },
-    /// That.
     Records {
         /// Whose answer it is.
         op: OpId,

@@ -25,22 +25,11 @@ pub enum Input {
     /// A client asks.
     Request(Box<Request>),
     /// Another node says something.
-    Message {
-        /// Who.
-        from: NodeId,
-        /// What.
-        envelope: Box<Envelope>,
-    },
+    Message { from: NodeId, envelope: Box<Envelope> },
     /// A store effect is answered. For a synced commit this means durable.
-    Stored {
-        /// Which.
-        token: Token,
-        /// How.
-        reply: StoreReply,
-    },
+    Stored { token: Token, reply: StoreReply },
     /// A connection to a peer came up or went away.
     Peer {
-        /// Who.
         node: NodeId,
         /// Reachable or not.
         up: bool,
@@ -49,7 +38,6 @@ pub enum Input {
     Unsent {
         /// Whom it was for.
         node: NodeId,
-        /// The operation.
         op: OpId,
         /// Which of its reads or writes; 0 if they have no numbers.
         attempt: u16,
@@ -58,7 +46,6 @@ pub enum Input {
     Unanswered {
         /// Who asked.
         node: NodeId,
-        /// Its operation.
         op: OpId,
         /// Which of its reads.
         attempt: u16,
@@ -71,23 +58,13 @@ pub enum Input {
     /// The store's health has changed.
     StoreHealth(StoreHealth),
     /// An operator changes how background work goes.
-    Control {
-        /// Which.
-        work: Work,
-        /// How.
-        change: PaceChange,
-    },
+    Control { work: Work, change: PaceChange },
     /// Somebody wants the cluster to be changed. It may get lost: the cluster shows what has become of it.
     Propose(Box<cluster::Command>),
     /// The client of a blocking call waits no longer. The outcome says whether the call had taken an element.
     Abandon(RequestId),
     /// A client publishes a message, which goes to all other nodes.
-    Publish {
-        /// Its channel.
-        channel: Bytes,
-        /// The message.
-        message: Bytes,
-    },
+    Publish { channel: Bytes, message: Bytes },
     /// Subscriptions or connections of this node's clients have changed.
     Presence(Vec<presence::Change>),
     /// The node is about to stop, and is to be the primary no longer.
@@ -116,7 +93,6 @@ pub enum Effect {
     Store {
         /// Given back.
         token: Token,
-        /// What.
         op: StoreOp,
     },
     /// Answer a client.
@@ -129,17 +105,9 @@ pub enum Effect {
     /// This node acts on a new ring from now on.
     Ring(Arc<Ring>),
     /// The connection to this peer may be broken although it looks whole: make it anew. `Input::Peer` says when it is.
-    Reconnect {
-        /// Whom.
-        node: NodeId,
-    },
+    Reconnect { node: NodeId },
     /// A message for the subscribers at this node.
-    Published {
-        /// Its channel.
-        channel: Bytes,
-        /// The message.
-        message: Bytes,
-    },
+    Published { channel: Bytes, message: Bytes },
     /// Subscriptions or connections at another node have changed.
     Presence(presence::Update),
     /// What clients are told about the cluster from now on.
@@ -161,10 +129,7 @@ pub enum Notice {
         result: Result<cluster::Answer, cluster::Refusal>,
     },
     /// A peer belongs to another cluster.
-    RingConflict {
-        /// The peer.
-        node: NodeId,
-    },
+    RingConflict { node: NodeId },
     /// This node took a new life, and why.
     NewActorEpoch {
         /// In a few words.
@@ -173,15 +138,9 @@ pub enum Notice {
     /// This node had forgotten something that a peer remembers; it rebuilds.
     Regressed,
     /// A bucket's copy is being rebuilt.
-    Rebuilding {
-        /// The bucket.
-        bucket: crate::base::id::BucketId,
-    },
+    Rebuilding { bucket: crate::base::id::BucketId },
     /// A bucket's copy is complete again.
-    Rebuilt {
-        /// The bucket.
-        bucket: crate::base::id::BucketId,
-    },
+    Rebuilt { bucket: crate::base::id::BucketId },
     /// A part of the store beyond one record is damaged; the copies that may have records in it are rebuilt.
     Corruption {
         /// The file, as the store names it.
@@ -197,24 +156,14 @@ pub enum Notice {
         damaged: u64,
     },
     /// Two replicas hold different bytes under the same dots, and neither follows from the other: both are kept.
-    Contradiction {
-        /// Which.
-        key: crate::model::key::RecordKey,
-    },
+    Contradiction { key: crate::model::key::RecordKey },
     /// A record failed its checksum and was treated as unknown.
-    DamagedRecord {
-        /// Which.
-        key: crate::model::key::RecordKey,
-    },
+    DamagedRecord { key: crate::model::key::RecordKey },
     /// The only copy of a record was damaged and has been replaced by a client's write: what it held is lost.
-    LostRecord {
-        /// Which.
-        key: crate::model::key::RecordKey,
-    },
+    LostRecord { key: crate::model::key::RecordKey },
     /// A client put dropped the oldest entries of a context that had grown too long: what they had replaced may
     /// come back.
     ContextPruned {
-        /// Which.
         key: crate::model::key::RecordKey,
         /// Whose entries.
         dropped: Vec<crate::base::id::ActorId>,
@@ -223,18 +172,15 @@ pub enum Notice {
     StoreOutOfService,
     /// Something else is believed of a peer.
     Liveness {
-        /// The peer.
         node: NodeId,
         /// Before.
         from: Liveness,
         /// Now.
         to: Liveness,
-        /// Why.
         reason: Reason,
     },
     /// A peer answers none of this node's probes, whatever others hear of it, and is asked for nothing; or does so again.
     Reachable {
-        /// The peer.
         node: NodeId,
         /// It answers.
         is_reachable: bool,

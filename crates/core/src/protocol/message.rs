@@ -27,7 +27,6 @@ pub struct Envelope {
     pub wall: Wall,
     /// The session token that the sender currently issues: writes to it must carry this one or its predecessor.
     pub session: u64,
-    /// The message.
     pub message: Message,
 }
 
@@ -36,7 +35,6 @@ pub struct Envelope {
 pub enum Message {
     /// What do you hold?
     Read(Read),
-    /// This.
     ReadReply(ReadReply),
     /// Merge these records.
     Write(WriteRecords),
@@ -198,7 +196,6 @@ impl Message {
 /// One of an operation's reads or writes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Attempt {
-    /// The operation.
     pub op: OpId,
     /// Which of them.
     pub number: u16,
@@ -215,7 +212,6 @@ pub struct Read {
     pub epoch: Epoch,
     /// Which of the operation's reads this is, given back: a late answer to one page must not pass for the next.
     pub attempt: u16,
-    /// What.
     pub want: ReadWant,
 }
 
@@ -365,7 +361,6 @@ pub struct Refused {
     /// Which of its reads or writes, so that a late refusal of a read is not taken for one of the write that followed; 0 where
     /// there is one alone.
     pub attempt: u16,
-    /// Why.
     pub reason: Refusal,
 }
 

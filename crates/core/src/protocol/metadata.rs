@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use crate::raft::Entry;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClusterMessage {
     /// What was decided after this entry?

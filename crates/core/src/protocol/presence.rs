@@ -40,7 +40,6 @@ pub enum PresenceMessage {
     Heartbeat(Version),
     /// Give me your table after this key, or from its beginning.
     Ask(Option<Bytes>),
-    /// The answer.
     Page(Page),
 }
 
@@ -77,7 +76,6 @@ enums! {
 /// A node that clients can use.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Endpoint {
-    /// Which.
     pub id: NodeId,
     /// `host:base_port`, as clients are told.
     pub address: Arc<str>,
@@ -107,7 +105,6 @@ impl Topology {
 /// News of a peer's table, for the driver.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Update {
-    /// Whose.
     pub node: NodeId,
     /// All that was known of it is void.
     pub is_reset: bool,

@@ -38,14 +38,11 @@ pub enum GcMessage {
     Outstanding {
         /// Given back.
         op: OpId,
-        /// The partition.
         partition: PartitionId,
-        /// The bucket.
         bucket: BucketId,
         /// Have this durably before you say that you do not: an older disk of yours may.
         generation: u64,
     },
-    /// That.
     Clear {
         /// Whose answer it is.
         op: OpId,
@@ -56,9 +53,7 @@ pub enum GcMessage {
     },
     /// All replicas have pinned: forget what is still exactly that.
     Gc {
-        /// The partition.
         partition: PartitionId,
-        /// The bucket.
         bucket: BucketId,
         /// Under which all have pinned.
         generation: u64,
@@ -67,9 +62,7 @@ pub enum GcMessage {
     },
     /// The same, of records that live on: take the entries of lives that are over out of their contexts.
     Fold {
-        /// The partition.
         partition: PartitionId,
-        /// The bucket.
         bucket: BucketId,
         /// Under which all have pinned.
         generation: u64,

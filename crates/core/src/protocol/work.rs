@@ -16,7 +16,6 @@ pub enum Work {
 }
 
 impl Work {
-    /// All of them.
     pub const ALL: [Self; 5] = [
         Self::Hints,
         Self::AntiEntropy,

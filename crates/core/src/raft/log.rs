@@ -12,7 +12,6 @@ const ENTRY_BYTES: u64 = 64;
 /// What an unloaded entry takes, here and in the store's index.
 const UNLOADED_ENTRY_BYTES: u64 = 160;
 
-/// See the module.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Log {

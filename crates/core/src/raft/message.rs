@@ -70,7 +70,6 @@ pub struct Message {
     pub to: MemberId,
     /// The term of who says it.
     pub term: u64,
-    /// What.
     pub rpc: Rpc,
 }
 

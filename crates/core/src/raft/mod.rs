@@ -54,7 +54,6 @@ pub struct Stored {
     pub ballot: Ballot,
     /// Where the log begins. All founders name the same first voters here. Other members leave it empty.
     pub start: Start,
-    /// The log.
     pub entries: Vec<Entry>,
     /// All entries up to here are in the records.
     pub applied: u64,

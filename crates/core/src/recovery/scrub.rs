@@ -65,7 +65,6 @@ enum Discard {
     Discarding(Vec<Place>),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Scrub {
     memory: ScrubMemory,

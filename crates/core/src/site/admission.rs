@@ -53,7 +53,6 @@ pub enum ShedReason {
 }
 
 impl ShedReason {
-    /// All of them.
     pub const ALL: [Self; 3] = [Self::Waited, Self::Queue, Self::Forwarded];
 
     /// Its name in metrics.
@@ -93,7 +92,6 @@ pub struct AdmissionView {
     pub oldest_ms: u64,
     /// Clients have to wait: background work yields.
     pub is_pressed: bool,
-    /// Counters.
     pub stats: AdmissionStats,
 }
 

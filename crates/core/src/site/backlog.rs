@@ -33,7 +33,6 @@ pub enum Account {
 
 const ACCOUNTS: usize = Account::Forwarded as usize + 1;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Backlog {
     /// The bound of the largest accounts.

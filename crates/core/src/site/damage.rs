@@ -41,7 +41,6 @@ enum State {
     BeingRepaired,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Damage {
     records: BTreeMap<RecordKey, State>,

@@ -14,7 +14,6 @@ use crate::model::command::UpdateKey;
 pub struct WaitingUpdate {
     /// Whose it is.
     pub op: OpId,
-    /// What it is.
     pub command: UpdateKey,
     /// When it gives up.
     pub deadline: Time,

@@ -80,7 +80,6 @@ pub struct LongContext {
     pub at: Time,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Site {
     /// This node.
@@ -89,7 +88,6 @@ pub struct Site {
     pub now: Now,
     /// Where things are.
     pub routing: Routing,
-    /// The buckets.
     pub catalog: Arc<Catalog>,
     /// Where the records of buckets are that were dropped since this node started.
     pub dropped: BTreeMap<BucketId, StorageClass>,
@@ -123,7 +121,6 @@ pub struct Site {
     pub trees: Trees,
     /// Partitions that replicas were found to lack something of, for anti-entropy to begin with.
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
-    /// Counters.
     pub stats: Stats,
     /// Who updates which key.
     pub locks: KeyLocks,

@@ -8,7 +8,6 @@ use crate::base::map::FastMap;
 use crate::cluster::ring::Partitions;
 use crate::model::storage::{Range, ReplicaState};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct ReplicaStates {
     /// Every read looks here.

@@ -31,7 +31,6 @@ impl BucketsView {
 /// `GET /v1/buckets/{bucket}`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BucketView {
-    /// Its name.
     pub name: String,
     /// `available` or `consistent`.
     pub mode: &'static str,

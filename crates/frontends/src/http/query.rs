@@ -57,7 +57,6 @@ pub enum Parameter {
 }
 
 impl Parameter {
-    /// Its name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -8,11 +8,9 @@ use http::{HeaderMap, Method};
 /// A request's parts, as the shell would hand them to `route`.
 #[derive(Clone, Debug)]
 pub struct RawRequest {
-    /// The method.
     pub method: Method,
     /// The raw path and query.
     pub target: String,
-    /// The headers.
     pub headers: HeaderMap,
     /// The body.
     pub body: Bytes,

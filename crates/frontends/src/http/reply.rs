@@ -52,7 +52,6 @@ static FRACTIONS_TEXT: &[u8; 300] = &FRACTIONS;
 /// A whole answer.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HttpReply {
-    /// The status.
     pub status: StatusCode,
     /// The headers, without `Content-Length` (except where [`HttpReply::for_method`] set it for a HEAD).
     pub headers: Vec<(HeaderName, HeaderValue)>,

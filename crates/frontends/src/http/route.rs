@@ -54,7 +54,6 @@ pub enum NodeRequest {
     Order(Box<Order>),
     /// `RingView::of`.
     Ring {
-        /// Its bucket.
         bucket: Arc<Bucket>,
         /// The partition key, of legal length.
         key: Bytes,

@@ -30,11 +30,9 @@ pub struct StatusView {
     pub transfers: Vec<TransferView>,
     /// What waits.
     pub queues: QueuesView,
-    /// The store.
     pub store: StoreView,
     /// Who stamps this node's writes.
     pub actor: ActorView,
-    /// The clock.
     pub clock: ClockView,
     /// The autoscaler; null if it is off.
     pub scaling: Option<ScalingView>,
@@ -78,10 +76,8 @@ pub struct HintsView {
 /// What is kept for one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct HintsForView {
-    /// Its name.
     #[serde(rename = "home")]
     pub replica: String,
-    /// Records.
     pub records: u64,
     /// When the oldest was taken.
     pub oldest_at: String,
@@ -153,7 +149,6 @@ pub struct TombstoneGcView {
 /// A node that keeps dead records from being forgotten.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct BlockView {
-    /// Its name.
     pub node: String,
     /// `away`: it can't be asked; `hints`: it keeps hints, has lately delivered some, or was started lately.
     pub reason: &'static str,
@@ -179,7 +174,6 @@ pub struct TransferView {
 /// A node that a transfer waits for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct WaitView {
-    /// Its name.
     pub node: String,
     /// `away`: it can't be asked; `incomplete`: its own copy is being rebuilt.
     pub reason: &'static str,
@@ -213,7 +207,6 @@ pub struct QueuesView {
 /// What waits for one peer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct PeerQueue {
-    /// Its name.
     pub node: String,
     /// A connection is up.
     pub up: bool,
@@ -233,7 +226,6 @@ pub struct PeerQueue {
     pub says_ready: bool,
 }
 
-/// The store.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct StoreView {
     /// Bytes on disk.
@@ -279,7 +271,6 @@ pub struct ActorView {
     pub incarnation: u64,
 }
 
-/// The clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize)]
 pub struct ClockView {
     /// Milliseconds off the median of the nodes; positive is ahead.

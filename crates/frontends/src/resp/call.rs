@@ -26,13 +26,10 @@ const CLIENT_STEPS: usize = 64;
 
 /// A command at the front of the connection's input.
 pub struct Call<'a> {
-    /// Which.
     pub spec: &'static CommandSpec,
     /// Its words.
     pub args: Args<'a>,
-    /// The connection.
     pub session: &'a mut Session,
-    /// The node.
     pub host: &'a mut dyn Host,
     /// The commands before this one that have no reply yet.
     pub slots: &'a Slots,

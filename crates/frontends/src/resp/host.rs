@@ -60,7 +60,6 @@ pub trait Host {
     fn discovery(&self) -> Arc<Discovery> {
         Arc::default()
     }
-    /// The buckets.
     fn catalog(&self) -> &Arc<Catalog>;
     /// What the cluster seals contexts with.
     fn seals(&self) -> &Seals;

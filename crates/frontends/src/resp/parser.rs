@@ -44,10 +44,7 @@ pub enum Parsed {
         arguments: Vec<Vec<u8>>,
     },
     /// Bytes that say nothing: an empty line, an empty array.
-    Nothing {
-        /// How many.
-        bytes: usize,
-    },
+    Nothing { bytes: usize },
     /// The command goes on beyond the input.
     Incomplete,
     /// The command is not to be kept: [`Parser::pass_over`] drops it.

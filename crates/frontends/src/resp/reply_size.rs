@@ -6,7 +6,6 @@ const BYTES_AT_FIRST: usize = 512 << 10;
 /// A shorter reply takes off one part in this many: after a hundred short ones the length is theirs.
 const FORGOTTEN_PART: usize = 16;
 
-/// See the module.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReplySize {
     bytes: usize,

@@ -12,7 +12,6 @@ use torc_core::model::keyspace::{Update, Want};
 
 use crate::resp::session::target;
 
-/// See the module.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope {
     /// The connection's bucket.

@@ -101,7 +101,6 @@ pub struct Slots {
 }
 
 impl Slots {
-    /// How many.
     pub fn len(&self) -> usize {
         self.slots.len()
     }

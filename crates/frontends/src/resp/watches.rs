@@ -13,7 +13,6 @@ pub const WATCHED_BYTES_MAX: usize = 1 << 20;
 /// What a key holds beside its name.
 const KEY_BYTES: usize = 64;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Watches {
     bucket: Option<BucketId>,

@@ -25,7 +25,6 @@ const LOOK_TIME_MAX: Duration = Duration::from_secs(5);
 pub struct Answer {
     /// The HTTP status.
     pub status: u16,
-    /// The headers.
     pub headers: HeaderMap,
     /// The whole body.
     pub body: Bytes,

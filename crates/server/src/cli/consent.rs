@@ -5,7 +5,6 @@ use clap::Args;
 use super::failure::Failure;
 use super::terminal::one_line;
 
-/// See the module.
 #[derive(Debug, Args)]
 pub struct Consent {
     /// Don't ask

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-/// See the module.
 pub enum Output {
     /// Standard output, a pipe, a device: written as it comes.
     Stream(Box<dyn Write>),

@@ -23,7 +23,6 @@ pub const FILE: &str = "settings.json";
 /// Far more than the settings of as many buckets as a cluster may have.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// See the module.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Settings {
     /// As `/v1/buckets` shows them.

@@ -104,7 +104,6 @@ pub enum Storage {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogTarget {
-    /// Text.
     Stderr,
     /// JSON lines in the file `log` of the data directory.
     File,

@@ -40,7 +40,6 @@ pub struct Plan {
     pub dir: PathBuf,
     /// The directory is ours to remove at the end.
     pub temporary: bool,
-    /// The nodes.
     pub nodes: Vec<NodePlan>,
     /// Node i has the base port that is 10·i above this.
     pub base_port: u16,

@@ -16,7 +16,6 @@ const CONNECTION_BYTES_MAX: usize = 48 << 10;
 /// Connections may take so much, and `memory_max`.
 const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
 
-/// See the module.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     memory_max: usize,

@@ -41,7 +41,6 @@ pub struct StartFacts {
 /// What all threads of a node share.
 #[derive(Debug)]
 pub struct Common {
-    /// Itself.
     pub id: NodeId,
     /// As read at the start.
     pub config: Config,

@@ -32,7 +32,6 @@ use std::fmt;
 /// A broken property.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// Which.
     pub property: &'static str,
     /// What was seen.
     pub what: String,

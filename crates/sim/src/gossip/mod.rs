@@ -59,7 +59,6 @@ pub struct Turn {
     pub from: Liveness,
     /// What is.
     pub to: Liveness,
-    /// Why.
     pub reason: Reason,
 }
 
@@ -106,7 +105,6 @@ impl Ord for Queued {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct GossipSim {
     /// What the network does.
@@ -158,7 +156,6 @@ impl GossipSim {
         sim
     }
 
-    /// Nodes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.hosts.len()

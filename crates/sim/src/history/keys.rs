@@ -15,7 +15,6 @@ use crate::history::lookup::Lookup;
 /// One key.
 #[derive(Debug)]
 pub struct Key {
-    /// Its bucket.
     pub bucket: Arc<Bucket>,
     /// Copies, for telling whether quorums meet: see `Setup::copies`.
     pub n: u8,

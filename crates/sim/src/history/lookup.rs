@@ -7,7 +7,6 @@ use torc_core::model::causality::Dot;
 
 use crate::history::{Fate, History, PutId};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Lookup {
     /// Puts of values, until a put that had seen them is acknowledged.

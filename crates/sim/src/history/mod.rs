@@ -189,7 +189,6 @@ pub struct Flush {
     pub is_void: bool,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct History {
     /// All keys.

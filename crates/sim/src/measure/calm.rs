@@ -23,10 +23,8 @@ use torc_core::protocol::message::Envelope;
 /// How many nodes clients speak to. Most often there are no others.
 pub const NODES: usize = 3;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Calm {
-    /// The nodes.
     pub nodes: Vec<Node>,
     /// The buckets that every cluster has.
     pub catalog: Arc<Catalog>,

@@ -61,7 +61,6 @@ pub fn death(nodes: usize, weather: Weather, seed: u64) -> DeathNews {
 /// How a village without any death fared.
 #[derive(Clone, Copy, Debug)]
 pub struct Peace {
-    /// Nodes.
     pub nodes: usize,
     /// How long it was watched, in seconds.
     pub seconds: u64,

@@ -43,7 +43,6 @@ pub fn id(host: usize) -> NodeId {
     NodeId(host as u32 + 1)
 }
 
-/// See the module.
 pub struct Set {
     pub world: World,
     /// Of the key.

@@ -19,7 +19,6 @@ pub const GC_SEEDS: Range<u64> = 1_500_000_000..CALM_SEEDS_FROM;
 pub const CALM_SEEDS_FROM: u64 = 2_000_000_000;
 /// Of its own, so that it moves nothing else.
 const RING_STREAM: u64 = 31;
-/// As above.
 const MOVING_STREAM: u64 = 34;
 /// Named quorums meet at every number of replicas if they meet at this one.
 const ANY_COPIES: u8 = 5;
@@ -47,7 +46,6 @@ pub enum Action {
     GiveUp,
 }
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub struct RingPlan {
     /// Shortest and longest time between two actions, in microseconds.

@@ -21,15 +21,10 @@ const RESTARTS_PERCENT: u64 = 8;
 /// Of its own, so that it moves nothing else; this one leaves the seeds that tell a story their runs.
 const CLEARS_STREAM: u64 = 272;
 
-/// As above.
 const FAILING_READS_STREAM: u64 = 15;
-/// As above.
 const READS_FIRST_STREAM: u64 = 72;
-/// As above.
 const DATA_CENTRES_STREAM: u64 = 18;
-/// As above.
 const LEAVERS_STREAM: u64 = 49;
-/// As above.
 const REST_STREAM: u64 = 22;
 /// In some runs most records are too long to be sent unasked.
 const ROOM_STREAM: u64 = 1_616;
@@ -143,7 +138,6 @@ pub struct GcPlan {
     pub keys_live_on: bool,
 }
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub struct Setup {
     /// What it was drawn from.

@@ -41,7 +41,6 @@ const KEYS: [&str; 4] = ["a", "b", "c", "f"];
 /// A key that no play touches before its end.
 const FRESH: &str = "fresh";
 
-/// See the module.
 #[derive(Debug)]
 struct Play<'a> {
     calm: Calm,

@@ -72,7 +72,6 @@ struct Client {
     retry: Option<PutId>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Clients {
     clients: Vec<Client>,

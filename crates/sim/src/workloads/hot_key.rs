@@ -58,7 +58,6 @@ struct Ask {
     told: Option<Told>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct HotKeyWorkload {
     is_there: bool,

@@ -54,7 +54,6 @@ struct Client {
     doing: Doing,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Leavers {
     clients: Vec<Client>,

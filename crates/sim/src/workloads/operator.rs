@@ -29,7 +29,6 @@ const CAUGHT_US: u64 = 230_000_000;
 /// How long a removed node may go on running in the calm, in microseconds.
 const RETURN_US: u64 = 10_000_000;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Operator {
     /// The cluster can bear the loss of a node now.

@@ -67,7 +67,6 @@ struct Client {
     is_cleared: bool,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct RedisClients {
     clients: Vec<Client>,

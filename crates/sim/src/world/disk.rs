@@ -47,7 +47,6 @@ struct Asked {
 /// One record that a batch changed.
 #[derive(Clone, Debug)]
 pub struct Changed {
-    /// Which.
     pub key: RecordKey,
     /// What reads gave before.
     pub before: Option<Arc<Record>>,
@@ -72,7 +71,6 @@ pub struct Batch {
     pub must_sync: bool,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Disk {
     /// Survives everything but a wipe.

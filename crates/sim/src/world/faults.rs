@@ -40,7 +40,6 @@ enum Ongoing {
     Stranger(usize),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Faults {
     rng: Rng,

@@ -47,7 +47,6 @@ pub struct Image {
 /// What one log entry says.
 #[derive(Clone, Debug)]
 pub enum Entry {
-    /// Records.
     Writes(Vec<Write>),
     /// A fact.
     Meta(Meta),

@@ -111,7 +111,6 @@ pub enum Happening {
     Delivered(usize, HintMemory),
     /// A host lost some of what it was believed to hold.
     Lost {
-        /// Who.
         host: usize,
         /// What it was believed to hold.
         before: Records,
@@ -176,7 +175,6 @@ pub enum Alarm {
     Repair(usize),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct World {
     /// What it was drawn from.

@@ -15,7 +15,6 @@ pub struct End {
     pub generation: u32,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Network {
     /// How messages travel now; calm once faults have stopped.

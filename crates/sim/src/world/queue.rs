@@ -5,7 +5,6 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use crate::world::Event;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// Time, order and slot. Events are large, so they stay in their slots while the heap is sorted.

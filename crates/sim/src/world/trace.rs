@@ -5,7 +5,6 @@ use std::collections::VecDeque;
 use torc_core::protocol::effect::{Effect, Input};
 use torc_core::protocol::message::Message;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,

@@ -36,7 +36,6 @@ const STALL_STEP: Duration = Duration::from_millis(1);
 const ZEROS_BYTES: u64 = 512 << 10;
 static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 
-/// See the module.
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     sync_interval: Duration,

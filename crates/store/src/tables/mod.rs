@@ -79,7 +79,6 @@ impl Kind {
     }
 }
 
-/// See the module.
 pub(crate) struct Tables {
     records: Tree,
     facts: Tree,

@@ -29,7 +29,6 @@ pub(super) enum Among {
     Wider,
 }
 
-/// See the module.
 pub(super) struct Current {
     pub tree: AnyTree,
     /// Tables whose names don't overlap, in order, for each run; the newest run first.

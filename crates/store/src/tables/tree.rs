@@ -41,7 +41,6 @@ const CURRENT: &str = "current";
 /// Names the manifest that was in force before the change under way.
 const BEFORE: &str = "before";
 
-/// See the module.
 pub(super) struct Tree {
     /// Absolute, like the paths by which `lsm-tree` knows its files.
     pub dir: PathBuf,

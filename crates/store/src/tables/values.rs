@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use lsm_tree::{InternalValue, ValueType};
 
-/// See the module.
 pub(super) struct Place {
     file: u64,
     /// On the disk.

@@ -7,7 +7,6 @@ pub trait Exchange {
     fn loads(&self) -> &[u32];
     /// Calls `visit(to, partition)` for every exchange that takes a unit from `from`.
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize));
-    /// Makes one.
     fn exchange(&mut self, partition: usize, from: usize, to: usize);
 }
 

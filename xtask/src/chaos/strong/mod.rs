@@ -40,7 +40,6 @@ const SWAP: &str =
     "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1";
 const ADD: &str = "local sum = (redis.call('GET', KEYS[1]) or 0) + ARGV[1] redis.call('SET', KEYS[1], sum) return sum";
 
-/// See the module.
 pub struct Strong<'a> {
     cluster: &'a Cluster,
     notes: Mutex<Notes>,

@@ -28,7 +28,6 @@ struct Asked {
     entries: Vec<(RecordKey, u128)>,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     reading: BTreeMap<Token, Asked>,

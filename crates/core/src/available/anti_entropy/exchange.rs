@@ -71,7 +71,6 @@ struct KeysAsked {
     differing: usize,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Exchange {
     pub(super) peer: NodeId,

@@ -47,7 +47,6 @@ pub struct AntiEntropyProgress {
     pub is_comparing: bool,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct AntiEntropy {
     op: u64,

@@ -21,7 +21,6 @@ struct BusyReplica {
     due: Time,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct BusyReplicas(Vec<BusyReplica>);
 

@@ -10,7 +10,6 @@ use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::Gathered;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Earlier {
     /// The first and the last timestamp that each attempt stamped with. Nothing else is stamped by this node meanwhile.

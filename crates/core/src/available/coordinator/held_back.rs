@@ -12,7 +12,6 @@ use crate::site::Site;
 /// Replicas that a round has not asked, because the others are enough.
 #[derive(Debug)]
 pub struct HeldBack {
-    /// Which.
     pub replicas: SmallVec<[NodeId; 3]>,
     /// When they are asked after all.
     pub until: Time,

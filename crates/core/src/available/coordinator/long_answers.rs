@@ -9,7 +9,6 @@ use crate::site::Site;
 use crate::site::local::Origin;
 use crate::site::memory_budget::{Share, Turn};
 
-/// See the module.
 #[derive(Debug)]
 pub enum LongAnswers {
     /// None are expected, or there is room for them.

@@ -10,7 +10,6 @@ use crate::base::time::Time;
 use crate::model::outcome::Cause;
 use crate::site::Site;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct OtherRing {
     /// Each with the number of its ring at that time.

@@ -21,7 +21,6 @@ pub const ALONE: Answered = Answered {
     sloppy: false,
 };
 
-/// See the module.
 #[derive(Debug)]
 pub struct PutAlone {
     /// Who waits.

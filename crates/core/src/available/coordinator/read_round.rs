@@ -49,7 +49,6 @@ struct WriteBack {
     holders: Tally,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct ReadRound {
     meta: Meta,

@@ -51,7 +51,6 @@ pub enum SpreadState {
     Failed(Failure),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Spread {
     meta: Meta,

@@ -19,7 +19,6 @@ use crate::site::Site;
 /// A checked target: its bucket, its name, its replicas.
 #[derive(Clone, Debug)]
 pub struct CheckedTarget {
-    /// The bucket.
     pub bucket: Arc<Bucket>,
     /// The record's name.
     pub key: RecordKey,

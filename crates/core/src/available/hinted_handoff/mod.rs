@@ -120,13 +120,11 @@ struct Delivery {
 pub struct HintsFor {
     /// Whose they are.
     pub replica: NodeId,
-    /// Records.
     pub records: u64,
     /// When the oldest was taken.
     pub oldest: Wall,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Hints {
     kept: BTreeMap<NodeId, BTreeMap<RecordKey, Hint>>,

@@ -10,7 +10,6 @@ use crate::site::event::Event;
 pub struct Asker {
     /// This node or another.
     pub node: NodeId,
-    /// Its operation.
     pub op: OpId,
     /// Which of the operation's reads or writes.
     pub attempt: u16,

@@ -48,7 +48,6 @@ enum State {
     Known,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Cleared {
     partitions: Partitions,

@@ -57,7 +57,6 @@ pub(super) enum Job {
     Write(WriteJob),
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct LocalReplica {
     pub(super) held: HeldRecords,

@@ -86,7 +86,6 @@ pub enum Block {
 /// Questions to be sent.
 pub(super) type Questions = Vec<(NodeId, GcMessage)>;
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Lead {
     batches: VecDeque<Batch>,

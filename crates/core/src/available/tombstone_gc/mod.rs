@@ -50,7 +50,6 @@ pub struct GcProgress {
     pub blocks: Vec<(NodeId, Block, Time)>,
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct TombstoneGc {
     replica: ReplicaSide,

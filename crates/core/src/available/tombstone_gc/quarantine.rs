@@ -16,7 +16,6 @@ use crate::model::storage::Generation;
 use crate::protocol::message::Generations;
 use crate::site::Site;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Quarantine {
     is_open: bool,

@@ -65,7 +65,6 @@ struct Pin {
     until: Time,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaSide {
     checks: BTreeMap<u64, Check>,

@@ -36,7 +36,6 @@ pub(super) struct Candidate {
 /// Records of one place for one goal.
 pub(super) type Finds = (Place, Ending, Vec<Candidate>);
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Walk {
     left: VecDeque<Place>,

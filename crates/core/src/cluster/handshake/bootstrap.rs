@@ -11,7 +11,6 @@ use crate::cluster::handshake::{Hello, Origin, Reply, check, is_sound};
 use crate::cluster::{Arrival, Member, Snapshot};
 use crate::model::seal::Seals;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Bootstrap {
     own: Hello,

@@ -9,7 +9,6 @@ use crate::model::seal::Seals;
 /// What a member judges by.
 #[derive(Clone, Copy, Debug)]
 pub struct JoinGate<'a> {
-    /// Its id.
     pub id: NodeId,
     /// What it says of itself.
     pub own: &'a Hello,

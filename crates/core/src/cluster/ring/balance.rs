@@ -12,7 +12,6 @@ pub(super) trait Exchange {
     /// Calls `visit(to, partition, merit)` for every exchange that takes a unit from `from`. Of exchanges between the same
     /// two nodes the one of greater merit is taken.
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8));
-    /// Makes one.
     fn exchange(&mut self, partition: usize, from: usize, to: usize);
 }
 

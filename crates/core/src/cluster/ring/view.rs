@@ -15,9 +15,7 @@ use crate::model::quorum::{DcId, Replica, Replicas};
 /// What places copies on a node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RingNode {
-    /// Its id.
     pub id: NodeId,
-    /// Its name.
     pub name: Arc<str>,
     /// Its data centre's name.
     pub dc: Arc<str>,
@@ -104,7 +102,6 @@ impl Ring {
         &self.cluster
     }
 
-    /// The buckets.
     #[must_use]
     pub fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog
@@ -119,7 +116,6 @@ impl Ring {
         }
     }
 
-    /// The partitions.
     #[must_use]
     pub fn partitions(&self) -> Partitions {
         self.partitions

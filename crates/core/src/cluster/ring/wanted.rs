@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::base::limits::REPLICAS_MAX;
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wanted {
     /// So many, spread over the data centres as evenly as these have nodes.

@@ -15,7 +15,6 @@ const SAMPLES_TO_GROW: u64 = 18;
 /// What one node says, as shares of 1.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Load {
-    /// Who.
     pub node: NodeId,
     /// The share of its time in which it works.
     pub busy: f64,
@@ -45,7 +44,6 @@ pub(super) struct Levels {
     pub(super) fullest: f64,
 }
 
-/// See the module.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct History {
     times: Times,

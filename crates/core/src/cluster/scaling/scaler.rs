@@ -69,7 +69,6 @@ pub enum Action {
     Execute(Order),
 }
 
-/// See the module.
 #[derive(Debug)]
 pub struct Scaler {
     mode: ScalingMode,

@@ -34,7 +34,6 @@ pub struct Chain<'a> {
     pub head: &'a RecordKey,
     /// What is read of the key, with what has been written since.
     pub gathered: &'a mut Gathered,
-    /// When.
     pub wall: Wall,
     /// The bucket's bound.
     pub value_bytes_max: u32,

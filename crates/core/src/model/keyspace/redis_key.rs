@@ -15,7 +15,6 @@ enum Content {
     Hash(BTreeMap<Bytes, Bytes>),
 }
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub struct RedisKey {
     content: Option<Content>,

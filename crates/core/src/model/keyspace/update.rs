@@ -19,7 +19,6 @@ pub struct Applied {
     /// Sort key (empty for the head, `01 ‖ field` for a field) and the registers to merge into the record there. All of
     /// them go into one batch.
     pub writes: Vec<(Bytes, LwwRecord)>,
-    /// The answer.
     pub reply: UpdateReply,
 }
 

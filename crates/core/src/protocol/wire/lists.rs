@@ -40,7 +40,6 @@ pub(super) fn items(list: &Bytes) -> Result<Vec<Bytes>, Malformed> {
     Ok(items)
 }
 
-/// Names.
 pub(super) fn push_keys(keys: &[RecordKey]) -> Bytes {
     push_items(keys.iter().map(RecordKey::as_bytes))
 }

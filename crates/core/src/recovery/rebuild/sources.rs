@@ -52,7 +52,6 @@ impl Shortfall {
     }
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Sources {
     /// So many complete copies more.

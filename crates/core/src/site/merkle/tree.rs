@@ -17,7 +17,6 @@ pub const LEAVES: u16 = 4_096;
 /// Leaves of a block, and blocks of a tree.
 pub const FANOUT: u16 = 64;
 
-/// See the module.
 #[derive(Clone, Debug)]
 pub struct Tree {
     blocks: Vec<Block>,

@@ -28,9 +28,7 @@ use crate::site::merkle::tree::{Tree, leaf_of, range_of_leaves};
 /// Names one tree of this node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TreeId {
-    /// The partition.
     pub partition: PartitionId,
-    /// The buckets.
     pub group: TreeSet,
 }
 
@@ -71,7 +69,6 @@ struct Count {
     is_corrupt: bool,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Trees {
     counted: BTreeMap<TreeId, Tree>,

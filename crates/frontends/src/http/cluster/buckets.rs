@@ -65,7 +65,6 @@ fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64
     Option::deserialize(deserializer).map(Some)
 }
 
-/// See the module.
 #[derive(Clone, PartialEq, Debug)]
 pub struct BucketChange {
     /// The bucket's name.

@@ -13,7 +13,6 @@ use torc_core::node::Node;
 use crate::http::cluster::refusals::{group_words, obstacle_words, vote_words, wait_words};
 use crate::http::cluster::{BucketGroupView, name_of, names_of};
 
-/// See the module.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct ClusterView {
     cluster: String,

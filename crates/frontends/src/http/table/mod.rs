@@ -227,16 +227,13 @@ pub enum Content {
     RawOr(&'static str),
     /// JSON of this schema (`openapi/schemas.rs`).
     Json(&'static str),
-    /// Text.
     Text,
 }
 
 /// One way to succeed.
 #[derive(Debug)]
 pub struct Answer {
-    /// The status.
     pub status: u16,
-    /// When.
     pub about: &'static str,
     /// With what headers.
     pub headers: &'static [ReplyHeader],
@@ -247,9 +244,7 @@ pub struct Answer {
 /// One method of a resource.
 #[derive(Debug)]
 pub struct Operation {
-    /// The method.
     pub method: Method,
-    /// What it is.
     pub endpoint: Endpoint,
     /// In one line.
     pub summary: &'static str,

@@ -11,7 +11,6 @@ use crate::resp::writer::{Protocol, Writer};
 /// Room for the longest head: a sign, ten digits and a line's end.
 const HEAD_BYTES: usize = 16;
 
-/// See the module.
 #[derive(Debug)]
 pub struct Items {
     /// What is to be the head, then the items.

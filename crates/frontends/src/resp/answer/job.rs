@@ -17,7 +17,6 @@ const LEFT_MS_MIN: u64 = 200;
 pub struct Run {
     /// Where it runs.
     pub bucket: BucketId,
-    /// The commands.
     pub job: Job,
     /// How long its one command may block; 0 for all other jobs.
     pub wait_ms: u64,

@@ -39,9 +39,7 @@ pub use walk::{Keys, Scan, Walk};
 pub struct Turn<'a> {
     /// Where it writes.
     pub reply: Writer<'a>,
-    /// The connection.
     pub session: &'a mut Session,
-    /// The node.
     pub host: &'a mut dyn Host,
     /// The longest reply for which there is room.
     pub room: usize,

@@ -10,7 +10,6 @@ use crate::resp::writer::Protocol;
 /// Most fields of one answer: all of them are chosen and written at once.
 pub const RANDOM_FIELDS_MAX: usize = 1 << 16;
 
-/// See the module.
 #[derive(Debug)]
 pub struct RandomFields {
     /// Not given: one field, as a string. Negative: so many, and one may come twice.

@@ -15,7 +15,6 @@ use crate::shell::Shell;
 /// A burst ends after so many microseconds even if inputs keep coming.
 const BURST_US_MAX: u64 = 2_000;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Burst {
     since: Cell<Option<Time>>,

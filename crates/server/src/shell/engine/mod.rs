@@ -377,7 +377,6 @@ impl Engine {
         &self.node
     }
 
-    /// The store.
     pub fn store(&self) -> &Store {
         &self.store
     }

@@ -73,7 +73,6 @@ pub struct Waiting {
 /// What a request is about: of several at once, the first.
 #[derive(Debug, Default)]
 pub struct Subject {
-    /// The bucket.
     pub bucket: Option<BucketId>,
     /// The key, unless the request is about a whole bucket.
     pub key: Option<Bytes>,

@@ -37,7 +37,6 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// All of them.
     pub const ALL: [Self; 12] = [
         Self::Get,
         Self::Put,
@@ -104,7 +103,6 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// All of them.
     pub const ALL: [Self; 4] = [Self::Done, Self::Refused, Self::Failed, Self::Unknown];
 
     /// Its name in metrics.

@@ -20,7 +20,6 @@ const SHOWN: usize = 10;
 /// A busy key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Hot {
-    /// Its bucket.
     pub bucket: BucketId,
     /// Its partition key.
     pub key: Bytes,
@@ -95,7 +94,6 @@ impl Window {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct HotKeys {
     younger: Window,

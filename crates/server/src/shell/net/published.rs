@@ -26,7 +26,6 @@ const OVERHEAD: usize = 64;
 /// All that one job may publish fits. Further messages are dropped, as on a full link.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
-/// See the module.
 pub struct Published {
     clients: Arc<Clients>,
     steps: Cell<usize>,

@@ -13,7 +13,6 @@ use super::eventually;
 use super::http::Http;
 use super::node::TORC;
 
-/// See the module.
 pub struct Dev {
     process: Child,
     /// What it printed, up to `ready`.

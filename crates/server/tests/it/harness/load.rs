@@ -45,7 +45,6 @@ struct Shared {
     writes: AtomicU64,
 }
 
-/// See the module.
 pub struct Load {
     shared: Arc<Shared>,
     clients: Vec<JoinHandle<Written>>,

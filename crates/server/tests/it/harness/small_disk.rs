@@ -9,7 +9,6 @@ use tempfile::TempDir;
 pub struct SmallDisk {
     /// Where it is.
     pub path: PathBuf,
-    /// What it is.
     pub kind: &'static str,
     _dir: TempDir,
 }

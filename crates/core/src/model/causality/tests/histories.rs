@@ -40,7 +40,6 @@ struct Asked {
     is_replaced: bool,
 }
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
     /// Every record that a replica ever had.

@@ -19,7 +19,6 @@ pub fn begin(sample: &[u8]) -> bool {
     )
 }
 
-/// See the module.
 pub struct Objects<R> {
     text: BufReader<R>,
     line: u64,

@@ -43,7 +43,6 @@ pub enum State {
 }
 
 impl State {
-    /// All of them.
     pub const ALL: [Self; 5] = [Self::Idle, Self::Sending, Self::Waiting, Self::Reading, Self::Listening];
 
     /// As it stands in metrics.
@@ -61,7 +60,6 @@ impl State {
 /// Whether a connection has to end.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
-    /// No.
     Never,
     /// Once what it asked is answered.
     Answered,

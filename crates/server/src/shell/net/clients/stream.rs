@@ -11,7 +11,6 @@ use tokio::net::TcpStream;
 
 use crate::shell::net::clients::{Client, State};
 
-/// See the module.
 pub struct Watched {
     stream: TcpStream,
     client: Rc<Client>,

@@ -27,9 +27,7 @@ pub const STRANGERS_MAX: usize = 64;
 /// How long nobody is accepted after the system could not give a handle.
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
-/// See the module.
 pub struct Call {
-    /// The connection.
     pub stream: TcpStream,
     /// What was read beyond the handshake.
     pub buffer: BytesMut,

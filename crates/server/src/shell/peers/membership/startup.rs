@@ -16,7 +16,6 @@ use crate::shell::Ports;
 use crate::shell::net::http::respond;
 use crate::shell::peers::membership::call::{Call, Strangers};
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Startup {
     /// What the last round of calls has left open.
