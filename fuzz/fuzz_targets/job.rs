@@ -34,6 +34,6 @@ fuzz_target!(|data: &[u8]| {
             memory.run(&[&b"del"[..], &key]);
         }
     }
-    memory.tidy();
+    memory.sweep();
     assert!(memory.records.keys().all(|name| name.starts_with(&[0, 0])));
 });

@@ -10,14 +10,14 @@ use crate::codec::{Reader, put_number};
 use crate::reply::Replies;
 use crate::step::Ending;
 
-/// Names a call and all its repeats. A slot has one call at a time, and one record for the last answer.
+/// Names a call and all its repeats. A lane has one call at a time, and one record for the last answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId {
     /// One life of one node.
     pub caller: u64,
-    /// One of the caller's slots.
-    pub slot: u32,
-    /// Rises with each call of the slot.
+    /// One of the caller's lanes.
+    pub lane: u32,
+    /// Rises with each call of the lane.
     pub number: u64,
 }
 

@@ -19,9 +19,9 @@ use crate::reply::{Reply, TooLarge, too_large};
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
 use crate::tx::Tx;
-use crate::{tidying, watch};
+use crate::{sweep, watch};
 
-/// A slot that is forgotten costs one read.
+/// A lane that is forgotten costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
 
 /// It ends with `None` if the replies are in the draft. An error aborts the job.
@@ -32,9 +32,9 @@ type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 pub struct Database {
     tx: Rc<Tx>,
     running: Option<Coroutine>,
-    /// The running call; `None` for tidying.
+    /// The running call; `None` for the expiry sweep.
     call: Option<CallId>,
-    /// The number of the stored answer for each caller and slot. A higher one is new, and needs no read.
+    /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
     numbers: BTreeMap<(u64, u32), u64>,
 }
 
@@ -57,13 +57,13 @@ impl Database {
         draft.is_new = !job.may_write()
             || self
                 .numbers
-                .get(&(call.caller, call.slot))
+                .get(&(call.caller, call.lane))
                 .is_some_and(|&last| last < call.number);
     }
 
-    /// Begins a bounded piece of tidying. It reads and writes nothing while it knows that nothing is due.
-    pub fn begin_tidying(&mut self, moment: Moment) {
-        self.start(None, moment, Box::pin(tidy(self.tx.clone())));
+    /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
+    pub fn begin_sweep(&mut self, moment: Moment) {
+        self.start(None, moment, Box::pin(sweep(self.tx.clone())));
     }
 
     /// Runs the job until it needs something, or is done.
@@ -116,10 +116,10 @@ impl Database {
         let is_timed_out = !draft.waits.is_empty();
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
-            (None, None) => Ending::Tidied { is_more: false },
+            (None, None) => Ending::Swept { is_more: false },
             (None, Some(_)) if !draft.is_new => Ending::Stale,
             (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
-            (None, Some(CallId { caller, slot, number })) => {
+            (None, Some(CallId { caller, lane, number })) => {
                 let answer = Answer {
                     number,
                     time_ms: state.moment.time_ms,
@@ -130,8 +130,8 @@ impl Database {
                     if self.numbers.len() >= NUMBERS_MAX {
                         self.numbers.clear();
                     }
-                    self.numbers.insert((caller, slot), number);
-                    writes.push((names::answer(caller, slot), Some(answer.encode())));
+                    self.numbers.insert((caller, lane), number);
+                    writes.push((names::answer(caller, lane), Some(answer.encode())));
                 }
                 answer.ending()
             }
@@ -154,16 +154,16 @@ impl fmt::Debug for Database {
     }
 }
 
-async fn tidy(tx: Rc<Tx>) -> Result<Option<Ending>> {
+async fn sweep(tx: Rc<Tx>) -> Result<Option<Ending>> {
     open(&tx).await?;
     tx.state().settle();
-    let is_more = tidying::tidy(&tx).await;
-    Ok(Some(Ending::Tidied { is_more }))
+    let is_more = sweep::sweep(&tx).await;
+    Ok(Some(Ending::Swept { is_more }))
 }
 
 async fn run(tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
     if !tx.state().draft.is_new {
-        if let Some(record) = tx.get(&names::answer(call.caller, call.slot)).await {
+        if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {
                 Some(answer) if answer.number < call.number => {}
                 Some(answer) if answer.number == call.number => return Ok(Some(answer.ending())),
@@ -244,9 +244,9 @@ fn answer(tx: &Tx, job: &Job, reply: &Reply, depth: usize) -> Result<()> {
     let limits = tx.state().moment.limits;
     let draft = &mut tx.state().draft;
     let bytes_max = limits.replies_bytes.min(limits.done_bytes - draft.written_bytes());
-    let pushed = draft.replies.push(reply, depth, bytes_max.min(job.room()));
-    if draft.replies.bytes() > job.room() && job.room() < bytes_max {
-        return Err(Error::NO_ROOM);
+    let pushed = draft.replies.push(reply, depth, bytes_max.min(job.replies_bytes_max()));
+    if draft.replies.bytes() > job.replies_bytes_max() && job.replies_bytes_max() < bytes_max {
+        return Err(Error::OVER_REPLY_LIMIT);
     }
     pushed.map_err(|TooLarge| too_large(limits))
 }

@@ -17,7 +17,7 @@ impl Error {
     pub const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
     pub const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
     /// No client sees this: the job ends without a reply to the command.
-    pub const NO_ROOM: Self = Self::fixed("the caller has no room for the reply");
+    pub const OVER_REPLY_LIMIT: Self = Self::fixed("the reply exceeds the caller's limit");
     pub const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
     pub const DAMAGED: Self = Self::fixed(

@@ -13,12 +13,12 @@ use crate::table::{Spec, find};
 
 const MAY_WRITE: u8 = 1;
 const TRANSACTION: u8 = 2;
-/// The other bits of the flags limit the replies, unless they are 0: to 2^n bytes, or from `ROOM_STEPS_FROM` on to n - 31 steps.
-const ROOM_SHIFT: u32 = 2;
+/// The other bits of the flags limit the replies, unless they are 0: to 2^n bytes, or from `LIMIT_STEPS_FROM` on to n - 31 steps.
+const LIMIT_SHIFT: u32 = 2;
 /// Release 0.2 knows no steps. They are used only above [`JobLimits::SMALL`].
-const ROOM_STEPS_FROM: u8 = 32;
-const ROOM_STEP_BYTES: usize = 4 << 20;
-const ROOM_POWER_MAX: usize = 32 << 20;
+const LIMIT_STEPS_FROM: u8 = 32;
+const LIMIT_STEP_BYTES: usize = 4 << 20;
+const LIMIT_POWER_MAX: usize = 32 << 20;
 
 /// A pipeline or a transaction, encoded.
 ///
@@ -61,23 +61,23 @@ impl Job {
 
     /// Limits the replies to so many bytes, rounded down: to a power of two up to 32 MiB. The command or transaction that exceeds
     /// them is taken back, and the job ends before it. So this job may end without any reply.
-    pub fn set_room(&mut self, bytes: usize) {
-        let bits = if bytes < ROOM_POWER_MAX + ROOM_STEP_BYTES {
+    pub fn limit_replies(&mut self, bytes: usize) {
+        let bits = if bytes < LIMIT_POWER_MAX + LIMIT_STEP_BYTES {
             bytes.max(2).ilog2() as u8
         } else {
-            ROOM_STEPS_FROM - 1 + (bytes / ROOM_STEP_BYTES).min(32) as u8
+            LIMIT_STEPS_FROM - 1 + (bytes / LIMIT_STEP_BYTES).min(32) as u8
         };
         let mut job = BytesMut::from(std::mem::take(&mut self.0));
-        job[0] = job[0] & (MAY_WRITE | TRANSACTION) | bits << ROOM_SHIFT;
+        job[0] = job[0] & (MAY_WRITE | TRANSACTION) | bits << LIMIT_SHIFT;
         self.0 = job.freeze();
     }
 
-    /// The bytes of replies for which the caller has room.
-    pub fn room(&self) -> usize {
-        match self.0[0] >> ROOM_SHIFT {
+    /// The most bytes of replies that the caller takes.
+    pub fn replies_bytes_max(&self) -> usize {
+        match self.0[0] >> LIMIT_SHIFT {
             0 => usize::MAX,
-            bits @ ..ROOM_STEPS_FROM => 1 << bits,
-            bits => usize::from(bits + 1 - ROOM_STEPS_FROM) * ROOM_STEP_BYTES,
+            bits @ ..LIMIT_STEPS_FROM => 1 << bits,
+            bits => usize::from(bits + 1 - LIMIT_STEPS_FROM) * LIMIT_STEP_BYTES,
         }
     }
 

@@ -58,7 +58,7 @@ pub const PIPELINE_BYTES: usize = 1 << 20;
 pub const PIPELINE_WORK: usize = 10_000;
 /// A job pauses after this much work, so that the node's other duties go on.
 pub const PAUSE_WORK: usize = 1_000;
-/// The most records that one scan asks for, and that one piece of tidying deletes.
+/// The most records that one scan asks for, and that one piece of the expiry sweep deletes.
 pub const PAGE_RECORDS_MAX: u32 = 1_000;
 /// An answer is kept far longer than any node repeats a call.
 pub const ANSWER_KEPT_MS: u64 = 3_600_000;

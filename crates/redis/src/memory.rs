@@ -97,14 +97,14 @@ impl Memory {
         self.drive()
     }
 
-    /// Tidies until nothing is due.
-    pub fn tidy(&mut self) {
-        while self.tidy_once().ending == (Ending::Tidied { is_more: true }) {}
+    /// Sweeps until nothing is due.
+    pub fn sweep(&mut self) {
+        while self.sweep_once().ending == (Ending::Swept { is_more: true }) {}
     }
 
-    /// Does one piece of tidying.
-    pub fn tidy_once(&mut self) -> Done {
-        self.database.begin_tidying(self.moment);
+    /// Does one piece of the expiry sweep.
+    pub fn sweep_once(&mut self) -> Done {
+        self.database.begin_sweep(self.moment);
         self.drive()
     }
 

@@ -55,12 +55,12 @@ pub fn note(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
-pub fn answer(caller: u64, slot: u32) -> Name {
-    let place = mixed(mixed(caller) ^ u64::from(slot));
-    joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &slot.to_be_bytes()])
+pub fn answer(caller: u64, lane: u32) -> Name {
+    let place = mixed(mixed(caller) ^ u64::from(lane));
+    joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &lane.to_be_bytes()])
 }
 
-/// The answer to a write with a request id. It lies among the answers to calls, and is tidied with them.
+/// The answer to a write with a request id. It lies among the answers to calls, and is swept with them.
 pub fn request(hash: u64, key: &[u8]) -> Name {
     joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
 }

@@ -166,7 +166,7 @@ impl Encoder {
     pub fn fail_at(&mut self, bytes: usize, error: Error) {
         self.out.truncate(bytes);
         self.out.shrink_to_fit();
-        if error == Error::NO_ROOM {
+        if error == Error::OVER_REPLY_LIMIT {
             return;
         }
         if let Reply::Error(text) = error.into() {

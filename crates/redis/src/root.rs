@@ -8,7 +8,7 @@ use crate::codec::{Reader, put_number};
 use crate::names;
 
 const VERSION: u8 = 1;
-/// Generations are used in turn. Tidying empties one before it is used again.
+/// Generations are used in turn. The expiry sweep empties one before it is used again.
 pub const GENERATIONS: u64 = 0xfe00;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,10 +22,10 @@ pub struct Root {
     /// The last id that was given out.
     pub id: u64,
     pub flushes: u64,
-    pub flushes_tidied: u64,
-    /// The notes from `notes_tidied` up to this number wait for tidying.
+    pub flushes_swept: u64,
+    /// The notes from `notes_swept` up to this number wait for the expiry sweep.
     pub notes: u64,
-    pub notes_tidied: u64,
+    pub notes_swept: u64,
 }
 
 impl Root {
@@ -50,9 +50,9 @@ impl Root {
             self.keys,
             self.id,
             self.flushes,
-            self.flushes_tidied,
+            self.flushes_swept,
             self.notes,
-            self.notes_tidied,
+            self.notes_swept,
         ] {
             put_number(&mut out, number);
         }
@@ -68,9 +68,9 @@ impl Root {
             keys: reader.counter()?,
             id: reader.counter()?,
             flushes: reader.counter()?,
-            flushes_tidied: reader.counter()?,
+            flushes_swept: reader.counter()?,
             notes: reader.counter()?,
-            notes_tidied: reader.counter()?,
+            notes_swept: reader.counter()?,
         })
     }
 }

@@ -79,8 +79,8 @@ pub enum Ending {
     TimedOut(Replies),
     /// It did not run now, and its answer is not known: the caller has made a later call, or the record is unreadable.
     Stale,
-    /// A piece of tidying is over.
-    Tidied {
+    /// A piece of the expiry sweep is over.
+    Swept {
         /// More is due at once.
         is_more: bool,
     },

@@ -6,25 +6,25 @@ use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
 /// 128 KiB for a bucket in which keys are deleted.
-const SLOTS: usize = 1 << 14;
+const CLASSES: usize = 1 << 14;
 
 /// The revisions at which keys were last deleted.
 #[derive(Default)]
 pub struct Deletions {
     /// Any key may have been deleted up to this revision: by an earlier leader, or by FLUSHDB.
     pub any: u64,
-    slots: Vec<u64>,
+    classes: Vec<u64>,
 }
 
 impl Deletions {
     pub fn note(&mut self, hash: u64, revision: u64) {
-        self.slots.resize(SLOTS, 0);
-        self.slots[hash as usize % SLOTS] = revision;
+        self.classes.resize(CLASSES, 0);
+        self.classes[hash as usize % CLASSES] = revision;
     }
 
     fn last(&self, hash: u64) -> u64 {
-        self.slots
-            .get(hash as usize % SLOTS)
+        self.classes
+            .get(hash as usize % CLASSES)
             .map_or(self.any, |&last| last.max(self.any))
     }
 }

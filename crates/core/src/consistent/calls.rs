@@ -1,7 +1,7 @@
 //! The calls of this node's clients to one bucket, from the command to its outcome.
 //!
-//! A call takes a slot and a number, and goes to the leader. It goes again, with the same number, if the leader changes or stays
-//! silent. The group stores the last answer of each slot, so a job runs once however often it is asked for. A call that has never
+//! A call takes a lane and a number, and goes to the leader. It goes again, with the same number, if the leader changes or stays
+//! silent. The group stores the last answer of each lane, so a job runs once however often it is asked for. A call that has never
 //! left this node ends as not applied; any other that gets no answer ends as unknown.
 
 use std::collections::BTreeMap;
@@ -59,11 +59,11 @@ pub struct Calls {
     /// Drawn anew at each boot.
     caller: u64,
     last_number: u64,
-    slots: Vec<Option<Pending>>,
+    lanes: Vec<Option<Pending>>,
     free: Vec<u32>,
-    /// The slots of requests that may wait for an element.
+    /// The lanes of requests that may wait for an element.
     blocking: BTreeMap<RequestId, u32>,
-    /// Slots whose calls may have to be sent.
+    /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// Who has got the other calls.
     sent_to: Option<Leader>,
@@ -78,7 +78,7 @@ impl Calls {
     }
 
     pub fn len(&self) -> usize {
-        self.slots.len() - self.free.len()
+        self.lanes.len() - self.free.len()
     }
 
     /// A client asks.
@@ -91,15 +91,15 @@ impl Calls {
             site.stats.busy += 1;
             return refuse(origin, Cause::Busy { retry_after_ms: 100 }, site);
         }
-        let slot = self.free.pop().unwrap_or_else(|| {
-            self.slots.push(None);
-            self.slots.len() as u32 - 1
+        let lane = self.free.pop().unwrap_or_else(|| {
+            self.lanes.push(None);
+            self.lanes.len() as u32 - 1
         });
         if let (Origin::Client(request), 1..) = (origin, call.wait_ms) {
-            self.blocking.insert(request, slot);
+            self.blocking.insert(request, lane);
         }
         let now = site.now.time;
-        self.slots[slot as usize] = Some(Pending {
+        self.lanes[lane as usize] = Some(Pending {
             origin,
             job: call.job,
             number: 0,
@@ -111,18 +111,18 @@ impl Calls {
             is_given_up: false,
             again_at: None,
         });
-        self.renew(slot, now);
+        self.renew(lane, now);
     }
 
-    /// Makes a new call of the job in a slot.
-    fn renew(&mut self, slot: u32, now: Time) {
-        let Some(pending) = &mut self.slots[slot as usize] else {
+    /// Makes a new call of the job in a lane.
+    fn renew(&mut self, lane: u32, now: Time) {
+        let Some(pending) = &mut self.lanes[lane as usize] else {
             return;
         };
         self.last_number += 1;
         (pending.number, pending.attempts, pending.again_at) = (self.last_number, 0, None);
         pending.wait_ends = pending.waits_until.min(now.plus_ms(WAIT_MS_MAX));
-        self.unsent.push(slot);
+        self.unsent.push(lane);
     }
 
     /// True if `take_asks` would give something.
@@ -133,15 +133,15 @@ impl Calls {
     /// What is to be sent to the leader now.
     pub fn take_asks(&mut self, leader: Leader, now: Time, mut send: impl FnMut(CallRequest)) {
         if self.sent_to.replace(leader) != Some(leader) {
-            self.slots
+            self.lanes
                 .iter_mut()
                 .flatten()
                 .for_each(|pending| pending.again_at = None);
-            self.unsent = (0..self.slots.len() as u32).collect();
+            self.unsent = (0..self.lanes.len() as u32).collect();
         }
-        for slot in self.unsent.drain(..) {
+        for lane in self.unsent.drain(..) {
             let is_due = |pending: &&mut Pending| pending.again_at.is_none() && now < pending.deadline();
-            let Some(pending) = self.slots[slot as usize].as_mut().filter(is_due) else {
+            let Some(pending) = self.lanes[lane as usize].as_mut().filter(is_due) else {
                 continue;
             };
             pending.attempts += 1;
@@ -153,7 +153,7 @@ impl Calls {
             pending.again_at = Some(now.plus_ms(AGAIN_MS_MAX.min(AGAIN_MS * steps)));
             let (caller, number) = (self.caller, pending.number);
             send(CallRequest {
-                call: CallId { caller, slot, number },
+                call: CallId { caller, lane, number },
                 job: pending.job.clone(),
                 left_ms: now.ms_until(pending.deadline()) as u32,
                 wait_ms: pending.wait_ends.0.saturating_sub(now.0).div_ceil(1_000) as u32,
@@ -164,21 +164,21 @@ impl Calls {
 
     /// The leader has answered.
     pub fn on_answer(&mut self, call: CallId, answer: Answer, answered: Answered, site: &mut Site) {
-        let pending = self.slots.get(call.slot as usize).and_then(Option::as_ref);
+        let pending = self.lanes.get(call.lane as usize).and_then(Option::as_ref);
         let Some(pending) = pending.filter(|pending| {
             (pending.number == call.number || active(Mutant::EarlierCallCounts)) && call.caller == self.caller
         }) else {
             return;
         };
         if pending.is_given_up && !matches!(&answer, Answer::Done(replies) if !replies.0.is_empty()) {
-            return self.end(call.slot, given_up(), site);
+            return self.end(call.lane, given_up(), site);
         }
         match answer {
             Answer::TimedOut(_) if site.now.time < pending.waits_until && !active(Mutant::WaitEndsEarly) => {
-                self.renew(call.slot, site.now.time)
+                self.renew(call.lane, site.now.time)
             }
             Answer::Done(replies) | Answer::TimedOut(replies) => {
-                self.end(call.slot, Outcome::Replies(replies, answered), site);
+                self.end(call.lane, Outcome::Replies(replies, answered), site);
             }
         }
     }
@@ -195,8 +195,8 @@ impl Calls {
         let Answered { answered, n, .. } = reachable;
         let needed = n / 2 + 1;
         self.unsent.clear();
-        for slot in 0..self.slots.len() as u32 {
-            let Some(pending) = &mut self.slots[slot as usize] else {
+        for lane in 0..self.lanes.len() as u32 {
+            let Some(pending) = &mut self.lanes[lane as usize] else {
                 continue;
             };
             if now >= pending.deadline() || (is_hopeless && pending.certainty() == Certainty::NotApplied) {
@@ -205,12 +205,12 @@ impl Calls {
                     (Certainty::NotApplied, false) => Cause::NotEnoughReplicas { needed, answered: 0, n },
                     (Certainty::Unknown, _) => Cause::Deadline { needed, answered: 0, n },
                 };
-                self.fail(slot, cause, site);
+                self.fail(lane, cause, site);
                 continue;
             }
             is_late |= pending.again_at.take_if(|at| *at <= now).is_some();
             if pending.again_at.is_none() {
-                self.unsent.push(slot);
+                self.unsent.push(lane);
             }
         }
         is_late
@@ -221,39 +221,39 @@ impl Calls {
     /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets the stored
     /// answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
     pub fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
-        let slot = *self.blocking.get(&request)?;
-        let pending = self.slots[slot as usize].as_mut()?;
+        let lane = *self.blocking.get(&request)?;
+        let pending = self.lanes[lane as usize].as_mut()?;
         let (caller, number) = (self.caller, pending.number);
         if pending.certainty() == Certainty::NotApplied {
-            self.end(slot, given_up(), site);
+            self.end(lane, given_up(), site);
         } else {
             pending.job = pending.job.after(pending.job.count());
             pending.wait_ends = pending.wait_ends.min(site.now.time);
             (pending.is_given_up, pending.again_at) = (true, None);
-            self.unsent.push(slot);
+            self.unsent.push(lane);
         }
-        Some((self.sent_to?.2, CallId { caller, slot, number }))
+        Some((self.sent_to?.2, CallId { caller, lane, number }))
     }
 
     /// The bucket was dropped.
     pub fn end_all(&mut self, site: &mut Site) {
-        (0..self.slots.len() as u32).for_each(|slot| self.fail(slot, Cause::NoSuchBucket, site));
+        (0..self.lanes.len() as u32).for_each(|lane| self.fail(lane, Cause::NoSuchBucket, site));
     }
 
-    fn fail(&mut self, slot: u32, cause: Cause, site: &mut Site) {
-        if let Some(certainty) = self.slots[slot as usize].as_ref().map(Pending::certainty) {
-            self.end(slot, Outcome::Failed(Failure { cause, certainty }), site);
+    fn fail(&mut self, lane: u32, cause: Cause, site: &mut Site) {
+        if let Some(certainty) = self.lanes[lane as usize].as_ref().map(Pending::certainty) {
+            self.end(lane, Outcome::Failed(Failure { cause, certainty }), site);
         }
     }
 
-    fn end(&mut self, slot: u32, outcome: Outcome, site: &mut Site) {
-        let Some(pending) = self.slots[slot as usize].take() else {
+    fn end(&mut self, lane: u32, outcome: Outcome, site: &mut Site) {
+        let Some(pending) = self.lanes[lane as usize].take() else {
             return;
         };
         if let Origin::Client(request) = pending.origin {
             self.blocking.remove(&request);
         }
-        self.free.push(slot);
+        self.free.push(lane);
         finish(pending.origin, outcome, site);
     }
 }

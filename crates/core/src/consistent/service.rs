@@ -240,7 +240,7 @@ impl Service {
                 self.database.begin(CallId { caller, ..task.call }, &task.job, moment);
             }
             Some(task) => self.database.begin(task.call, &task.job, moment),
-            None => self.database.begin_tidying(moment),
+            None => self.database.begin_sweep(moment),
         }
         let (deadline, state) = (now.plus_ms(JOB_MS_MAX), State::Ready(Given::Nothing));
         Some(Running { task, deadline, state })
@@ -311,14 +311,14 @@ impl Service {
         self.gathering.published.extend(done.published);
         self.queue.signal(done.signals);
         let Some(task) = task else {
-            (self.is_untidy, self.has_tidied) = (matches!(done.ending, Ending::Tidied { is_more: true }), true);
+            (self.is_untidy, self.has_tidied) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
             return;
         };
         let answer = match done.ending {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
             Ending::Waits(signals) => return self.queue.wait(task, signals, share),
-            Ending::Stale | Ending::Tidied { .. } => return self.queue.close(task.call),
+            Ending::Stale | Ending::Swept { .. } => return self.queue.close(task.call),
         };
         let (Answer::Done(replies) | Answer::TimedOut(replies)) = &answer;
         if replies.0.is_empty() {

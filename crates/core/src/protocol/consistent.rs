@@ -152,7 +152,7 @@ impl ConsistentMessage {
 }
 
 structs! {
-    CallId { caller slot number }
+    CallId { caller lane number }
     Replies { 0 }
     Position { term index }
     Header { era time_ms held shared is_fit is_full }

@@ -311,7 +311,7 @@ fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
     let waiters = [(); 2].map(|()| {
         let mut pop = call("BLPOP q 0");
         if let Command::Call(pop) = &mut pop {
-            pop.job.set_room(16);
+            pop.job.limit_replies(16);
         }
         cluster.begin(leader, pop)
     });

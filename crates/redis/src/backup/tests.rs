@@ -126,7 +126,7 @@ fn an_import_leaves_out_what_exists_has_expired_is_damaged_or_lacks_a_piece() {
     assert_eq!((refused, run(&mut new, "GET set")), (2, Reply::bulk("newer")));
     assert_eq!(run(&mut new, "EXISTS hash list"), Reply::Integer(0));
     new.pass(3_600_001);
-    new.tidy();
+    new.sweep();
     assert_eq!(run(&mut new, "DBSIZE"), Reply::Integer(4));
 }
 

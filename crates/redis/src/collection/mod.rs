@@ -120,7 +120,7 @@ impl<'a> Collection<'a> {
         }
         if length == 0 && self.kind != Kind::Stream {
             match &self.head {
-                // Each part went with its element, so a queue that runs empty leaves nothing to tidy.
+                // Each part went with its element, so a queue that runs empty leaves nothing to sweep.
                 Some(head) if self.has_stored_parts() => self.tx.detach(self.key, head),
                 _ => _ = self.tx.remove(self.key).await?,
             }
@@ -200,7 +200,7 @@ impl<'a> Collection<'a> {
         Ok(())
     }
 
-    /// If only a small share of the elements is kept, copies it to new trees. The old ones are tidied away later.
+    /// If only a small share of the elements is kept, copies it to new trees. The old ones are swept away later.
     async fn rebuild(&mut self, kept: [Range<u64>; 2]) -> Result<bool> {
         let count: u64 = kept.iter().map(|ranks| ranks.end - ranks.start).sum();
         if count >= self.len() / 8 || !self.has_stored_parts() {
@@ -228,7 +228,7 @@ impl<'a> Collection<'a> {
         Ok(true)
     }
 
-    /// Whether the stored head names the id of the parts. Only then does a new head have them tidied away.
+    /// Whether the stored head names the id of the parts. Only then does a new head have them swept away.
     fn has_stored_parts(&self) -> bool {
         self.head
             .as_ref()

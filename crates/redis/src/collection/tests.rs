@@ -67,7 +67,7 @@ impl Bucket {
 
     /// The parts that exist must be those that the trees name.
     fn check_parts(&mut self) {
-        self.memory.tidy();
+        self.memory.sweep();
         let mut records = self.memory.records.clone();
         records.retain(|name, _| !self.others.contains(name));
         let body = records.remove(&self.head).map_or_else(Body::default, |record| {

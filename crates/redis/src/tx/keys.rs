@@ -102,7 +102,7 @@ impl Tx {
     /// Deletes all keys.
     pub fn flush(&self) -> Result<()> {
         let mut state = self.state();
-        if state.root.flushes + 1 >= state.root.flushes_tidied + GENERATIONS {
+        if state.root.flushes + 1 >= state.root.flushes_swept + GENERATIONS {
             return Err(Error::new(format!(
                 "TRYAGAIN the records of {} earlier flushes are still being deleted; wait a moment",
                 GENERATIONS - 1

@@ -12,7 +12,7 @@ use crate::names::{self, Name};
 use crate::reply::Encoder;
 use crate::root::Root;
 use crate::step::Moment;
-use crate::tidying::{Note, Progress};
+use crate::sweep::{Note, Progress};
 use crate::tx::last_page::LastPage;
 use crate::tx::writes::{Mark, Writes};
 use crate::watch::Deletions;
@@ -23,7 +23,7 @@ pub struct State {
     /// The root before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
     pub deletions: Deletions,
-    pub tidying: Progress,
+    pub sweep: Progress,
     pub expiring: Option<Expiring>,
     pub moment: Moment,
     pub draft: Draft,
@@ -224,7 +224,7 @@ impl State {
             if let Some(at_ms) = new.expiry_ms {
                 self.draft
                     .write(names::expiry(generation, at_ms, key), Some(Bytes::new()));
-                self.tidying.on_expiry(at_ms);
+                self.sweep.on_expiry(at_ms);
             }
         }
         if let Some(id) = old.id.filter(|_| old.id != new.id) {
@@ -232,7 +232,7 @@ impl State {
         }
     }
 
-    /// Leaves the records under an id to tidying, or those of the whole generation.
+    /// Leaves the records under an id to the expiry sweep, or those of the whole generation.
     pub fn discard(&mut self, id: Option<u64>) {
         let note = Note::new(self.root.generation(), id);
         self.draft.write(names::note(self.root.notes), Some(note.encode()));

@@ -117,7 +117,7 @@ proptest! {
         for job in jobs {
             run(&mut memory, &job);
             memory.pass(1);
-            memory.tidy_once();
+            memory.sweep_once();
         }
     }
 

@@ -7,7 +7,7 @@ use crate::lines::{ask, pipeline, shown, tell, transaction};
 fn call(number: u64) -> CallId {
     CallId {
         caller: 7,
-        slot: 1,
+        lane: 1,
         number,
     }
 }

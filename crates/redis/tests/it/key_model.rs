@@ -1,4 +1,4 @@
-//! Keys against a plain map, amid aborts, short pages, tidying and changes of leader.
+//! Keys against a plain map, amid aborts, short pages, sweeps and changes of leader.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ enum Event {
         is_transaction: bool,
     },
     Pass(u64),
-    Tidy,
+    Sweep,
     NewLeader,
 }
 
@@ -106,7 +106,7 @@ fn event() -> impl Strategy<Value = Event> {
         commands,
         is_transaction,
     });
-    prop_oneof![6 => job, 3 => (1..4_u64).prop_map(Event::Pass), 2 => Just(Event::Tidy), 1 => Just(Event::NewLeader)]
+    prop_oneof![6 => job, 3 => (1..4_u64).prop_map(Event::Pass), 2 => Just(Event::Sweep), 1 => Just(Event::NewLeader)]
 }
 
 fn compare(memory: &mut Memory, model: &mut Model, commands: &[String], is_transaction: bool) {
@@ -133,7 +133,7 @@ fn compare(memory: &mut Memory, model: &mut Model, commands: &[String], is_trans
 
 proptest! {
     #[test]
-    fn keys_behave_like_a_map_and_tidying_leaves_no_dead_record(
+    fn keys_behave_like_a_map_and_the_sweep_leaves_no_dead_record(
         events in vec((event(), 2..12_usize), 1..30),
         page_records_max in 1..5_u32,
     ) {
@@ -145,12 +145,12 @@ proptest! {
             match event {
                 Event::Job { commands, is_transaction } => compare(&mut memory, &mut model, &commands, is_transaction),
                 Event::Pass(ms) => memory.pass(ms),
-                Event::Tidy => drop(memory.tidy_once()),
+                Event::Sweep => drop(memory.sweep_once()),
                 Event::NewLeader => memory.change_leader(None),
             }
         }
         memory.abort_after = None;
-        memory.tidy();
+        memory.sweep();
         let records = b"HXN".map(|space| records_in(&memory, space));
         compare(&mut memory, &mut model, &["keys *".to_owned()], false);
         let expiring = model.0.values().filter(|(_, end)| end.is_some()).count();

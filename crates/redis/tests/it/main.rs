@@ -7,4 +7,4 @@ mod key_model;
 mod keys;
 mod lines;
 mod strings;
-mod tidying;
+mod sweep;

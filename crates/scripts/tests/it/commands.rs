@@ -23,7 +23,7 @@ fn texts_outlast_a_flush_of_keys_and_a_change_of_leader() {
     assert!(eval(&mut bucket, "return #ARGV[1]").starts_with("-ERR"));
     assert!(eval(&mut bucket, "no Lua").starts_with("-ERR"));
     eval(&mut bucket, "redis.call('set', 'n', 1) redis.call('flushall')");
-    bucket.tidy();
+    bucket.sweep();
     bucket.change_leader(Some(Rc::new(Lua::default())));
     assert_eq!(
         run(&mut bucket, &["EVALSHA", &sha("return 1").to_uppercase(), "0"]),

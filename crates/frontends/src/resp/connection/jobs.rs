@@ -77,8 +77,8 @@ impl Connection {
             let usual = self.job_size.bytes().next_power_of_two();
             usual.max(run.room_min).min(room_max(host.job_limits()))
         };
-        run.job.set_room(wanted.min(left).max(SHORT_REPLY_BYTES));
-        self.reserved_bytes = run.job.room() - SHORT_REPLY_BYTES;
+        run.job.limit_replies(wanted.min(left).max(SHORT_REPLY_BYTES));
+        self.reserved_bytes = run.job.replies_bytes_max() - SHORT_REPLY_BYTES;
         slot.state = State::Running;
         host.submit(ticket, Command::Call(run.call(host.now(), self.has_timed_out)));
     }
@@ -177,7 +177,10 @@ impl Connection {
 
     /// The reply to the first command did not fit, and nothing was done.
     fn on_too_little_room(&mut self, run: Run, limits: JobLimits, protocol: Protocol) -> Option<Run> {
-        let (had, left) = (run.job.room(), self.bytes_left().saturating_sub(run.held_bytes()));
+        let (had, left) = (
+            run.job.replies_bytes_max(),
+            self.bytes_left().saturating_sub(run.held_bytes()),
+        );
         if had >= room_max(limits) {
             let words = format!(
                 "TOOLARGE the reply may have {} bytes, so nothing was written; ask for less at a time",

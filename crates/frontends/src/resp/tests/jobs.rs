@@ -238,7 +238,7 @@ fn a_pop_takes_room_for_a_long_element_and_never_waits_with_it() {
     let attempt = |client: &Client| {
         let call = calls(client).pop().expect("a call");
         (
-            call.job.room() >> 10,
+            call.job.replies_bytes_max() >> 10,
             client.connection.held_bytes() >> 10,
             call.wait_ms.div_ceil(1_000),
         )

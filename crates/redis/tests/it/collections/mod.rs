@@ -118,7 +118,7 @@ fn a_trim_in_the_command_that_writes_the_first_part_leaves_no_record_behind() {
     (0..30).for_each(|_| drop(run(&mut memory, "xadd k * f v")));
     let records = memory.records.len();
     run(&mut memory, &format!("xadd k maxlen 1 * f {}", "x".repeat(200)));
-    memory.tidy();
+    memory.sweep();
     assert_eq!(memory.records.len(), records + 1);
 }
 

@@ -1,4 +1,4 @@
-//! Tidying deletes all that is dead, in bounded pieces, and nothing else.
+//! The expiry sweep deletes all that is dead, in bounded pieces, and nothing else.
 
 use torc_redis::Memory;
 use torc_redis::limits::ANSWER_KEPT_MS;
@@ -17,12 +17,12 @@ fn filled(options: &str) -> Memory {
 fn keys_that_nobody_reads_expire_piece_by_piece() {
     let mut memory = filled("v px 5");
     memory.pass(5);
-    assert_eq!(memory.tidy_once().writes, []);
+    assert_eq!(memory.sweep_once().writes, []);
     memory.pass(1);
-    assert!((2..300).contains(&memory.tidy_once().writes.len()));
+    assert!((2..300).contains(&memory.sweep_once().writes.len()));
     memory.abort_after = Some(9);
-    memory.tidy_once();
-    memory.tidy();
+    memory.sweep_once();
+    memory.sweep();
     assert_eq!((records_in(&memory, b'H'), records_in(&memory, b'X')), (0, 0));
 }
 
@@ -30,7 +30,7 @@ fn keys_that_nobody_reads_expire_piece_by_piece() {
 fn expiry_keeps_up_with_writers() {
     let mut memory = filled("v px 5");
     memory.pass(6);
-    memory.tidy_once();
+    memory.sweep_once();
     tell(&mut memory, "dbsize -> 500");
 }
 
@@ -38,22 +38,22 @@ fn expiry_keeps_up_with_writers() {
 fn the_next_leader_finishes_a_flush_and_spares_newer_keys() {
     let mut memory = filled("v");
     tell(&mut memory, "flushdb; set 7 new; keys * -> OK OK [7]");
-    memory.tidy_once();
+    memory.sweep_once();
     assert_eq!(records_in(&memory, b'H'), 501);
     memory.change_leader(None);
-    memory.tidy();
+    memory.sweep();
     assert_eq!((records_in(&memory, b'H'), records_in(&memory, b'N')), (1, 0));
     tell(&mut memory, "get 7 -> new");
 }
 
 #[test]
-fn tidying_reads_nothing_while_nothing_is_due() {
+fn the_sweep_reads_nothing_while_nothing_is_due() {
     let mut memory = Memory::new(None);
     ask(&mut memory, "set a 1 ex 5");
-    memory.tidy();
+    memory.sweep();
     memory.reads = 0;
     memory.pass(5_000);
-    assert_eq!((memory.tidy_once().writes.len(), memory.reads), (0, 0));
+    assert_eq!((memory.sweep_once().writes.len(), memory.reads), (0, 0));
 }
 
 #[test]
@@ -69,11 +69,11 @@ fn the_records_of_a_large_key_follow_its_name_and_go_with_it() {
     memory.page_records_max = 1;
     for ending in ["del b", "set b 1", "pexpire b 1", "rename b a"] {
         tell(&mut memory, "copy a c; rename c b -> 1 OK");
-        memory.tidy();
+        memory.sweep();
         assert_eq!(records_in(&memory, b'E'), 2 * records);
         ask(&mut memory, ending);
         memory.pass(2);
-        memory.tidy();
+        memory.sweep();
         assert_eq!(records_in(&memory, b'E'), records, "{ending}");
     }
     tell(&mut memory, &format!("lrange a 0 -1 -> [{elements}]"));
@@ -85,7 +85,7 @@ fn answers_are_kept_for_an_hour() {
     ask(&mut memory, "set a 1");
     for (ms, answers) in [(ANSWER_KEPT_MS, 1), (ANSWER_KEPT_MS / 4, 0)] {
         memory.pass(ms);
-        memory.tidy();
+        memory.sweep();
         assert_eq!(records_in(&memory, b'A'), answers);
     }
 }

@@ -18,7 +18,7 @@ const NOTES_PER_PIECE: usize = 32;
 /// A bucket in which nothing expires reads the index of expiries this often.
 const LOOK_AHEAD_MS: u64 = 10_000;
 
-/// Where tidying stands. A new leader begins at the start.
+/// Where the expiry sweep stands. A new leader begins at the start.
 #[derive(Clone, Default)]
 pub struct Progress {
     /// The index of expiries has nothing below this time and key.
@@ -80,11 +80,11 @@ impl Note {
 }
 
 /// Does one piece; true if more is due.
-pub async fn tidy(tx: &Tx) -> bool {
+pub async fn sweep(tx: &Tx) -> bool {
     let now_ms = tx.moment().time_ms;
-    let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().tidying.expiries_added);
+    let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
     // An abort takes the deletions back, so the progress counts only at the end.
-    let mut progress = tx.state().tidying.clone();
+    let mut progress = tx.state().sweep.clone();
     if progress.expiries_from.0 < now_ms {
         progress.expiries_from = expire_keys(tx, &progress.expiries_from, now_ms, keys_max).await;
     }
@@ -99,8 +99,8 @@ pub async fn tidy(tx: &Tx) -> bool {
     }
     let mut state = tx.state();
     let is_more = progress.expiries_from.0 < now_ms || !progress.answers_from.is_empty();
-    state.tidying = progress;
-    is_more || state.root.notes_tidied < state.root.notes
+    state.sweep = progress;
+    is_more || state.root.notes_swept < state.root.notes
 }
 
 /// Answers where to go on.
@@ -139,10 +139,10 @@ async fn follow_notes(tx: &Tx) {
     let mut records_left = PAGE_RECORDS_MAX;
     for _ in 0..NOTES_PER_PIECE {
         let root = tx.state().root;
-        if root.notes_tidied >= root.notes || records_left == 0 {
+        if root.notes_swept >= root.notes || records_left == 0 {
             return;
         }
-        let name = names::note(root.notes_tidied);
+        let name = names::note(root.notes_swept);
         if let Some(note) = tx.get(&name).await.as_ref().and_then(Note::decode) {
             let page = tx.scan(note.rest(records_left)).await;
             records_left -= page.records.len() as u32;
@@ -150,10 +150,10 @@ async fn follow_notes(tx: &Tx) {
             if let Some(from) = page.next {
                 return tx.put(name, Note { from, ..note }.encode());
             }
-            tx.state().root.flushes_tidied += u64::from(note.id.is_none());
+            tx.state().root.flushes_swept += u64::from(note.id.is_none());
         }
         tx.delete(name);
-        tx.state().root.notes_tidied += 1;
+        tx.state().root.notes_swept += 1;
     }
 }
 
