@@ -3,14 +3,22 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use torc_redis::{Job, Memory, Replies, Reply, commands};
+use torc_redis::operations::result;
+use torc_redis::{Job, Memory, Redis, RedisJob, RedisReplies, Replies, Reply, commands};
+use torc_txn::Languages;
+use torc_txn::kv::{Found, Listing, Written};
 
 /// Stands for the leader's limit on a job's time.
 const STEPS_MAX: usize = 50;
 
 fuzz_target!(|data: &[u8]| {
     let bytes = Bytes::copy_from_slice(data);
-    Replies(bytes.clone()).decode();
+    let replies = Replies(bytes.clone());
+    replies.decode();
+    result::<Option<Found>>(&replies);
+    result::<Written>(&replies);
+    result::<Listing<(Bytes, Bytes)>>(&replies);
+    let sent = Job::from_bytes(bytes).and_then(|job| Languages::from(Redis::default()).check(job));
     let mut memory = Memory::new(None);
     memory.moment.value_bytes_max = 1 << 14;
     // The same bytes are also read as lines, whose first byte chooses a command.
@@ -20,12 +28,21 @@ fuzz_target!(|data: &[u8]| {
         words.extend(rest.split(|&byte| byte == b' ').skip(1));
         Some(Job::of(&words))
     });
-    for job in Job::from_bytes(bytes).into_iter().chain(lines) {
+    for job in sent.into_iter().chain(lines) {
         job.first_key();
         memory.abort_after = Some(STEPS_MAX);
         memory.replies(&job);
         memory.pass(1);
     }
+    // The same bytes in the stored result of a request, behind its fingerprint.
+    let request = ["torc.kvdel", "k", "", "", "id"];
+    memory.run(&request);
+    for (name, record) in &mut memory.records {
+        if name.starts_with(b"\0\0A") && name.ends_with(b"requestk") {
+            *record = [&record[..record.len().min(12)], data].concat().into();
+        }
+    }
+    memory.run(&request);
     let Reply::Array(keys) = memory.run(&["keys", "*"]) else {
         panic!("the keys can be listed");
     };

@@ -15,7 +15,7 @@ use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
 use torc_frontends::resp::{Connection, Host, ServerFacts, Ticket};
-use torc_redis::{Replies, Reply};
+use torc_redis::{RedisReplies, Replies, Reply};
 
 static CATALOG: LazyLock<Arc<Catalog>> = LazyLock::new(|| Arc::new(Catalog::new(Bucket::initial())));
 

@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use torc_txn::limits::{HELD_BYTES_MAX, KEY_BYTES_MAX};
+
+use crate::limits::{REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
 use crate::reply::Reply;
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -16,8 +19,6 @@ impl Error {
     pub const NOT_AN_INTEGER: Self = Self::fixed("ERR value is not an integer or out of range");
     pub const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
     pub const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
-    /// No client sees this: the job ends without a reply to the command.
-    pub const OVER_REPLY_LIMIT: Self = Self::fixed("the reply exceeds the caller's limit");
     pub const FULL: Self =
         Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
     pub const DAMAGED: Self = Self::fixed(
@@ -35,6 +36,52 @@ impl Error {
 
     pub fn arity(command: &str) -> Self {
         Self::new(format!("ERR wrong number of arguments for '{command}' command"))
+    }
+}
+
+impl From<torc_txn::Error> for Error {
+    #[cold]
+    fn from(error: torc_txn::Error) -> Self {
+        use torc_txn::Error as Cause;
+        match error {
+            Cause::WrongKind => Self::WRONG_TYPE,
+            Cause::Malformed => Self::SYNTAX,
+            Cause::DiskFull => Self::FULL,
+            Cause::Damaged => Self::DAMAGED,
+            Cause::RequestIdReused => Self::fixed("REUSED the request id was used for another write of this key"),
+            Cause::OverReplyLimit => Self::fixed("ERR the reply exceeds the caller's limit"),
+            Cause::Unreadable => {
+                Self::fixed("IOERR the leader could not read a record from its disk; the command has written nothing")
+            }
+            Cause::KeyTooLong { bytes } => Self::new(format!(
+                "ERR the key has {bytes} bytes, and the limit is {KEY_BYTES_MAX}; use a shorter key"
+            )),
+            Cause::ValueTooLong { bytes, bytes_max } => Self::new(format!(
+                "ERR string exceeds maximum allowed size: it has {bytes} bytes, and this bucket takes {bytes_max}; \
+                 split the value, or raise the bucket's value_bytes_max"
+            )),
+            Cause::WritesTooLarge { bytes_max } => Self::new(format!(
+                "ERR a command, transaction or script may write {bytes_max} bytes, so nothing was written; do the \
+                 work in smaller parts"
+            )),
+            Cause::RepliesTooLarge {
+                bytes_max,
+                with_writes_bytes_max,
+            } => Self::new(format!(
+                "ERR the reply is too large, so nothing was written: the limits are {bytes_max} bytes, \
+                 {with_writes_bytes_max} with the writes, {REPLY_ITEMS_MAX} elements and {REPLY_DEPTH_MAX} levels; \
+                 ask for less at a time"
+            )),
+            Cause::HoldsTooMuch => Self::new(format!(
+                "ERR a command may use {HELD_BYTES_MAX} bytes of memory, so nothing was written; ask for less at a time"
+            )),
+            Cause::FlushesPending { count } => Self::new(format!(
+                "TRYAGAIN the records of {count} earlier flushes are still being deleted; wait a moment"
+            )),
+            Cause::Stopped { after_ms } => Self::new(format!(
+                "ERR the command was stopped after {after_ms} ms, the longest that one may take; it has written nothing"
+            )),
+        }
     }
 }
 

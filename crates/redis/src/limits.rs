@@ -1,67 +1,15 @@
-//! The limits of jobs and commands, each with its reason.
-
-/// How large a job may be. It travels to the leader in one message, its result is one entry of the log, and its replies are one message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct JobLimits {
-    /// Its commands.
-    pub job_bytes: usize,
-    /// What it may write and publish: the values that it can carry, with the records around them.
-    pub writes_bytes: usize,
-    /// Its replies.
-    pub replies_bytes: usize,
-    /// Writes and replies together.
-    pub done_bytes: usize,
-}
-
-impl JobLimits {
-    /// Every node takes these, whatever its release and its memory.
-    pub const SMALL: Self = Self {
-        job_bytes: 16 << 20,
-        writes_bytes: 20 << 20,
-        replies_bytes: 23 << 20,
-        done_bytes: 23 << 20,
-    };
-    /// For bulk work in a transaction: 32 MiB of commands and 64 MiB of replies, with room for what stands around them.
-    pub const LARGE: Self = Self {
-        job_bytes: 40 << 20,
-        writes_bytes: 80 << 20,
-        replies_bytes: 72 << 20,
-        done_bytes: 120 << 20,
-    };
-}
-
-impl Default for JobLimits {
-    fn default() -> Self {
-        Self::SMALL
-    }
-}
+//! The limits of commands, each with its reason. Those of all jobs are in [`torc_txn::limits`].
 
 /// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
 pub const WORDS_MAX: usize = 1 << 20;
 /// Keys of a blocking command. The leader keeps each in memory while it waits, and reads all of them whenever it runs.
 pub const WAITED_KEYS_MAX: usize = 1024;
-/// A key is part of the names of its records, and the store limits names.
-pub const KEY_BYTES_MAX: usize = 2048;
 /// A field of a hash and its value together. An import must carry both in one job.
 pub const FIELD_BYTES_MAX: usize = 15 << 20;
-/// What a record or an element counts beyond its bytes: about the memory that holds it.
-pub const ITEM_BYTES: usize = 40;
-/// What a command may keep in memory, its reply included.
-pub const HELD_BYTES_MAX: usize = 72 << 20;
 /// Replies within the replies of a job. One byte on the wire takes 40 when it is decoded.
 pub const REPLY_ITEMS_MAX: usize = 1 << 21;
 /// How deep replies nest. Their codecs are recursive.
 pub const REPLY_DEPTH_MAX: usize = 128;
-/// A pipeline ends after this much of replies and writes, so that other clients get their turn.
-pub const PIPELINE_BYTES: usize = 1 << 20;
-/// A pipeline also ends after this much work. A unit of work is about a microsecond.
-pub const PIPELINE_WORK: usize = 10_000;
-/// A job pauses after this much work, so that the node's other duties go on.
-pub const PAUSE_WORK: usize = 1_000;
-/// The most records that one scan asks for, and that one piece of the expiry sweep deletes.
-pub const PAGE_RECORDS_MAX: u32 = 1_000;
-/// An answer is kept far longer than any node repeats a call.
-pub const ANSWER_KEPT_MS: u64 = 3_600_000;
 
 /// A longer member or value gets a record of its own, and is not written again with its neighbours. Part of the format.
 pub const SHORT_TEXT_BYTES_MAX: usize = 128;

@@ -2,10 +2,11 @@
 //! count and that many replies or pairs.
 
 use bytes::Bytes;
+use torc_txn::codec::{Reader, put_bytes, put_number};
+use torc_txn::{JobLimits, Replies};
 
-use crate::codec::{Reader, put_bytes, put_number};
 use crate::error::Error;
-use crate::limits::{JobLimits, REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
+use crate::limits::{REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
 
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq)]
@@ -82,25 +83,31 @@ impl Reply {
     }
 }
 
-/// Encoded replies, one for each command that was run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Replies(pub Bytes);
-
-impl Replies {
+/// The replies of a job, one for each command that was run.
+pub trait RedisReplies {
     /// Encodes replies. An error takes the place of one that is too large.
-    pub fn of(replies: &[Reply]) -> Self {
-        let mut encoder = Encoder::default();
+    fn of(replies: &[Reply]) -> Self;
+    /// `None` if the bytes are no replies, or exceed the limits of replies.
+    fn decode(&self) -> Option<Vec<Reply>>;
+}
+
+impl RedisReplies for Replies {
+    fn of(replies: &[Reply]) -> Self {
+        let (mut encoder, mut out) = (Encoder::default(), Vec::new());
         for reply in replies {
-            let before = encoder.bytes();
-            if encoder.push(reply, 0, JobLimits::SMALL.replies_bytes).is_err() {
-                encoder.fail_at(before, too_large(JobLimits::SMALL));
+            let before = out.len();
+            if encoder
+                .push(&mut out, reply, 0, JobLimits::SMALL.replies_bytes)
+                .is_err()
+            {
+                out.truncate(before);
+                Encoder::push_error(&mut out, JobLimits::SMALL.replies_too_large().into());
             }
         }
-        encoder.finish()
+        Self(out.into())
     }
 
-    /// `None` if the bytes are no replies, or exceed the limits of replies.
-    pub fn decode(&self) -> Option<Vec<Reply>> {
+    fn decode(&self) -> Option<Vec<Reply>> {
         // One more than the limit: an error may follow the last reply that fitted.
         let mut decoder = Decoder {
             reader: Reader::new(&self.0),
@@ -117,103 +124,76 @@ impl Replies {
 /// Encodes no more than `Replies::decode` accepts.
 #[derive(Default)]
 pub(crate) struct Encoder {
-    out: Vec<u8>,
     items: usize,
 }
 
 impl Encoder {
-    pub fn bytes(&self) -> usize {
-        self.out.len()
-    }
-
     /// The next `count` replies are an array.
-    pub fn begin_array(&mut self, count: usize) {
+    pub fn begin_array(&mut self, out: &mut Vec<u8>, count: usize) {
         self.items += 1;
-        self.number(b'*', count as u64);
+        push_number(out, b'*', count as u64);
     }
 
-    /// After an error the caller must call `fail_at`.
-    pub fn push(&mut self, reply: &Reply, depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
+    /// After an error the caller must cut off what was appended.
+    pub fn push(&mut self, out: &mut Vec<u8>, reply: &Reply, depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
         self.items += 1;
         if depth > REPLY_DEPTH_MAX || self.items > REPLY_ITEMS_MAX {
             return Err(TooLarge);
         }
+        let mut nested = |out: &mut Vec<u8>, item| self.push(out, item, depth + 1, bytes_max);
         match reply {
-            Reply::Nil => self.out.push(b'_'),
-            Reply::NilArray => self.out.push(b'.'),
-            Reply::Bool(value) => self.number(b'#', u64::from(*value)),
-            Reply::Integer(value) => self.number(b':', ((value << 1) ^ (value >> 63)) as u64),
-            Reply::Double(value) => self.number(b',', value.to_bits().swap_bytes()),
-            Reply::Status(text) => self.text(b'+', text),
-            Reply::Error(text) => self.text(b'-', text),
-            Reply::Bulk(text) => self.text(b'$', text),
-            Reply::BigNumber(text) => self.text(b'(', text),
-            Reply::Verbatim(text) => self.text(b'=', text),
-            Reply::Array(items) => self.items(b'*', items, depth + 1, bytes_max)?,
-            Reply::Set(items) => self.items(b'~', items, depth + 1, bytes_max)?,
-            Reply::Map(pairs) => self.pairs(b'%', pairs, depth + 1, bytes_max)?,
-            Reply::Pairs(pairs) => self.pairs(b'p', pairs, depth + 1, bytes_max)?,
-            Reply::Keyed(pairs) => self.pairs(b'k', pairs, depth + 1, bytes_max)?,
+            Reply::Nil => out.push(b'_'),
+            Reply::NilArray => out.push(b'.'),
+            Reply::Bool(value) => push_number(out, b'#', u64::from(*value)),
+            Reply::Integer(value) => push_number(out, b':', ((value << 1) ^ (value >> 63)) as u64),
+            Reply::Double(value) => push_number(out, b',', value.to_bits().swap_bytes()),
+            Reply::Status(text) => push_text(out, b'+', text),
+            Reply::Error(text) => push_text(out, b'-', text),
+            Reply::Bulk(text) => push_text(out, b'$', text),
+            Reply::BigNumber(text) => push_text(out, b'(', text),
+            Reply::Verbatim(text) => push_text(out, b'=', text),
+            Reply::Array(items) | Reply::Set(items) => {
+                let tag = if matches!(reply, Reply::Set(_)) { b'~' } else { b'*' };
+                push_number(out, tag, items.len() as u64);
+                items.iter().try_for_each(|item| nested(out, item))?;
+            }
+            Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+                let tag = match reply {
+                    Reply::Map(_) => b'%',
+                    Reply::Pairs(_) => b'p',
+                    _ => b'k',
+                };
+                push_number(out, tag, pairs.len() as u64);
+                for (first, second) in pairs {
+                    nested(out, first)?;
+                    nested(out, second)?;
+                }
+            }
         }
-        if self.out.len() > bytes_max {
-            Err(TooLarge)
-        } else {
-            Ok(())
-        }
+        if out.len() > bytes_max { Err(TooLarge) } else { Ok(()) }
     }
 
-    /// Puts the error in the place of all that follows the first `bytes`.
-    pub fn fail_at(&mut self, bytes: usize, error: Error) {
-        self.out.truncate(bytes);
-        self.out.shrink_to_fit();
-        if error == Error::OVER_REPLY_LIMIT {
-            return;
-        }
+    /// It is appended whatever the limits.
+    pub fn push_error(out: &mut Vec<u8>, error: Error) {
         if let Reply::Error(text) = error.into() {
-            self.text(b'-', &text);
+            push_text(out, b'-', &text);
         }
     }
+}
 
-    pub fn finish(self) -> Replies {
-        Replies(self.out.into())
-    }
+fn push_number(out: &mut Vec<u8>, tag: u8, number: u64) {
+    out.push(tag);
+    put_number(out, number);
+}
 
-    fn number(&mut self, tag: u8, number: u64) {
-        self.out.push(tag);
-        put_number(&mut self.out, number);
-    }
-
-    fn text(&mut self, tag: u8, text: &[u8]) {
-        self.out.reserve(text.len() + 6);
-        self.out.push(tag);
-        put_bytes(&mut self.out, text);
-    }
-
-    fn items(&mut self, tag: u8, items: &[Reply], depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
-        self.number(tag, items.len() as u64);
-        items.iter().try_for_each(|item| self.push(item, depth, bytes_max))
-    }
-
-    fn pairs(&mut self, tag: u8, pairs: &[(Reply, Reply)], depth: usize, bytes_max: usize) -> Result<(), TooLarge> {
-        self.number(tag, pairs.len() as u64);
-        for (first, second) in pairs {
-            self.push(first, depth, bytes_max)?;
-            self.push(second, depth, bytes_max)?;
-        }
-        Ok(())
-    }
+fn push_text(out: &mut Vec<u8>, tag: u8, text: &[u8]) {
+    out.reserve(text.len() + 6);
+    out.push(tag);
+    put_bytes(out, text);
 }
 
 /// A reply has more bytes, elements or levels than it may.
 pub(crate) struct TooLarge;
-
-pub(crate) fn too_large(limits: JobLimits) -> Error {
-    Error::new(format!(
-        "ERR the reply is too large, so nothing was written: the limits are {} bytes, {} with the writes, \
-         {REPLY_ITEMS_MAX} elements and {REPLY_DEPTH_MAX} levels; ask for less at a time",
-        limits.replies_bytes, limits.done_bytes
-    ))
-}
 
 struct Decoder<'a> {
     reader: Reader<'a>,

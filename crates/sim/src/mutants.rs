@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use torc_core::base::mutants::{Mutant, plant};
-use torc_redis::mutants as commands;
+use torc_txn::mutants as commands;
 
 use crate::checkers::Violation;
 use crate::consistent;

@@ -4,16 +4,18 @@ use crate::tidy::{Source, Violation};
 
 /// A workspace crate and the workspace crates that it may depend on.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("torc-redis", &[]),
+    ("torc-txn", &[]),
+    ("torc-redis", &["torc-txn"]),
     ("torc-scripts", &["torc-redis"]),
-    ("torc-core", &["torc-redis"]),
+    ("torc-core", &["torc-txn"]),
     ("torc-store", &["torc-core"]),
-    ("torc-frontends", &["torc-redis", "torc-core"]),
+    ("torc-frontends", &["torc-txn", "torc-redis", "torc-core"]),
     ("torc-bench", &["torc-frontends"]),
-    ("torc-sim", &["torc-redis", "torc-core", "torc-frontends"]),
+    ("torc-sim", &["torc-txn", "torc-redis", "torc-core", "torc-frontends"]),
     (
         "torc",
         &[
+            "torc-txn",
             "torc-redis",
             "torc-core",
             "torc-scripts",
@@ -22,11 +24,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-bench",
         ],
     ),
-    ("torc-fuzz", &["torc-redis", "torc-core", "torc-frontends", "torc-sim"]),
+    (
+        "torc-fuzz",
+        &["torc-txn", "torc-redis", "torc-core", "torc-frontends", "torc-sim"],
+    ),
     ("xtask", &["torc-redis", "torc-core", "torc-sim"]),
     ("torc-migrate", &["torc-core", "torc-store"]),
     ("torc-judge", &[]),
 ];
+
+/// A crate, and one more that only its tests may depend on.
+const ALLOWED_IN_TESTS: &[(&str, &str)] = &[("torc-core", "torc-redis")];
 
 /// Crates that would bring a clock, a socket, a thread or chance into the core.
 const NEVER_IN_CORE: &[&str] = &[
@@ -76,10 +84,11 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
         )];
     };
     let mut violations = Vec::new();
-    for (dependency, details) in dependencies_of(&manifest) {
+    for (table, dependency, details) in dependencies_of(&manifest) {
         let line = line_of(source, dependency);
         let is_ours = ALLOWED.iter().any(|(known, _)| *known == dependency);
-        if is_ours && !allowed.contains(&dependency) {
+        let is_for_tests = table == "dev-dependencies" && ALLOWED_IN_TESTS.contains(&(name, dependency));
+        if is_ours && !allowed.contains(&dependency) && !is_for_tests {
             let what = format!("`{name}` depends on `{dependency}`");
             let fix = format!(
                 "`{name}` may depend on: {}",
@@ -91,7 +100,7 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
             );
             violations.push(Violation::error(source, line, RULE, what, fix));
         }
-        if matches!(name, "torc-core" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
+        if matches!(name, "torc-core" | "torc-txn" | "torc-redis") && NEVER_IN_CORE.contains(&dependency) {
             let what = format!("the core depends on `{dependency}`");
             let fix = "time, chance and the world reach the core as inputs; move this to the shell";
             violations.push(Violation::error(source, line, RULE, what, fix));
@@ -133,8 +142,8 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
     violations
 }
 
-/// Every dependency of every table, those of single targets too.
-fn dependencies_of(manifest: &toml::Table) -> Vec<(&str, &toml::Value)> {
+/// Every dependency after the name of its table, those of single targets too.
+fn dependencies_of(manifest: &toml::Table) -> Vec<(&str, &str, &toml::Value)> {
     let targets = manifest.get("target").and_then(|target| target.as_table());
     let scopes = targets
         .into_iter()
@@ -142,8 +151,12 @@ fn dependencies_of(manifest: &toml::Table) -> Vec<(&str, &toml::Value)> {
         .filter_map(|scope| scope.as_table());
     std::iter::once(manifest)
         .chain(scopes)
-        .flat_map(|scope| TABLES.iter().filter_map(|table| scope.get(*table)?.as_table()))
-        .flat_map(|table| table.iter().map(|(name, details)| (name.as_str(), details)))
+        .flat_map(|scope| {
+            TABLES
+                .iter()
+                .filter_map(|table| Some((*table, scope.get(*table)?.as_table()?)))
+        })
+        .flat_map(|(table, rows)| rows.iter().map(move |(name, details)| (table, name.as_str(), details)))
         .collect()
 }
 
@@ -184,6 +197,14 @@ mod tests {
             [(7, "`torc-core` depends on `torc-store`".to_owned())]
         );
         assert_eq!(found("torc-sim", "[dependencies]\ntorc-core.workspace = true\n"), []);
+    }
+
+    #[test]
+    fn only_the_tests_of_the_core_know_redis() {
+        for (table, violations) in [("dependencies", 1), ("build-dependencies", 1), ("dev-dependencies", 0)] {
+            let found = found("torc-core", &format!("[{table}]\ntorc-redis.workspace = true\n"));
+            assert_eq!(found.len(), violations, "{table}");
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! Each limit is applied in the same way ([`MemoryBudget`]). A group may grow until half of it is taken. The other half is for groups that
 //! hold next to nothing, so a few busy or stuck groups don't stop the rest. One entry, job or page may reach beyond a limit.
 
-use torc_redis::limits::JobLimits;
+use torc_txn::limits::JobLimits;
 
 use crate::base::features;
 use crate::base::limits::{GROUP_LOG_BYTES_MAX, GROUP_MEMORY_PARTS};

@@ -1,12 +1,12 @@
 //! The calls of this node's clients to one bucket, from the command to its outcome.
 //!
-//! A call takes a lane and a number, and goes to the leader. It goes again, with the same number, if the leader changes or stays
-//! silent. The group stores the last answer of each lane, so a job runs once however often it is asked for. A call that has never
-//! left this node ends as not applied; any other that gets no answer ends as unknown.
+//! A call takes a lane and a number, and goes to the leader. It goes again, with the same number, if the leader changes
+//! or stays silent. The group stores the last answer of each lane, so a job runs once however often it is asked for. A
+//! call that has never left this node ends as not applied; any other that gets no answer ends as unknown.
 
 use std::collections::BTreeMap;
 
-use torc_redis::{CallId, Job};
+use torc_txn::{CallId, Job};
 
 use crate::base::id::{NodeId, RequestId};
 use crate::base::limits::{CALLS_MAX, WAITERS_MAX};
@@ -227,7 +227,7 @@ impl Calls {
         if pending.certainty() == Certainty::NotApplied {
             self.end(lane, given_up(), site);
         } else {
-            pending.job = pending.job.after(pending.job.count());
+            pending.job = pending.job.emptied();
             pending.wait_ends = pending.wait_ends.min(site.now.time);
             (pending.is_given_up, pending.again_at) = (true, None);
             self.unsent.push(lane);

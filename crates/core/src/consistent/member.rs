@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_redis::Database;
+use torc_txn::Database;
 
 use crate::base::id::{NodeId, Token};
 use crate::base::mutants::{Mutant, active};
@@ -132,7 +132,7 @@ impl GroupMember {
             }
         }
         if serves && self.service.is_none() {
-            self.service = Some(Service::new(Database::new(settings.interpreter.clone()), &self.journal));
+            self.service = Some(Service::new(Database::new(settings.languages.clone()), &self.journal));
             self.choose_members(site);
         }
     }

@@ -24,12 +24,9 @@ mod succession;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
-use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_redis::Interpreter;
-use torc_redis::limits::JobLimits;
+use torc_txn::{JobLimits, Languages};
 
 use crate::base::id::{BucketId, NodeId, Place, RequestId, Token};
 use crate::base::mutants::{Mutant, active};
@@ -54,21 +51,16 @@ use crate::site::Site;
 use crate::site::local::Origin;
 
 /// What the node tells all its groups.
+#[derive(Debug)]
 pub struct Settings {
-    /// Runs scripts.
-    pub interpreter: Option<Rc<dyn Interpreter>>,
+    /// What runs jobs.
+    pub languages: Languages,
     /// See there.
     pub budget: Budget,
     /// The node is about to stop.
     pub is_leaving: bool,
     /// The store is giving up a damaged file. It might remove what is copied meanwhile.
     pub is_discarding: bool,
-}
-
-impl fmt::Debug for Settings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").finish_non_exhaustive()
-    }
 }
 
 /// The consistent buckets that this node has to do with.
@@ -146,14 +138,14 @@ pub fn applied_in(log: &GroupLog) -> u64 {
 
 impl Groups {
     /// With the logs that the disk has.
-    pub fn open(logs: &[GroupLog], site: &mut Site) -> Self {
+    pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
         let open = |log: &GroupLog| {
             let bucket = BucketId(log.group.0 as u32);
             (bucket, BucketGroup::new(bucket, Some(log), site))
         };
         let mut groups = Self {
             settings: Settings {
-                interpreter: None,
+                languages,
                 budget: Budget::default(),
                 is_leaving: false,
                 is_discarding: false,
@@ -295,8 +287,6 @@ impl Groups {
                 self.with(bucket, site, |group, site| group.on_group_message(from, *message, site));
             }
             ConsistentMessage::Group(..) => {}
-            // A node of an older release lets its clients publish there.
-            ConsistentMessage::Published(channel, _) if torc_redis::is_sentinel_channel(&channel) => {}
             ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
         }
     }

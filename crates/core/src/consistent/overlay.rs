@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_redis::{Name, Page, Range};
+use torc_txn::{BucketIndex, Name, Page, Range};
 
 use crate::consistent::records::{self, Changes};
 
@@ -34,8 +34,9 @@ impl Overlay {
             .overlaid(range, open.map(|(name, value)| (name, value.as_ref())))
     }
 
-    pub fn write(&mut self, writes: Vec<(Name, Option<Bytes>)>) {
-        for (name, value) in writes {
+    pub fn write(&mut self, writes: Vec<(BucketIndex, Name, Option<Bytes>)>) {
+        for (bucket, name, value) in writes {
+            assert_eq!(bucket, BucketIndex::FIRST, "a group holds one bucket");
             assert!(records::is_name(&name), "members could not read the entry");
             self.open_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
             self.open.insert(name, value);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_redis::{CallId, Job};
+use torc_txn::{CallId, Job};
 
 use crate::base::id::NodeId;
 use crate::base::map::FastMap;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_redis::Name;
+use torc_txn::Name;
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{BucketId, Token};
@@ -67,13 +67,13 @@ pub fn of_page(page: &ScanPage) -> Vec<(Name, Bytes)> {
 }
 
 /// A page by names. Its damaged records are empty.
-pub fn named(page: &ScanPage) -> torc_redis::Page {
+pub fn named(page: &ScanPage) -> torc_txn::Page {
     let mut records = of_page(page);
     records.extend(page.damaged.iter().map(|key| (name_of(key), Bytes::new())));
     records.sort();
     let next = page.next.as_deref().and_then(RecordKey::from_bytes);
     let next = next.as_ref().map(name_of);
-    torc_redis::Page { records, next }
+    torc_txn::Page { records, next }
 }
 
 /// Asks the store for a record.

@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use torc_redis::{CallId, Database, Done, Ending, Given, Moment, Range, Step};
+use torc_txn::{BucketIndex, CallId, Database, Done, Ending, Error, Given, Moment, Range, Step};
 
 use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
@@ -116,8 +116,14 @@ impl Service {
         }
     }
 
-    /// A call arrives.
-    pub fn take(&mut self, from: NodeId, ask: CallRequest, share: &Share, site: &Site) {
+    /// A call arrives. Another node's job is dropped if no language of this node can read it.
+    pub fn take(&mut self, from: NodeId, mut ask: CallRequest, share: &Share, site: &Site) {
+        if from != site.id {
+            let Some(job) = self.database.languages().check(ask.job) else {
+                return;
+            };
+            ask.job = job;
+        }
         self.askers.insert(from);
         self.queue.push(from, ask, share, site);
     }
@@ -170,14 +176,13 @@ impl Service {
             };
             if site.now.time >= running.deadline {
                 (given, running.deadline) = (Given::Nothing, Time::NEVER);
-                self.database.abort(&format!(
-                    "ERR the command was stopped after {JOB_MS_MAX} ms, the longest that one may take; it has written nothing"
-                ));
+                self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
             }
             self.steps_left -= 1;
             running.state = match self.database.go_on(given) {
-                Step::Get(name) => self.get(&name, site),
-                Step::Scan(range) => self.scan(range, site),
+                Step::Get(BucketIndex::FIRST, name) => self.get(&name, site),
+                Step::Scan(BucketIndex::FIRST, range) => self.scan(range, site),
+                Step::Get(..) | Step::Scan(..) => panic!("a group holds one bucket"),
                 Step::Pause => {
                     self.steps_left = 0;
                     State::Ready(Given::Nothing)
@@ -291,8 +296,7 @@ impl Service {
         };
         if given.is_none() {
             // If the record is damaged and others have it, this term ends before the error is told.
-            self.database
-                .abort("IOERR the leader could not read a record from its disk; the command has written nothing");
+            self.database.abort(Error::Unreadable);
         }
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }

@@ -1,7 +1,7 @@
 //! A client's intent, whatever protocol it came by.
 
 use bytes::Bytes;
-use torc_redis::Job;
+use torc_txn::Job;
 
 use crate::base::id::{BucketId, ClientRequestId, RequestId};
 use crate::base::time::Wall;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_redis::Replies;
+use torc_txn::Replies;
 
 use crate::base::id::NodeId;
 use crate::base::time::{Hlc, Wall};

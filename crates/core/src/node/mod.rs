@@ -118,7 +118,7 @@ impl Node {
     /// # Panics
     /// If the disk knows no cluster: a node founds or joins one first ([`crate::cluster::Snapshot`]).
     #[must_use]
-    pub fn new(seed: u64, boot: BootState, now: Now, out: &mut Outbox) -> Self {
+    pub fn new(seed: u64, boot: BootState, languages: torc_txn::Languages, now: Now, out: &mut Outbox) -> Self {
         let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
         let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
         let hlc = boot.marker.map_or(crate::base::time::Hlc::ZERO, |marker| marker.hlc);
@@ -137,7 +137,7 @@ impl Node {
         let mut node = Self {
             local_replica: LocalReplica::new(&boot.cleared, site.routing.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
-            consistent: Groups::open(&boot.logs, &mut site),
+            consistent: Groups::open(&boot.logs, languages, &mut site),
             site,
             operations,
             admission: Admission::default(),

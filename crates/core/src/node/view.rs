@@ -316,11 +316,6 @@ impl Node {
         self.consistent.rescue(bucket, &self.site)
     }
 
-    /// Sets what runs scripts. Call it before the first step.
-    pub fn set_interpreter(&mut self, interpreter: std::rc::Rc<dyn torc_redis::Interpreter>) {
-        self.consistent.settings.interpreter = Some(interpreter);
-    }
-
     /// Changes how many bytes of its log a consistent bucket keeps for members that lag.
     pub fn set_log_bytes_max(&mut self, bytes: u64) {
         self.consistent.settings.budget.log = bytes;

@@ -1,7 +1,7 @@
 //! What nodes say to one another about consistent buckets, and its bytes.
 
 use bytes::Bytes;
-use torc_redis::{CallId, Job, Replies};
+use torc_txn::{CallId, Job, Replies};
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::BucketId;
@@ -199,6 +199,8 @@ impl Packed for Start {
 
 #[cfg(test)]
 mod tests {
+    use torc_redis::RedisJob;
+
     use super::*;
     use crate::base::packed::{from_bytes, to_bytes};
 

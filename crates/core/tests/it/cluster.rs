@@ -282,7 +282,7 @@ impl Cluster {
             boot.change_log(&self.newest().snapshot().log_of(id, seed));
         }
         let mut out = Outbox::new();
-        let node = Node::new(seed, boot, self.now, &mut out);
+        let node = Node::new(seed, boot, torc_redis::Redis::default().into(), self.now, &mut out);
         self.nodes.insert(id, node);
         self.perform(id, out);
     }

@@ -12,7 +12,7 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 use torc_core::protocol::effect::Input;
-use torc_redis::{Job, Reply};
+use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::cluster::Cluster;
 
@@ -302,6 +302,21 @@ fn a_waiter_at_a_node_that_hangs_takes_nothing() {
     cluster.run_for_ms(3_000);
     assert_eq!(cluster.call(leader, "RPUSH q x"), Ok(Reply::Integer(1)));
     assert_eq!(cluster.call(leader, "LLEN q"), Ok(Reply::Integer(1)));
+}
+
+#[test]
+fn a_leader_runs_no_part_of_a_malformed_job_nor_one_in_an_unknown_language() {
+    let (mut cluster, [leader, follower, _]) = Cluster::counting();
+    let sound = Job::of(&[b"INCR", b"a"]).as_bytes().clone();
+    for bytes in [[&sound[..], b"\x09"].concat(), [b"\x80\x09", &sound[..]].concat()] {
+        let mut command = call("INCR a");
+        if let Command::Call(call) = &mut command {
+            call.job = Job::from_bytes(bytes.into()).expect("it has flags");
+        }
+        let request = cluster.begin(follower, command);
+        assert_eq!(cluster.reply_to(request), Err(Certainty::Unknown));
+    }
+    assert_eq!(cluster.call(leader, "INCR a"), Ok(Reply::Integer(2)));
 }
 
 /// Otherwise all idle workers would take room for one element at once.

@@ -1,16 +1,16 @@
 //! A page of an export. Each page is one read, so a key of one piece is shown as it was at one moment.
 
 use bytes::Bytes;
+use torc_txn::codec::{Reader, put_number};
+use torc_txn::limits::{ITEM_BYTES, KEY_BYTES_MAX, PIPELINE_BYTES};
+use torc_txn::{Head, Heads, Kind};
 
 use crate::backup::{LIBRARY, Piece, UNFINISHED};
-use crate::codec::{Reader, put_number};
 use crate::collection::{Collection, Entry, Side, score_of};
 use crate::commands::collections::streams::id::Id;
 use crate::commands::scripts::libraries::Library;
-use crate::commands::values::Heads;
+use crate::commands::values::page_size;
 use crate::error::{Error, Result};
-use crate::head::{Head, Kind};
-use crate::limits::{ITEM_BYTES, KEY_BYTES_MAX, PIPELINE_BYTES};
 use crate::reply::Reply;
 use crate::tx::Tx;
 
@@ -68,7 +68,7 @@ pub async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if let Some(from) = from.take_if(|from| from.kind == LIBRARY.into()) {
         return with_library(tx, &from.key, Vec::new()).await;
     }
-    let mut heads = Heads::new(tx, &words[1], from.as_ref().map(|from| &from.key))?;
+    let mut heads = Heads::new(tx, page_size(&words[1])?, from.as_ref().map(|from| &from.key[..]))?;
     let (mut found, mut next) = (Vec::new(), None);
     while next.is_none()
         && let Some((key, record)) = heads.next(tx).await?

@@ -4,18 +4,18 @@
 //! next, so a piece that is repeated or out of order adds nothing.
 
 use bytes::Bytes;
+use torc_txn::Kind;
+use torc_txn::codec::Reader;
+use torc_txn::limits::LABEL_BYTES_MAX;
 use twox_hash::XxHash3_64;
 
 use crate::backup::{Piece, UNFINISHED};
-use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::commands::collections::streams::id::Id;
 use crate::commands::keys::arrive;
 use crate::commands::scripts::libraries::Library;
 use crate::commands::strings;
-use crate::commands::values::LABEL_BYTES_MAX;
 use crate::error::{Error, Result};
-use crate::head::Kind;
 use crate::reply::Reply;
 use crate::tx::Tx;
 
@@ -81,7 +81,7 @@ async fn add(tx: &Tx, key: &Bytes, kind: Kind, piece: &Piece) -> Result<()> {
         (Kind::String, [content_type, value]) if content_type.len() <= LABEL_BYTES_MAX => {
             let mut head = strings::fresh(tx, value.clone())?;
             head.content_type = content_type.clone();
-            return tx.put_head(key, &head).await;
+            return Ok(tx.put_head(key, &head).await?);
         }
         (Kind::List | Kind::Set, words) => (1, words),
         (Kind::Hash | Kind::SortedSet, words) | (Kind::Stream, [_, words @ ..]) => (2, words),

@@ -10,11 +10,12 @@ mod export;
 mod import;
 
 use bytes::Bytes;
+use torc_txn::Kind;
+use torc_txn::codec::{Reader, put_bytes, put_number};
 use twox_hash::XxHash3_64;
 
-use crate::codec::{Reader, put_bytes, put_number};
+use crate::commands::keys::type_name;
 use crate::flags::{GROWS, NO_SCRIPT, READ, WRITE};
-use crate::head::Kind;
 use crate::table::{NONE, ONE, Spec, spec};
 
 const VERSION: u8 = 1;
@@ -56,7 +57,7 @@ pub struct Piece {
 impl Piece {
     /// What TYPE answers for the key, or `library`.
     pub fn type_name(&self) -> &'static str {
-        self.kind.map_or("library", Kind::name)
+        self.kind.map_or("library", type_name)
     }
 
     /// The value, if the key is a string.

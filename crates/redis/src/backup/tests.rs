@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::{any, prop_oneof, proptest};
+use torc_txn::Kind;
 
 use crate::backup::Piece;
-use crate::head::Kind;
 use crate::{Memory, Reply};
 
 const READS: [&str; 6] = [

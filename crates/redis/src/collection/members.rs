@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
+use torc_txn::Kind;
 
 use crate::collection::{Collection, Entry, Side};
 use crate::error::{Error, Result};
-use crate::head::Kind;
 use crate::limits::{FIELD_BYTES_MAX, ORDERED_MEMBERS_MAX};
 use crate::number;
 
@@ -58,7 +58,7 @@ impl Collection<'_> {
     pub async fn value(&mut self, field: &[u8]) -> Result<Option<Bytes>> {
         match self.find(field).await?.entry {
             Some(entry) => self.parts.hold(&entry.value).await.map(Some),
-            None => self.tx.hold(0).map(|()| None),
+            None => Ok(self.tx.hold(0).map(|()| None)?),
         }
     }
 

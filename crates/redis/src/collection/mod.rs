@@ -20,8 +20,9 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use torc_txn::codec::{Reader, put_number};
+use torc_txn::{Head, Kind};
 
-use crate::codec::{Reader, put_number};
 pub use crate::collection::members::hash_of;
 use crate::collection::node::Node;
 pub use crate::collection::node::{Entry, Text};
@@ -30,7 +31,6 @@ pub use crate::collection::scores::{order_of, score_of};
 pub use crate::collection::tree::{Gap, Side};
 use crate::collection::tree::{NODE_WORK, Sorted, Tree};
 use crate::error::{Error, Result};
-use crate::head::{Head, Kind};
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::tx::Tx;
 

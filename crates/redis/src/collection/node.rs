@@ -7,8 +7,8 @@
 //! ```
 
 use bytes::Bytes;
+use torc_txn::codec::{Reader, put_number};
 
-use crate::codec::{Reader, put_number};
 use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX, SHORT_TEXT_BYTES_MAX};
 
 /// No tree reaches this height or count. A record that claims more is damaged.

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use torc_txn::Name;
 
-use crate::Name;
 use crate::collection::node::Text;
 use crate::error::{Error, Result};
 use crate::limits::SHORT_TEXT_BYTES_MAX;

@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, Strategy, any, proptest};
+use torc_txn::Head;
+use torc_txn::codec::Reader;
 
-use crate::codec::Reader;
 use crate::collection::node::Node;
 use crate::collection::{Body, Text};
-use crate::head::Head;
 use crate::{Memory, Reply};
 
 /// Which command, two numbers for it, and some elements.

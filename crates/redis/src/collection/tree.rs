@@ -8,8 +8,8 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use torc_txn::codec::Reader;
 
-use crate::codec::Reader;
 use crate::collection::node::{Child, Entry, Node, Text};
 use crate::collection::parts::Parts;
 use crate::error::{Error, Result};

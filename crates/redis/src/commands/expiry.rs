@@ -1,10 +1,10 @@
 //! EXPIRE, TTL and their kin. A date becomes a ttl at once, so later steps of the calendar move no expiry.
 
 use bytes::Bytes;
+use torc_txn::{Expiry, Head};
 
 use crate::error::{Error, Result};
 use crate::flags::{FAST, READ, WRITE};
-use crate::head::{Expiry, Head};
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;
@@ -92,10 +92,10 @@ impl Deadline {
 
     pub async fn apply(self, tx: &Tx, key: &[u8], mut head: Head) -> Result<()> {
         let Self::At(expiry) = self else {
-            return tx.remove(key).await.map(drop);
+            return Ok(tx.remove(key).await.map(drop)?);
         };
         head.expiry = Some(expiry);
-        tx.put_head(key, &head).await
+        Ok(tx.put_head(key, &head).await?)
     }
 }
 

@@ -1,15 +1,15 @@
 //! Commands for keys of any type.
 
 use bytes::Bytes;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::ELEMENT_PREFIX_BYTES;
+use torc_txn::{Head, Kind, Walk};
 
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
-use crate::head::{Head, Kind};
-use crate::limits::PAGE_RECORDS_MAX;
-use crate::names::ELEMENT_PREFIX_BYTES;
 use crate::reply::Reply;
 use crate::table::{ALL, ONE, Spec, TWO, spec};
-use crate::tx::{Tx, Walk};
+use crate::tx::Tx;
 use crate::word::Word;
 
 #[rustfmt::skip]
@@ -26,6 +26,11 @@ pub const SPECS: &[Spec] = &[
     spec!("torc.revision", 2, READ | FAST, ONE, "torc", revision, "The revision of a key: its ETag, or a lock's token"),
     spec!("torc.watch", -2, READ | FAST | NO_SCRIPT, ALL, "torc", watch, "The revision of the bucket; WATCH uses it"),
 ];
+
+/// What TYPE answers.
+pub fn type_name(kind: Kind) -> &'static str {
+    ["string", "hash", "list", "set", "zset", "stream"][kind as usize]
+}
 
 async fn del(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut count = 0;
@@ -45,7 +50,7 @@ async fn exists(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn kind(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::status(
-        tx.head(&words[1]).await?.map_or("none", |head| head.kind.name()),
+        tx.head(&words[1]).await?.map_or("none", |head| type_name(head.kind)),
     ))
 }
 
@@ -59,7 +64,7 @@ async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     // Keys that have expired are deleted now. Later, their deletion would look like a change.
     exists(tx, words).await?;
-    Ok(Reply::unsigned(tx.state().root.revision))
+    Ok(Reply::unsigned(tx.last_revision()))
 }
 
 async fn rename(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -115,7 +120,7 @@ pub async fn arrive(tx: &Tx, key: &[u8], head: &Head) -> Result<()> {
     if matches!(head.kind, Kind::List | Kind::SortedSet | Kind::Stream) {
         tx.signal(head.kind, key);
     }
-    tx.put_head(key, head).await
+    Ok(tx.put_head(key, head).await?)
 }
 
 async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

@@ -1,111 +1,21 @@
-//! What INFO says of a bucket. The count of keys is exact. The keys with a ttl are counted in the index of expiries; if there
-//! are many, their share is taken from the first heads, which lie in the order of a hash and so are a fair sample.
+//! What INFO says of a bucket.
 
 use bytes::Bytes;
 
 use crate::error::Result;
 use crate::flags::READ;
-use crate::head::Head;
-use crate::limits::PAGE_RECORDS_MAX;
-use crate::names::{self, Name};
-use crate::page::Range;
 use crate::reply::Reply;
-use crate::root::Root;
 use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
 
-/// Pages that a count or a sample reads at most. The bucket's other jobs wait meanwhile.
-const PAGES_MAX: usize = 4;
-/// A count of more than a page is good for so long, in milliseconds. Many clients ask for INFO whenever they connect.
-const KEPT_MS: u64 = 1_000;
-
 #[rustfmt::skip]
 pub const SPECS: &[Spec] = &[
-    spec!("torc.keyspace", 1, READ, NONE, "torc", keyspace, "Keys, how many of them expire, and their mean ttl in milliseconds"),
+    spec!("torc.keyspace", 1, READ, NONE, "torc", keyspace,
+        "Keys, how many of them expire, and their mean ttl in milliseconds"),
 ];
 
-/// The keys that expire, as they were counted last.
-#[derive(Clone, Copy)]
-pub struct Expiring {
-    root: Root,
-    counted_at_ms: u64,
-    is_costly: bool,
-    keys: u64,
-    mean_at_ms: u64,
-}
-
 async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    let now_ms = tx.moment().time_ms;
-    let root = tx.state().root;
-    let is_good = |known: &Expiring| {
-        let is_recent = known.is_costly && known.root.flushes == root.flushes && now_ms < known.counted_at_ms + KEPT_MS;
-        known.root == root || is_recent
-    };
-    let known = tx.state().expiring.filter(is_good);
-    let expiring = match known {
-        Some(known) => known,
-        None => count(tx, root, now_ms).await,
-    };
-    tx.state().expiring = Some(expiring);
-    let numbers = [
-        root.keys,
-        expiring.keys.min(root.keys),
-        expiring.mean_at_ms.saturating_sub(now_ms),
-    ];
+    let counted = tx.statistics().await;
+    let numbers = [counted.keys, counted.expiring_keys, counted.mean_ttl_ms];
     Ok(Reply::Array(numbers.map(Reply::unsigned).into()))
-}
-
-async fn count(tx: &Tx, root: Root, now_ms: u64) -> Expiring {
-    let generation = root.generation();
-    let index = [now_ms, u64::MAX].map(|at_ms| names::expiry(generation, at_ms, &[]));
-    let of_index = read(tx, index.into(), |name, _| Some(names::split_expiry(name)?.0)).await;
-    let mut keys = of_index.times.len() as u64;
-    let mut times = of_index.times;
-    if !of_index.is_whole {
-        let of_head = |_: &Name, record: &Bytes| Some(Head::decode(record)?.expiry?.at_ms);
-        let sample = read(tx, names::heads_from(generation, 0), of_head).await;
-        let estimate = u128::from(root.keys) * sample.times.len() as u128 / sample.records.max(1) as u128;
-        if estimate > keys.into() {
-            (keys, times) = (estimate as u64, sample.times);
-        }
-    }
-    let sum: u128 = times.iter().copied().map(u128::from).sum();
-    Expiring {
-        root,
-        counted_at_ms: now_ms,
-        is_costly: of_index.pages > 1,
-        keys,
-        mean_at_ms: (sum / times.len().max(1) as u128) as u64,
-    }
-}
-
-/// The first records of a range.
-#[derive(Default)]
-struct Sample {
-    pages: usize,
-    records: usize,
-    /// When those expire that do.
-    times: Vec<u64>,
-    is_whole: bool,
-}
-
-async fn read(tx: &Tx, (mut start, end): (Name, Name), time_of: impl Fn(&Name, &Bytes) -> Option<u64>) -> Sample {
-    let mut sample = Sample::default();
-    while sample.pages < PAGES_MAX && !sample.is_whole {
-        let (end, records_max) = (end.clone(), PAGE_RECORDS_MAX);
-        let page = tx
-            .scan(Range {
-                start,
-                end,
-                records_max,
-            })
-            .await;
-        sample.pages += 1;
-        sample.records += page.records.len();
-        let times = page.records.iter().filter_map(|(name, record)| time_of(name, record));
-        sample.times.extend(times);
-        sample.is_whole = page.next.is_none();
-        start = page.next.unwrap_or_default();
-    }
-    sample
 }

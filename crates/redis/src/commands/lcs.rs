@@ -1,11 +1,11 @@
 //! LCS: the longest common subsequence of two strings.
 
 use bytes::Bytes;
+use torc_txn::Kind;
 
 use crate::commands::bits::{bit, set_bit};
 use crate::error::{Error, Result};
 use crate::flags::READ;
-use crate::head::Kind;
 use crate::limits::LCS_CELLS_MAX;
 use crate::reply::Reply;
 use crate::table::{Spec, TWO, spec};

@@ -1,14 +1,11 @@
-//! Locks with fencing tokens. A lock is a string that holds its owner, so `SET name owner NX PX ttl` takes the same lock.
-//! The token is the revision of the key.
+//! The locks of [`torc_txn::kv`] as commands. `SET name owner NX PX ttl` takes the same lock.
 
 use bytes::Bytes;
+use torc_txn::kv;
 
 use crate::commands::expiry::invalid_time;
-use crate::commands::strings;
 use crate::error::Result;
 use crate::flags::{FAST, GROWS, WRITE};
-use crate::head::{Expiry, Head, Kind};
-use crate::mutants::{Mutant, active};
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;
@@ -21,56 +18,28 @@ pub const SPECS: &[Spec] = &[
     spec!("torc.unlock", 3, WRITE | FAST, ONE, "torc", unlock, "name token: frees a lock that this token holds"),
 ];
 
-/// An owner who asks again gets a new token. With the old one, its own late UNLOCK could free the lock under it.
 async fn lock(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (name, expiry, owner) = (&words[1], Some(expiry(tx, words, 2)?), &words[3]);
-    if strings::read(tx, name).await?.is_some_and(|holder| holder != owner) {
-        return Ok(Reply::Nil);
-    }
-    if active(Mutant::SameTokenAgain)
-        && let Some((head, expiry)) = tx.head(name).await?.zip(expiry)
-    {
-        tx.renew(name, &head, expiry);
-        return Ok(Reply::unsigned(head.revision));
-    }
-    tx.put_head(
-        name,
-        &Head {
-            expiry,
-            ..strings::fresh(tx, owner.clone())?
-        },
-    )
-    .await?;
-    Ok(Reply::unsigned(tx.revision()))
+    let token = kv::lock(tx, &words[1], &words[3], ttl_ms(words, 2)?).await?;
+    Ok(token.map_or(Reply::Nil, Reply::unsigned))
 }
 
 async fn renew(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let expiry = expiry(tx, words, 3)?;
-    let Some(head) = held(tx, words).await? else {
-        return Ok(Reply::flag(false));
-    };
-    tx.renew(&words[1], &head, expiry);
-    Ok(Reply::flag(true))
+    let ttl_ms = ttl_ms(words, 3)?;
+    Ok(Reply::flag(kv::renew(tx, &words[1], token(words)?, ttl_ms).await?))
 }
 
 async fn unlock(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::flag(
-        held(tx, words).await?.is_some() && tx.remove(&words[1]).await?,
-    ))
+    Ok(Reply::flag(kv::unlock(tx, &words[1], token(words)?).await?))
 }
 
-/// The lock, if the token holds it.
-async fn held(tx: &Tx, words: &[Bytes]) -> Result<Option<Head>> {
-    let token = u64::try_from(words[2].integer()?);
-    Ok(tx
-        .head_of(&words[1], Kind::String)
-        .await?
-        .filter(|head| Ok(head.revision) == token || (active(Mutant::OldTokenUnlocks) && token != Ok(0))))
+/// A negative number becomes 0, which holds no lock either.
+fn token(words: &[Bytes]) -> Result<u64> {
+    Ok(words[2].integer()?.try_into().unwrap_or(0))
 }
 
-fn expiry(tx: &Tx, words: &[Bytes], at: usize) -> Result<Expiry> {
+fn ttl_ms(words: &[Bytes], at: usize) -> Result<u64> {
     match words[at].integer()? {
         ..=0 => Err(invalid_time(words)),
-        ttl_ms => Ok(tx.expiry_in(ttl_ms as u64)),
+        ttl_ms => Ok(ttl_ms as u64),
     }
 }

@@ -16,9 +16,6 @@ pub mod values;
 
 use crate::table::Spec;
 
-pub use keyspace::Expiring;
-pub use values::names_revision;
-
 pub static FILES: &[&[Spec]] = &[
     collections::algebra::SPECS,
     collections::hashes::SPECS,

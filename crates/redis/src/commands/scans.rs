@@ -2,13 +2,14 @@
 //! leader, and a scan names each key that exists all along exactly once.
 
 use bytes::Bytes;
+use torc_txn::Range;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::{self, PLACES};
 
+use crate::commands::keys::type_name;
 use crate::error::{Error, Result};
 use crate::flags::READ;
-use crate::limits::PAGE_RECORDS_MAX;
-use crate::names::{self, PLACES};
 use crate::number;
-use crate::page::Range;
 use crate::reply::Reply;
 use crate::table::{NONE, Spec, spec};
 use crate::tx::Tx;
@@ -36,10 +37,10 @@ struct Listing<'a> {
 impl Listing<'_> {
     /// Looks at about `count` keys from the cursor on. Answers the next cursor; 0 at the end.
     async fn go_on(&mut self, tx: &Tx, cursor: u64, count: u32) -> Result<u64> {
-        if cursor >= PLACES || tx.state().root.keys == 0 {
+        if cursor >= PLACES || tx.key_count() == 0 {
             return Ok(0);
         }
-        let (mut start, end) = names::heads_from(tx.state().root.generation(), cursor);
+        let (mut start, end) = tx.heads_from(cursor);
         loop {
             let page = tx
                 .scan(Range {
@@ -76,7 +77,7 @@ impl Listing<'_> {
         }
         if tx
             .meet(key, record)?
-            .is_some_and(|head| self.kind.is_none_or(|kind| kind.is(head.kind.name())))
+            .is_some_and(|head| self.kind.is_none_or(|kind| kind.is(type_name(head.kind))))
         {
             tx.hold(key.len())?;
             self.found.push(Reply::Bulk(Bytes::copy_from_slice(key)));

@@ -23,7 +23,7 @@ pub const SPECS: &[Spec] = &[
 ];
 
 async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
-    Ok(Reply::unsigned(tx.state().root.keys))
+    Ok(Reply::unsigned(tx.key_count()))
 }
 
 async fn flush(tx: &Tx, words: &[Bytes]) -> Result<Reply> {

@@ -1,11 +1,11 @@
 //! Strings. The whole value lies in the head.
 
 use bytes::Bytes;
+use torc_txn::{Head, Kind};
 
 use crate::commands::expiry::{Deadline, Unit};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::{Head, Kind};
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{ALL, ONE, PAIRS, Spec, spec};
@@ -101,7 +101,7 @@ pub async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
     if let Some(old) = &old {
         (head.expiry, head.content_type) = (old.expiry, old.content_type.clone());
     }
-    tx.replace_head(key, old.as_ref(), &head)
+    Ok(tx.replace_head(key, old.as_ref(), &head)?)
 }
 
 /// A copy of the string, filled with zeros up to `length`.
@@ -169,7 +169,7 @@ async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: Options) -> Res
     }
     let mut head = fresh(tx, value.clone())?;
     match (deadline, &old) {
-        (Some(Deadline::Past), _) => return tx.remove(key).await.map(|_| reply),
+        (Some(Deadline::Past), _) => return Ok(tx.remove(key).await.map(|_| reply)?),
         (Some(Deadline::At(expiry)), _) => head.expiry = Some(expiry),
         (None, Some(old)) if options.has_ttl_word => head.expiry = old.expiry,
         (None, _) => {}

@@ -7,7 +7,8 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use proptest::sample::{Index, select};
 use torc_redis::limits::REPLY_DEPTH_MAX;
-use torc_redis::{Ending, Job, JobBuilder, Memory, Page, Range, Replies, Reply, commands};
+use torc_redis::{Job, JobBuilder, Memory, Redis, RedisReplies, Replies, Reply, commands};
+use torc_txn::{Ending, Language, Page, Range};
 
 use crate::lines::{ask, job, shown};
 
@@ -113,7 +114,7 @@ proptest! {
             let record = memory.records.values_mut().nth(which).unwrap();
             *record = damaged(record, &damage);
         }
-        memory.change_leader(None);
+        memory.change_leader();
         for job in jobs {
             run(&mut memory, &job);
             memory.pass(1);
@@ -124,8 +125,9 @@ proptest! {
     #[test]
     fn a_damaged_job_is_refused_or_answered(damage in damage()) {
         let sound = job(JobBuilder::transaction(&[("a".into(), 0)]), "set a 1; get a");
-        assert_eq!(Job::from_bytes(sound.as_bytes().clone()).as_ref(), Some(&sound));
-        if let Some(job) = Job::from_bytes(damaged(sound.as_bytes(), &damage)) {
+        let checked = |bytes| Redis::default().check(Job::from_bytes(bytes)?);
+        assert_eq!(checked(sound.as_bytes().clone()).as_ref(), Some(&sound));
+        if let Some(job) = checked(damaged(sound.as_bytes(), &damage)) {
             job.first_key();
             Memory::new(None).replies(&job);
         }

@@ -1,6 +1,7 @@
 //! Repeats, aborts, limits, and what a job costs.
 
-use torc_redis::{CallId, Ending, Memory, Replies, Reply, commands, find};
+use torc_redis::{Job, Memory, Redis, RedisJob, RedisReplies, Replies, Reply, commands, find};
+use torc_txn::{CallId, Ending, Language};
 
 use crate::lines::{ask, pipeline, shown, tell, transaction};
 
@@ -22,7 +23,7 @@ fn a_repeated_call_gets_its_first_answer_from_every_leader() {
         assert_eq!(again.ending, first.ending);
         assert!(again.writes.is_empty() && again.published.is_empty());
         assert_eq!(memory.submit(call(4), &job).ending, Ending::Stale);
-        memory.change_leader(None);
+        memory.change_leader();
     }
     memory.abort_after = Some(1);
     assert_eq!(memory.submit(call(5), &job).ending, Ending::Stale);
@@ -46,8 +47,8 @@ fn a_refusal_is_repeated_too() {
 fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
     let commands = "incr a; publish c m; mset a 9 b 9 c 9; incr d";
     for (job, replies, messages, left) in [
-        (pipeline(commands), "2 0 ERR aborted", 1, "[2 nil nil] 1"),
-        (transaction(commands), "ERR aborted", 0, "[1 nil nil] 1"),
+        (pipeline(commands), "2 0 ", 1, "[2 nil nil] 1"),
+        (transaction(commands), "", 0, "[1 nil nil] 1"),
     ] {
         let mut memory = Memory::new(None);
         memory.submit(call(1), &pipeline("set a 1"));
@@ -56,7 +57,10 @@ fn an_abort_takes_back_the_running_command_or_the_whole_transaction() {
         let Ending::Answered(stored) = memory.submit(call(2), &job).ending else {
             panic!("no answer")
         };
-        assert_eq!(shown(&stored.decode().unwrap()), replies);
+        assert_eq!(
+            shown(&stored.decode().unwrap()),
+            replies.to_owned() + &shown(&[Memory::aborted()])
+        );
         assert_eq!(ask(&mut memory, "mget a b d; dbsize"), left);
     }
 }
@@ -146,6 +150,18 @@ fn every_command_has_a_name_of_its_own() {
             spec.name
         );
     }
+}
+
+#[test]
+fn a_job_declares_its_first_key_at_every_node() {
+    let job = pipeline("get a; get b");
+    let sent = Job::from_bytes(job.as_bytes().clone()).unwrap();
+    assert_eq!(Redis::default().check(sent).unwrap().first_key().unwrap(), "a");
+    assert_eq!(pipeline("ping; get b").first_key(), None);
+    assert_eq!(pipeline("ping; get b").after(1).first_key().unwrap(), "b");
+    assert_eq!(transaction("incr c").first_key().unwrap(), "c");
+    let cut = Job::from_bytes(job.as_bytes().slice(..job.as_bytes().len() - 1)).unwrap();
+    assert_eq!(Redis::default().check(cut), None);
 }
 
 /// Disks and other nodes hold these bytes. A change needs a new version in the root.

@@ -119,7 +119,7 @@ fn compare(memory: &mut Memory, model: &mut Model, commands: &[String], is_trans
     if let (true, [Reply::Array(inner)]) = (is_transaction, &replies[..]) {
         replies = inner.clone();
     }
-    let is_aborted = replies.pop_if(|last| *last == Reply::error("ERR aborted")).is_some();
+    let is_aborted = replies.pop_if(|last| *last == Memory::aborted()).is_some();
     assert!(is_aborted || replies.len() == commands.len());
     for (command, mut reply) in commands.iter().zip(replies) {
         match &mut reply {
@@ -146,7 +146,7 @@ proptest! {
                 Event::Job { commands, is_transaction } => compare(&mut memory, &mut model, &commands, is_transaction),
                 Event::Pass(ms) => memory.pass(ms),
                 Event::Sweep => drop(memory.sweep_once()),
-                Event::NewLeader => memory.change_leader(None),
+                Event::NewLeader => memory.change_leader(),
             }
         }
         memory.abort_after = None;

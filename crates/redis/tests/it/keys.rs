@@ -22,7 +22,7 @@ fn a_key_that_was_seen_expired_stays_away_when_time_steps_back() {
         tell(&mut memory, "set a 1 px 10 -> OK");
         memory.pass(11);
         ask(&mut memory, command);
-        memory.change_leader(None);
+        memory.change_leader();
         memory.moment.time_ms -= 5;
         assert_eq!(ask(&mut memory, "get a; dbsize"), "nil 0", "{command}");
     }
@@ -72,7 +72,7 @@ fn a_lock_has_one_holder_and_its_tokens_rise_for_ever() {
     );
     memory.pass(51);
     tell(&mut memory, "torc.renew l 2 50; torc.lock l 10 bob; flushdb -> 0 5 OK");
-    memory.change_leader(None);
+    memory.change_leader();
     tell(&mut memory, "torc.lock l 10 ann; torc.unlock l 7; exists l -> 7 1 0");
     memory.moment.revision_min = 100;
     tell(&mut memory, "torc.lock l 10 ann -> 101");
@@ -101,7 +101,7 @@ fn watch_notices_every_change_also_at_the_next_leader() {
         assert!(!commits(before, |memory| drop(ask(memory, change))), "{change}");
         let change_and_fall = |memory: &mut Memory| {
             ask(memory, change);
-            memory.change_leader(None);
+            memory.change_leader();
         };
         assert!(!commits(before, change_and_fall), "{change}");
     }
@@ -116,7 +116,7 @@ fn watch_ignores_other_keys_and_earlier_expiry() {
             memory,
             "set b 1; del b; get a; persist a"
         ))));
-        assert!(commits(before, |memory| memory.change_leader(None)));
+        assert!(commits(before, |memory| memory.change_leader()));
     }
 }
 
@@ -143,7 +143,7 @@ fn a_scan_names_each_lasting_key_once_while_keys_and_leaders_change() {
     ask(&mut memory, &format!("mset {} 1", keys.join(" 1 ")));
     let meanwhile = |memory: &mut Memory| {
         ask(memory, &format!("set new{} 1", memory.reads));
-        memory.change_leader(None);
+        memory.change_leader();
     };
     assert_eq!(scanned(&mut memory, "match k* type STRING", meanwhile), keys);
     assert!(scanned(&mut memory, "type list", |_| {}).is_empty());

@@ -6,5 +6,6 @@ mod jobs;
 mod key_model;
 mod keys;
 mod lines;
+mod operations;
 mod strings;
 mod sweep;

@@ -1,7 +1,7 @@
 //! The expiry sweep deletes all that is dead, in bounded pieces, and nothing else.
 
 use torc_redis::Memory;
-use torc_redis::limits::ANSWER_KEPT_MS;
+use torc_txn::limits::ANSWER_KEPT_MS;
 
 use crate::lines::{ask, records_in, tell};
 
@@ -40,7 +40,7 @@ fn the_next_leader_finishes_a_flush_and_spares_newer_keys() {
     tell(&mut memory, "flushdb; set 7 new; keys * -> OK OK [7]");
     memory.sweep_once();
     assert_eq!(records_in(&memory, b'H'), 501);
-    memory.change_leader(None);
+    memory.change_leader();
     memory.sweep();
     assert_eq!((records_in(&memory, b'H'), records_in(&memory, b'N')), (1, 0));
     tell(&mut memory, "get 7 -> new");

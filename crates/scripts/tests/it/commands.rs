@@ -1,10 +1,7 @@
 //! What a bucket keeps of scripts and functions, and of their writes.
 
-use std::rc::Rc;
-
 use torc_redis::limits::SCRIPTS_KEPT_MAX;
-use torc_redis::{Job, Reply};
-use torc_scripts::Lua;
+use torc_redis::{Job, Memory, RedisJob, Reply};
 
 use crate::{bucket, eval, run, sha, shown};
 
@@ -24,7 +21,7 @@ fn texts_outlast_a_flush_of_keys_and_a_change_of_leader() {
     assert!(eval(&mut bucket, "no Lua").starts_with("-ERR"));
     eval(&mut bucket, "redis.call('set', 'n', 1) redis.call('flushall')");
     bucket.sweep();
-    bucket.change_leader(Some(Rc::new(Lua::default())));
+    bucket.change_leader();
     assert_eq!(
         run(&mut bucket, &["EVALSHA", &sha("return 1").to_uppercase(), "0"]),
         "1"
@@ -94,7 +91,7 @@ fn a_script_can_be_aborted_at_each_step() {
     let aborted = (3..).take_while(|&steps| {
         assert_eq!(run(&mut bucket, &["DBSIZE"]), "0");
         bucket.abort_after = Some(steps);
-        eval(&mut bucket, script) == "-ERR aborted"
+        eval(&mut bucket, script) == shown(&Memory::aborted())
     });
     assert!(aborted.count() > 5);
     assert_eq!(

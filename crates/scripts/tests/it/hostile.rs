@@ -1,10 +1,10 @@
 //! Scripts that try to stall the node, to crash it, or to reach other scripts.
 
-use torc_redis::Reply;
 use torc_redis::interpreter::{End, Goal, Interpreter, Stop, Task};
+use torc_redis::{Memory, Reply};
 use torc_scripts::Lua;
 
-use crate::{bucket, eval, run};
+use crate::{bucket, eval, run, shown};
 
 /// Takes all but a MiB, so that the rest of a script soon meets the limit. The stacks are never touched.
 const BALLAST: &str = "local ballast = {} for i = 1, 252 do ballast[i] = coroutine.create(function() end) end";
@@ -36,7 +36,7 @@ fn endless_scripts_pause_and_can_be_aborted() {
         "cjson.encode_sparse_array(false, 0) cjson.encode{[2^30] = 1}",
     ] {
         (bucket.abort_after, bucket.pauses) = (Some(8), 0);
-        assert_eq!(eval(&mut bucket, script), "-ERR aborted", "{script}");
+        assert_eq!(eval(&mut bucket, script), shown(&Memory::aborted()), "{script}");
         assert!(bucket.pauses >= 2, "{script}");
     }
 }

@@ -144,11 +144,13 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 fn assemble(config: Config, Opened { store, boot }: Opened, ports: &Ports) -> anyhow::Result<Rc<Shell>> {
     let clock = Clock::new(config.clock.offset_ms);
     let mut out = Outbox::new();
-    let mut node = Node::new(seed(), boot, clock.now(), &mut out);
+    let redis = torc_redis::Redis {
+        interpreter: Some(Rc::new(torc_scripts::Lua::default())),
+    };
+    let mut node = Node::new(seed(), boot, redis.into(), clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
     node.set_group_budget(torc_core::consistent::Budget::of(config.memory_max.0));
-    node.set_interpreter(Rc::new(torc_scripts::Lua::default()));
     tracing::info!(
         node = config.name,
         incarnation = node.incarnation(),

@@ -8,7 +8,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use torc_core::model::outcome::{Certainty, Outcome};
-use torc_redis::{Job, JobBuilder, Reply};
+use torc_redis::{Job, JobBuilder, RedisReplies, Reply};
 
 use crate::consistent::model::Order;
 

@@ -32,7 +32,7 @@ fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
     let (Fate::Ran(place, answers), true) = (&call.fate, call.is_read()) else {
         return Ok(());
     };
-    committed.change_leader(None);
+    committed.change_leader();
     // No key has expired at this time.
     committed.moment.time_ms = 0;
     let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {

@@ -78,7 +78,13 @@ impl Calm {
             } else {
                 snapshot.log_of(id, seed)
             });
-            Node::new(seed ^ u64::from(id.0), boot, now, &mut Outbox::new())
+            Node::new(
+                seed ^ u64::from(id.0),
+                boot,
+                torc_redis::Redis::default().into(),
+                now,
+                &mut Outbox::new(),
+            )
         };
         let mut calm = Self {
             nodes: ids.iter().enumerate().map(node).collect(),

@@ -8,7 +8,7 @@ use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::protocol::effect::Input;
-use torc_redis::{Job, Reply};
+use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::rng::Rng;
 use crate::scenarios::set::{Set, id};

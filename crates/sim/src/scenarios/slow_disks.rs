@@ -13,7 +13,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize::{self, All, One, Quorum};
 use torc_core::protocol::work::Work;
-use torc_redis::{Job, Reply};
+use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::checkers::memory::{self, Bounds};
 use crate::scenarios::set::{BUCKET, Set};

@@ -57,7 +57,14 @@ impl World {
         let nonce = twox_hash::XxHash3_64::oneshot_with_seed(now_us, &[host as u8]) | 1;
         let image = this.disk.boot(nonce);
         let mut out = Outbox::new();
-        let mut node = Node::new(seed, boot_state(&image, nonce), this.clock.now(now_us), &mut out);
+        let languages = torc_redis::Redis::default().into();
+        let mut node = Node::new(
+            seed,
+            boot_state(&image, nonce),
+            languages,
+            this.clock.now(now_us),
+            &mut out,
+        );
         node.set_admission(AdmissionLimits {
             running_max: self.setup.running_max,
             ..AdmissionLimits::default()

@@ -2,10 +2,11 @@
 
 use http::HeaderMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
+use torc_txn::kv::Revisions;
 
 use crate::http::problem::Problem;
 
-/// Each is empty, `*`, or revisions between commas.
+/// Each holds [`Revisions`].
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) if_match: Vec<u8>,
@@ -19,6 +20,10 @@ impl Conditions {
             if_match: read(IF_MATCH)?,
             if_none_match: read(IF_NONE_MATCH)?,
         })
+    }
+
+    pub(super) fn revisions(&self) -> (Revisions<'_>, Revisions<'_>) {
+        (Revisions(&self.if_match), Revisions(&self.if_none_match))
     }
 
     /// From the fields of an operation in a batch.

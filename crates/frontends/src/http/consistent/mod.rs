@@ -1,4 +1,4 @@
-//! Requests to consistent buckets. Each becomes one command for the bucket's leader.
+//! Requests to consistent buckets. Each becomes one typed operation for the bucket's leader.
 
 mod conditions;
 mod replies;
@@ -10,7 +10,9 @@ use torc_core::model::causality::Value;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Failure};
 use torc_core::model::quorum::QuorumSize;
-use torc_redis::Job;
+use torc_core::model::seal::Seal;
+use torc_redis::operations::Operation;
+use torc_txn::{Job, kv};
 
 use crate::http::plan::{bad_cursor, content_type, request_id, target, wants_json};
 use crate::http::problem::{Code, Problem, value_too_large};
@@ -21,6 +23,10 @@ use crate::http::route::{Planned, Request};
 use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
 pub(crate) use replies::{Awaited, push_result};
+
+/// What the cursors of each listing are sealed over. Clients keep cursors across upgrades.
+const KEYS_CURSOR: &[u8] = b"TORC.KVKEYS";
+const RECORDS_CURSOR: &[u8] = b"TORC.EXPORT";
 
 /// A key that was checked, and what a request says of it.
 pub(crate) struct Access<'a> {
@@ -54,7 +60,7 @@ impl<'a> Access<'a> {
 
     pub(crate) fn get(self, wants_json: bool) -> (Job, Awaited) {
         (
-            Job::of(&[b"TORC.KVGET", &self.key]),
+            Operation::Get(&self.key).job(),
             Awaited::Value {
                 wants_json,
                 conditions: self.conditions,
@@ -72,21 +78,26 @@ impl<'a> Access<'a> {
                 "a content type can have {CONTENT_TYPE_BYTES_MAX} bytes"
             )));
         }
-        let ttl_ms = digits(ttl_seconds.unwrap_or(0) * 1_000);
-        Ok(self.write(b"TORC.KVPUT", &[&value.content_type, &ttl_ms, &value.data]))
+        let value = kv::Value {
+            data: &value.data,
+            content_type: &value.content_type,
+            ttl_ms: ttl_seconds.unwrap_or(0) * 1_000,
+        };
+        Ok((Operation::Put(self.write(), value).job(), Awaited::Write))
     }
 
     pub(crate) fn delete(self) -> (Job, Awaited) {
-        self.write(b"TORC.KVDEL", &[])
+        (Operation::Delete(self.write()).job(), Awaited::Write)
     }
 
-    fn write(self, name: &[u8], rest: &[&[u8]]) -> (Job, Awaited) {
-        let Conditions {
+    fn write(&self) -> kv::Write<'_> {
+        let (if_match, if_none_match) = self.conditions.revisions();
+        kv::Write {
+            key: &self.key,
             if_match,
             if_none_match,
-        } = &self.conditions;
-        let first = [name, &self.key, if_match, if_none_match, self.request_id];
-        (Job::of(&[&first[..], rest].concat()), Awaited::Write)
+            request_id: self.request_id,
+        }
     }
 }
 
@@ -119,8 +130,20 @@ pub(crate) fn plan(
         Endpoint::DeleteValue => access()?.delete(),
         Endpoint::AcquireLock | Endpoint::RenewLock | Endpoint::ReleaseLock => lock(endpoint, &access()?, query)?,
         Endpoint::ListSortKeys => return Err(no_sort_keys(bucket)),
-        Endpoint::ListKeys => page(b"TORC.KVKEYS", bucket, query, request)?,
-        Endpoint::ExportRecords => page(b"TORC.EXPORT", bucket, query, request)?,
+        Endpoint::ListKeys => {
+            let seal = request.seals.of_bucket(&bucket.name).over(KEYS_CURSOR);
+            (
+                Operation::List(query.limit(), cursor(&seal, query)?).job(),
+                Awaited::Keys(seal),
+            )
+        }
+        Endpoint::ExportRecords => {
+            let seal = request.seals.of_bucket(&bucket.name).over(RECORDS_CURSOR);
+            (
+                Operation::Export(query.limit(), cursor(&seal, query)?).job(),
+                Awaited::Records(seal),
+            )
+        }
         Endpoint::ImportRecord if !query.sort.is_empty() => return Err(no_sort_keys(bucket)),
         Endpoint::ImportRecord => import(&key, request)?,
         _ => return Ok(None),
@@ -155,11 +178,11 @@ fn lock(endpoint: Endpoint, access: &Access<'_>, query: &Query) -> Result<(Job, 
             "a lock takes no Torc-Request-Id and no conditions: its owner and its token make it safe to ask again",
         ));
     }
-    let (name, ttl_ms, token) = (&access.key, digits(query.ttl_ms), digits(query.token));
+    let (name, owner, ttl_ms, token) = (&access.key[..], &query.owner[..], query.ttl_ms, query.token);
     Ok(match endpoint {
-        Endpoint::AcquireLock => (Job::of(&[b"TORC.LOCK", name, &ttl_ms, &query.owner]), Awaited::Token),
-        Endpoint::RenewLock => (Job::of(&[b"TORC.RENEW", name, &token, &ttl_ms]), Awaited::Holder),
-        _ => (Job::of(&[b"TORC.UNLOCK", name, &token]), Awaited::Holder),
+        Endpoint::AcquireLock => (Operation::Lock { name, owner, ttl_ms }.job(), Awaited::Token),
+        Endpoint::RenewLock => (Operation::Renew { name, token, ttl_ms }.job(), Awaited::Holder),
+        _ => (Operation::Unlock { name, token }.job(), Awaited::Holder),
     })
 }
 
@@ -170,19 +193,14 @@ fn import(key: &[u8], request: &Request<'_>) -> Result<(Job, Awaited), Problem> 
             "an import takes no conditions: it never changes a key that exists",
         ));
     }
-    Ok((Job::of(&[b"TORC.IMPORT", key, &request.body]), Awaited::Import))
+    Ok((Operation::Import(key, &request.body).job(), Awaited::Import))
 }
 
-fn page(command: &[u8], bucket: &Bucket, query: &Query, request: &Request<'_>) -> Result<(Job, Awaited), Problem> {
-    let (seal, limit) = (
-        request.seals.of_bucket(&bucket.name).over(command),
-        digits(query.limit().into()),
-    );
-    let mut words = vec![command, &limit];
-    if !query.start.is_empty() {
-        words.push(seal.broken(&query.start).ok_or_else(bad_cursor)?);
+fn cursor<'a>(seal: &Seal, query: &'a Query) -> Result<Option<&'a [u8]>, Problem> {
+    if query.start.is_empty() {
+        return Ok(None);
     }
-    Ok((Job::of(&words), Awaited::Page(seal)))
+    seal.broken(&query.start).map(Some).ok_or_else(bad_cursor)
 }
 
 fn no_sort_keys(bucket: &Bucket) -> Problem {
@@ -191,8 +209,4 @@ fn no_sort_keys(bucket: &Bucket) -> Problem {
         bucket.name
     );
     Problem::new(Code::WrongMode, text)
-}
-
-fn digits(number: u64) -> Vec<u8> {
-    number.to_string().into_bytes()
 }

@@ -1,4 +1,4 @@
-//! From the leader's reply to the client's answer. The reply may come from another node, so its shape is checked.
+//! From the result of a typed operation to the client's answer.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use torc_core::base::time::Wall;
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use torc_core::model::seal::Seal;
-use torc_redis::{Reply, names_revision};
+use torc_redis::operations::{self, Output, Refusal};
+use torc_txn::Replies;
+use torc_txn::kv::{Found, Listing, Written};
 
 use crate::http::consistent::Conditions;
 use crate::http::problem::{Code, Problem, result_too_large};
@@ -28,20 +30,21 @@ pub(crate) enum Awaited {
     Token,
     /// Whether a token held its lock.
     Holder,
-    /// Keys or records, with the seal of their cursors.
-    Page(Seal),
+    /// A page of keys, with the seal of its cursor.
+    Keys(Seal),
+    /// A page of an export, likewise.
+    Records(Seal),
     Import,
 }
 
 impl Awaited {
     pub(crate) fn reply(&self, outcome: Outcome) -> HttpReply {
         let (replies, answered) = match outcome {
-            Outcome::Replies(replies, answered) => (replies.decode().unwrap_or_default(), answered),
+            Outcome::Replies(replies, answered) => (replies, answered),
             Outcome::Failed(failure) => return failed(failure).reply(),
             outcome => panic!("{outcome:?} is no outcome of a call"),
         };
-        let reply = replies.first().and_then(|reply| self.read(reply));
-        let mut reply = reply.unwrap_or_else(|| {
+        let mut reply = self.read(&replies).unwrap_or_else(|| {
             let cause = Cause::Unavailable(
                 "the bucket's leader gave an answer of an unknown form; check that all nodes run the same version"
                     .into(),
@@ -56,37 +59,50 @@ impl Awaited {
         reply
     }
 
-    fn read(&self, reply: &Reply) -> Option<HttpReply> {
+    fn read(&self, replies: &Replies) -> Option<HttpReply> {
         let refusal = |code, text: &str| Problem::new(code, text).reply();
-        Some(match (self, reply) {
-            (_, Reply::Error(text)) => refused(&String::from_utf8_lossy(text)).reply(),
-            (Self::Value { .. }, Reply::Nil) => refusal(Code::NotFound, "the key does not exist"),
-            (Self::Value { wants_json, conditions }, Reply::Array(parts)) => value(parts, *wants_json, conditions)?,
-            (Self::Write, Reply::Array(parts)) => match parts[..] {
-                [Reply::Integer(1), Reply::Integer(revision)] => {
+        match self {
+            Self::Value { wants_json, conditions } => render(replies, |found: Option<Found>| match found {
+                Some(found) => value(found, *wants_json, conditions),
+                None => refusal(Code::NotFound, "the key does not exist"),
+            }),
+            Self::Write => render(replies, |Written { is_done, revision }| {
+                if is_done {
                     tagged(HttpReply::empty(StatusCode::NO_CONTENT), revision)
+                } else {
+                    unmet(revision)
                 }
-                [Reply::Integer(0), Reply::Integer(revision)] => unmet(revision),
-                _ => return None,
-            },
-            (Self::Token, Reply::Integer(token)) => HttpReply::document(&json!({ "token": token })),
-            (Self::Token, Reply::Nil) => refusal(Code::LockHeld, "another owner holds the lock; ask again later"),
-            (Self::Holder, Reply::Integer(0)) => refusal(
-                Code::PreconditionFailed,
-                "this token does not hold the lock: it has expired, was released, or was replaced; acquire the lock again",
-            ),
-            (Self::Import, Reply::Integer(0)) => {
+            }),
+            Self::Token => render(replies, |token: Option<u64>| match token {
+                Some(token) => HttpReply::document(&json!({ "token": token })),
+                None => refusal(Code::LockHeld, "another owner holds the lock; ask again later"),
+            }),
+            Self::Holder => render(replies, |was_held: bool| {
+                if was_held {
+                    return HttpReply::empty(StatusCode::NO_CONTENT);
+                }
+                let text = "this token does not hold the lock: it has expired, was released, or was replaced; \
+                            acquire the lock again";
+                refusal(Code::PreconditionFailed, text)
+            }),
+            Self::Import => render(replies, |is_taken: bool| {
                 let mut reply = HttpReply::empty(StatusCode::NO_CONTENT);
+                if !is_taken {
+                    reply
+                        .headers
+                        .push((names::TORC_SKIPPED.clone(), HeaderValue::from_static("true")));
+                }
                 reply
-                    .headers
-                    .push((names::TORC_SKIPPED.clone(), HeaderValue::from_static("true")));
-                reply
-            }
-            (Self::Holder | Self::Import, Reply::Integer(_)) => HttpReply::empty(StatusCode::NO_CONTENT),
-            (Self::Page(seal), Reply::Array(parts)) => page(parts, seal)?,
-            _ => return None,
-        })
+            }),
+            Self::Keys(seal) => render(replies, |keys| page(keys, seal, |key: Bytes| key_item(&key))),
+            Self::Records(seal) => render(replies, |records| page(records, seal, record_item)),
+        }
     }
+}
+
+/// `None` if the replies have an unknown form.
+fn render<T: Output>(replies: &Replies, show: impl FnOnce(T) -> HttpReply) -> Option<HttpReply> {
+    Some(operations::result(replies)?.map_or_else(|refusal| refused(refusal).reply(), show))
 }
 
 /// Appends the result of an operation in a batch: the status and the fields that it would have by itself.
@@ -112,48 +128,42 @@ pub(crate) fn push_result(awaited: &Awaited, outcome: Outcome, bytes_max: usize,
     Some(answered)
 }
 
-fn value(parts: &[Reply], wants_json: bool, conditions: &Conditions) -> Option<HttpReply> {
-    let [
-        Reply::Integer(revision),
-        Reply::Integer(expires_ms),
-        Reply::Bulk(kind),
-        Reply::Bulk(data),
-    ] = parts
-    else {
-        return None;
-    };
-    let is_named = |condition| names_revision(condition, *revision as u64);
-    if !conditions.if_match.is_empty() && !is_named(&conditions.if_match) {
-        return Some(unmet(*revision));
+fn value(found: Found, wants_json: bool, conditions: &Conditions) -> HttpReply {
+    let (revision, (if_match, if_none_match)) = (found.revision, conditions.revisions());
+    if !if_match.is_empty() && !if_match.contains(revision) {
+        return unmet(revision);
     }
-    let expires = (*expires_ms > 0).then(|| dates::rfc3339(Wall(*expires_ms as u64)));
-    let mut reply = if is_named(&conditions.if_none_match) {
+    let expires = found.expires_ms.map(|ms| dates::rfc3339(Wall(ms)));
+    let mut reply = if if_none_match.contains(revision) {
         HttpReply::empty(StatusCode::NOT_MODIFIED)
     } else if wants_json {
         let mut body = format!(r#"{{"context":null,"revision":"{revision}","siblings":[{{"value":""#);
-        STANDARD.encode_string(data, &mut body);
+        STANDARD.encode_string(&found.data, &mut body);
         body.push_str(r#"","content_type":"#);
-        json::push_content_type(kind, &mut body);
+        json::push_content_type(&found.content_type, &mut body);
         body.push_str(r#","dot":null,"written_at":null"#);
         body.extend(expires.iter().map(|at| format!(r#","expires_at":"{at}""#)));
         HttpReply::json(StatusCode::OK, body + r#"}],"tombstones":0}"#)
     } else {
-        HttpReply::stored(kind, data.clone())
+        HttpReply::stored(&found.content_type, found.data)
     };
     reply.push_vary();
     if let Some(at) = expires {
-        reply.headers.push((names::TORC_EXPIRES.clone(), at.try_into().ok()?));
+        reply.headers.push((
+            names::TORC_EXPIRES.clone(),
+            at.try_into().expect("a date is a valid header"),
+        ));
     }
-    Some(tagged(reply, *revision))
+    tagged(reply, revision)
 }
 
-fn tagged(mut reply: HttpReply, revision: i64) -> HttpReply {
+fn tagged(mut reply: HttpReply, revision: u64) -> HttpReply {
     let etag = HeaderValue::try_from(format!("\"{revision}\"")).expect("digits in quotes");
     reply.headers.push((ETAG, etag));
     reply
 }
 
-fn unmet(revision: i64) -> HttpReply {
+fn unmet(revision: u64) -> HttpReply {
     let refusal =
         |why: &str| Problem::new(Code::PreconditionFailed, format!("the condition does not hold: {why}")).reply();
     match revision {
@@ -165,53 +175,39 @@ fn unmet(revision: i64) -> HttpReply {
     }
 }
 
-fn page(parts: &[Reply], seal: &Seal) -> Option<HttpReply> {
-    let sealed = |cursor: &Bytes| URL_SAFE_NO_PAD.encode([cursor, &seal.of(cursor)[..]].concat());
-    let (next, items) = match parts {
-        [Reply::Bulk(cursor), Reply::Array(items)] => (Some(sealed(cursor)), items),
-        [Reply::Nil, Reply::Array(items)] => (None, items),
-        _ => return None,
-    };
-    let items: Vec<Value> = items.iter().map(item).collect::<Option<_>>()?;
-    Some(HttpReply::document(&json!({ "items": items, "next": next })))
+fn page<T>(listing: Listing<T>, seal: &Seal, item: impl Fn(T) -> Value) -> HttpReply {
+    let next = listing
+        .next
+        .map(|cursor| URL_SAFE_NO_PAD.encode([&cursor[..], &seal.of(&cursor)[..]].concat()));
+    let items: Vec<Value> = listing.items.into_iter().map(item).collect();
+    HttpReply::document(&json!({ "items": items, "next": next }))
 }
 
-/// A key, or a key and its record.
-fn item(reply: &Reply) -> Option<Value> {
-    let named = |key| {
-        let mut text = String::new();
-        percent::encode_into(key, &mut text);
-        json!({ "key": text, "sort": "" })
-    };
-    match reply {
-        Reply::Bulk(key) => Some(named(key)),
-        Reply::Array(pair) => {
-            let [Reply::Bulk(key), Reply::Bulk(record)] = &pair[..] else {
-                return None;
-            };
-            let mut item = named(key);
-            item["record"] = STANDARD.encode(record).into();
-            Some(item)
-        }
-        _ => None,
-    }
+fn key_item(key: &[u8]) -> Value {
+    let mut text = String::new();
+    percent::encode_into(key, &mut text);
+    json!({ "key": text, "sort": "" })
 }
 
-/// A command that answers an error has written nothing.
-fn refused(error: &str) -> Problem {
-    match error.split_once(' ').unwrap_or(("", error)) {
-        ("WRONGTYPE", _) => Problem::new(
+fn record_item((key, record): (Bytes, Bytes)) -> Value {
+    let mut item = key_item(&key);
+    item["record"] = STANDARD.encode(record).into();
+    item
+}
+
+fn refused(refusal: Refusal) -> Problem {
+    match refusal {
+        Refusal::WrongKind => Problem::new(
             Code::WrongMode,
             "the key holds another Redis type than a string; TYPE at the Redis port says which",
         ),
-        ("REUSED", _) => Problem::new(
+        Refusal::RequestIdReused => Problem::new(
             Code::RequestIdReused,
             "this Torc-Request-Id was used for another write of the key; use a new one",
         ),
-        ("DISKFULL", text) => Problem::new(Code::DiskFull, text),
-        // A slow leader is no mistake of the client, who may ask again.
-        ("ERR", text) if !text.starts_with("the command was stopped") => Problem::bad_request(text),
-        (_, text) => Problem::new(Code::Unavailable, text),
+        Refusal::DiskFull(text) => Problem::new(Code::DiskFull, text),
+        Refusal::Invalid(text) => Problem::bad_request(text),
+        Refusal::Unavailable(text) => Problem::new(Code::Unavailable, text),
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::proptest;
 use serde_json::json;
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use torc_redis::{Replies, Reply};
+use torc_redis::{RedisReplies, Replies, Reply};
 
 use crate::http::HttpReply;
 use crate::http::consistent::{Awaited, Conditions};

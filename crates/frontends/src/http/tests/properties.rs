@@ -7,7 +7,7 @@ use torc_core::model::causality::{ClientContext, Context};
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Inspected, KeysPage, Listed, Outcome, Written};
 use torc_core::model::seal::Seals;
-use torc_redis::{Memory, Replies};
+use torc_redis::{Memory, RedisReplies, Replies};
 
 use crate::http::tests::server::{Server, catalog, ring};
 use crate::http::{Route, parse_raw, percent_encode_into, route};

@@ -79,7 +79,7 @@ impl Server {
         };
         boot.change_log(&cluster::Snapshot::founding(Cluster::clone(ring.cluster()), NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
-        let node = Node::new(7, boot, now, &mut out);
+        let node = Node::new(7, boot, torc_redis::Redis::default().into(), now, &mut out);
         let mut server = Self {
             catalog,
             ring,

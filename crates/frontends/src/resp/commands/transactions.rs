@@ -6,7 +6,7 @@ use std::collections::LinkedList;
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
-use torc_redis::{Job, JobBuilder, JobLimits};
+use torc_redis::{Job, JobBuilder, JobLimits, RedisJob};
 
 use crate::resp::answer::{Purpose, Run};
 use crate::resp::args::{Args, OwnedArgs};

@@ -9,7 +9,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::command::Command;
 use torc_core::model::outcome::{Cause, Failure, Outcome};
-use torc_redis::{JobBuilder, JobLimits, Reply};
+use torc_redis::{JobBuilder, JobLimits, RedisJob, RedisReplies, Reply};
 
 use super::Connection;
 use super::backlog::{Backlog, Step};

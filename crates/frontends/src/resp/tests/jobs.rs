@@ -2,7 +2,7 @@
 
 use torc_core::model::command::{Call, Command};
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use torc_redis::{Job, JobLimits, Replies, Reply};
+use torc_redis::{Job, JobLimits, RedisJob, RedisReplies, Replies, Reply};
 
 use super::node::{Client, command};
 use crate::resp::{Host, Ticket};

@@ -63,7 +63,7 @@ impl World {
         };
         boot.change_log(&cluster::Snapshot::founding(cluster, NodeId(1), 1).log_of_founder());
         let mut out = Outbox::new();
-        let node = Node::new(1, boot, now, &mut out);
+        let node = Node::new(1, boot, torc_redis::Redis::default().into(), now, &mut out);
         let mut world = Self {
             node,
             catalog,

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use torc_txn::Kind::{self, Set, SortedSet};
+use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, Entry, order_of, score_of};
 use crate::commands::collections::arguments::{NO_KEYS, at_least, unless_zero};
@@ -13,8 +15,7 @@ use crate::commands::collections::counted;
 use crate::commands::collections::ranges::with_scores;
 use crate::error::{Error, Result};
 use crate::flags::{GROWS, READ, WRITE};
-use crate::head::Kind::{self, Set, SortedSet};
-use crate::limits::{ITEM_BYTES, ORDERED_MEMBERS_MAX};
+use crate::limits::ORDERED_MEMBERS_MAX;
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{ALL, NONE, ONE, Spec, spec};
@@ -253,7 +254,7 @@ impl<'a> Combination<'a> {
             return Ok(());
         }
         scores.insert(member, score);
-        self.tx.hold(ITEM_BYTES + entry.key.len())
+        Ok(self.tx.hold(ITEM_BYTES + entry.key.len())?)
     }
 
     async fn open(&self, index: usize) -> Result<Collection<'a>> {

@@ -1,13 +1,13 @@
 //! The commands that name fields of a hash.
 
 use bytes::Bytes;
+use torc_txn::Kind::Hash;
 
 use crate::collection::Collection;
 use crate::commands::collections::counted;
 use crate::commands::collections::sets::{contains, length, remove};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind::Hash;
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};

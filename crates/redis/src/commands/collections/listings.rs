@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use torc_txn::Kind::{self, Hash, Set, SortedSet};
+use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, Entry, Side, Text, score_of};
 use crate::commands::collections::arguments::signed;
 use crate::error::{Error, Result};
 use crate::flags::READ;
-use crate::head::Kind::{self, Hash, Set, SortedSet};
-use crate::limits::{ITEM_BYTES, MEMBERS_PAGE_BYTES, ONE_PAGE_MEMBERS_MAX};
+use crate::limits::{MEMBERS_PAGE_BYTES, ONE_PAGE_MEMBERS_MAX};
 use crate::number;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};

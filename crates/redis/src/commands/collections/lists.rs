@@ -1,6 +1,7 @@
 //! The commands of lists, except those that pop.
 
 use bytes::Bytes;
+use torc_txn::Kind::List;
 
 use crate::collection::{Collection, Entry};
 use crate::commands::collections::arguments::End::{self, High, Low};
@@ -9,7 +10,6 @@ use crate::commands::collections::counted;
 use crate::commands::collections::sets::length;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind::List;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;

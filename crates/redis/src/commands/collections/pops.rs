@@ -4,6 +4,7 @@
 //! when one of the keys gets elements.
 
 use bytes::Bytes;
+use torc_txn::Kind::{self, List, SortedSet};
 
 use crate::collection::Collection;
 use crate::commands::collections::arguments::End::{self, High, Low};
@@ -11,7 +12,6 @@ use crate::commands::collections::arguments::{NO_KEYS, NOT_POSITIVE, at_least, w
 use crate::commands::collections::ranges::with_scores;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, WRITE};
-use crate::head::Kind::{self, List, SortedSet};
 use crate::limits::WAITED_KEYS_MAX;
 use crate::number;
 use crate::reply::Reply;
@@ -167,7 +167,9 @@ pub async fn wait(tx: &Tx, kind: Kind, keys: &[Bytes]) -> Result<Reply> {
     for key in keys {
         tx.work(1).await;
         tx.hold(key.len())?;
-        tx.wait_for(kind, key);
+        if tx.can_wait() {
+            tx.wait_for(kind, key);
+        }
     }
     Ok(Reply::NilArray)
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_txn::Kind::SortedSet;
 
 use crate::collection::{Collection, Gap, Side, order_of};
 use crate::commands::collections::arguments::End::{self, High, Low};
@@ -10,7 +11,6 @@ use crate::commands::collections::arguments::{lenient_float, ranks_of, unless_ne
 use crate::commands::collections::counted;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind::SortedSet;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, TWO, spec};
 use crate::tx::Tx;

@@ -1,6 +1,7 @@
 //! The commands that add, find and remove members of a set. Some serve other types too.
 
 use bytes::Bytes;
+use torc_txn::Kind::{self, Set};
 
 use crate::collection::Collection;
 use crate::commands::collections::arguments::{NOT_POSITIVE, at_least};
@@ -8,7 +9,6 @@ use crate::commands::collections::counted;
 use crate::commands::collections::listings::smembers;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind::{self, Set};
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, TWO, spec};
 use crate::tx::Tx;

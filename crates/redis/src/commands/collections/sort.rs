@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use torc_txn::Kind;
+use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, order_of};
 use crate::commands::collections::arguments::{End, lenient_float, unless_negative};
 use crate::commands::collections::counted;
 use crate::error::{Error, Result};
 use crate::flags::{GROWS, READ, WRITE};
-use crate::head::Kind;
-use crate::limits::ITEM_BYTES;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;
@@ -132,7 +132,7 @@ async fn element_at(source: &mut Collection<'_>, rank: u64) -> Result<Bytes> {
 /// What a pattern names: `#` the element, `a*b` a string, `a*b->c` a field. The element takes the place of the star.
 async fn look_up(tx: &Tx, pattern: &[u8], element: &Bytes) -> Result<Option<Bytes>> {
     tx.work(1 + (pattern.len() + element.len()) / 1024).await;
-    let held = |value: Option<Bytes>| tx.hold(value.as_ref().map_or(0, Bytes::len)).map(|()| value);
+    let held = |value: Option<Bytes>| Ok(tx.hold(value.as_ref().map_or(0, Bytes::len)).map(|()| value)?);
     let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
         return held((pattern == b"#").then(|| element.clone()));
     };

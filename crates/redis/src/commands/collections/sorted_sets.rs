@@ -1,6 +1,7 @@
 //! The commands that name members of a sorted set.
 
 use bytes::Bytes;
+use torc_txn::Kind::SortedSet;
 
 use crate::collection::Collection;
 use crate::commands::collections::arguments::End::{self, High, Low};
@@ -8,7 +9,6 @@ use crate::commands::collections::counted;
 use crate::commands::collections::sets::{length, remove};
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind::SortedSet;
 use crate::reply::Reply;
 use crate::table::{ONE, Spec, spec};
 use crate::tx::Tx;

@@ -25,12 +25,7 @@ pub async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         texts::keep(tx, Shelf::Evaluated, &sha, &words[1]).await;
     }
     // The text stays if the script fails: clients go on with EVALSHA, maybe in the same pipeline.
-    let savepoint = tx.state().savepoint();
-    let result = invocation.run(tx, Goal::Eval, sha, lua, flags).await;
-    match result {
-        Ok(_) => tx.state().keep(savepoint),
-        Err(_) => tx.state().refuse(savepoint),
-    }
+    let result = tx.attempt(invocation.run(tx, Goal::Eval, sha, lua, flags)).await;
     Ok(result.unwrap_or_else(Reply::from))
 }
 

@@ -1,12 +1,12 @@
 //! FCALL and FUNCTION.
 
 use bytes::Bytes;
+use torc_txn::codec::{Reader, put_bytes};
 
 use super::libraries::Library;
 use super::run::Invocation;
 use super::texts::{SHA_BYTES, sha_of};
 use super::{NOT_BUSY, help, is_flush_mode, split_shebang, unknown_subcommand};
-use crate::codec::{Reader, put_bytes};
 use crate::error::{Error, Result};
 use crate::interpreter::{Function, Goal};
 use crate::reply::Reply;

@@ -6,15 +6,16 @@
 //! ```
 
 use bytes::Bytes;
+use torc_txn::Walk;
+use torc_txn::codec::{Reader, put_bytes};
+use torc_txn::names::{Name, end_of, lasting};
 
 use super::run::examine;
 use super::{split_shebang, value_of};
-use crate::codec::{Reader, put_bytes};
 use crate::error::{Error, Result};
 use crate::interpreter::{Flags, Function, Goal, check_name};
 use crate::limits::LIBRARIES_BYTES_MAX;
-use crate::names::{Name, end_of, lasting};
-use crate::tx::{Tx, Walk};
+use crate::tx::Tx;
 use crate::word::Word;
 
 const LIBRARIES: u8 = b'l';

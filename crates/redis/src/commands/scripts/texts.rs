@@ -7,10 +7,12 @@
 //! ```
 
 use bytes::Bytes;
+use torc_txn::Walk;
+use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::names::lasting;
 
-use crate::limits::{PAGE_RECORDS_MAX, SCRIPTS_KEPT_MAX};
-use crate::names::lasting;
-use crate::tx::{Tx, Walk};
+use crate::limits::SCRIPTS_KEPT_MAX;
+use crate::tx::Tx;
 
 const TEXTS: u8 = b's';
 const SHELVES: u8 = b't';

@@ -1,7 +1,8 @@
 //! What a command reads and writes in a large key. `docs/internals/collections.md` shows what these tests print.
 #![allow(clippy::disallowed_macros, reason = "the tests print what they measure")]
 
-use torc_redis::{Ending, Memory, Reply};
+use torc_redis::{Memory, RedisReplies, Reply};
+use torc_txn::Ending;
 
 use crate::collections::{call, run};
 
@@ -48,7 +49,7 @@ fn measure(length: usize, path_records: usize) {
                     !matches!(replies.decode().unwrap()[0], Reply::Error(_) | Reply::Nil),
                     "{line}"
                 );
-                for (name, record) in done.writes {
+                for (_, name, record) in done.writes {
                     writes += 1;
                     bytes += name.len() + record.map_or(0, |record| record.len());
                 }

@@ -3,7 +3,8 @@
 mod costs;
 
 use bytes::Bytes;
-use torc_redis::{Done, Ending, Job, Memory, Reply, number, pin_job, pinned, wait_of};
+use torc_redis::{Job, Memory, RedisJob, Reply, number, pin_job, pinned, wait_of};
+use torc_txn::{Done, Ending};
 
 fn words(line: &str) -> Vec<Bytes> {
     line.split(' ').map(|word| word.to_owned().into()).collect()
@@ -131,7 +132,10 @@ fn the_bytes_of_a_sorted_set_stay_as_they_are() {
             .iter()
             .fold(String::new(), |text, byte| format!("{text}{byte:02x}"))
     };
-    let records: Vec<String> = writes.into_iter().filter_map(|(_, record)| record.map(hex)).collect();
+    let records: Vec<String> = writes
+        .into_iter()
+        .filter_map(|(_, _, record)| record.map(hex))
+        .collect();
     let body = concat!(
         "010000",
         "0002 05ffffffffffffff8740810101 0580808080808080f8bf010161",

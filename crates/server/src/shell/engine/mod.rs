@@ -417,6 +417,8 @@ impl Engine {
                     Effect::Reply { request, outcome } => self.reply(request, outcome),
                     Effect::Reconnect { node } => self.links.renew(node),
                     Effect::Notice(notice) => self.notice(&notice),
+                    // A node of an older release lets its clients publish there.
+                    Effect::Published { channel, .. } if torc_redis::is_sentinel_channel(&channel) => {}
                     Effect::Published { channel, message } => self.published.put(&channel, &message),
                     Effect::Presence(update) => self.presence.on_update(update, &self.common),
                     Effect::Topology(topology) => self.presence.on_topology(&topology, &self.common),

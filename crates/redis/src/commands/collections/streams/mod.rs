@@ -5,12 +5,12 @@ mod read;
 mod write;
 
 use bytes::Bytes;
+use torc_txn::Kind;
 
 use crate::commands::collections::arguments::End;
 use crate::commands::collections::sets::length;
 use crate::error::{Error, Result};
 use crate::flags::{FAST, GROWS, READ, WRITE};
-use crate::head::Kind;
 use crate::reply::Reply;
 use crate::table::{NONE, ONE, Spec, spec};
 use crate::tx::Tx;

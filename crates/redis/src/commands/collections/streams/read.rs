@@ -1,16 +1,17 @@
 //! The commands that read a stream.
 
 use bytes::Bytes;
+use torc_txn::Job;
+use torc_txn::Kind::Stream;
+use torc_txn::codec::Reader;
+use torc_txn::limits::ITEM_BYTES;
 
-use crate::codec::Reader;
 use crate::collection::Collection;
 use crate::commands::collections::arguments::{End, unless_zero, wait_ms};
 use crate::commands::collections::pops::{check_waited, wait};
 use crate::commands::collections::streams::id::Id;
 use crate::error::{Error, Result};
-use crate::head::Kind::Stream;
-use crate::job::{Job, JobBuilder};
-use crate::limits::ITEM_BYTES;
+use crate::job::JobBuilder;
 use crate::number;
 use crate::reply::Reply;
 use crate::tx::Tx;

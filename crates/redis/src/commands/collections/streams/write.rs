@@ -3,14 +3,14 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use torc_txn::Kind::Stream;
+use torc_txn::codec::put_bytes;
 
-use crate::codec::put_bytes;
 use crate::collection::Collection;
 use crate::commands::collections::arguments::unless_zero;
 use crate::commands::collections::counted;
 use crate::commands::collections::streams::id::Id;
 use crate::error::{Error, Result};
-use crate::head::Kind::Stream;
 use crate::reply::Reply;
 use crate::tx::Tx;
 use crate::word::Word;

@@ -7,13 +7,15 @@ use crate::names::{self, Name};
 use crate::page::Range;
 use crate::tx::Tx;
 
-/// Each page is twice as long as the one before. Writes do not change the page that it holds.
+/// Reads a range of the first bucket. Each page is twice as long as the one before. Writes do not change the
+/// page that it holds.
 pub struct Walk {
     rest: Range,
     page: std::vec::IntoIter<(Name, Bytes)>,
 }
 
 impl Walk {
+    /// The records from `start` up to `end`.
     pub fn new(start: Bytes, end: Bytes, first_page_records: u32) -> Self {
         let records_max = first_page_records.clamp(1, PAGE_RECORDS_MAX);
         Self {
@@ -35,6 +37,7 @@ impl Walk {
         )
     }
 
+    /// The next record, in the order of names.
     pub async fn next(&mut self, tx: &Tx) -> Option<(Name, Bytes)> {
         while self.page.len() == 0 && self.rest.start < self.rest.end {
             let page = tx.scan(self.rest.clone()).await;

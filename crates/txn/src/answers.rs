@@ -7,13 +7,13 @@
 use bytes::Bytes;
 
 use crate::codec::{Reader, put_number};
-use crate::reply::Replies;
+use crate::job::Replies;
 use crate::step::Ending;
 
 /// Names a call and all its repeats. A lane has one call at a time, and one record for the last answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId {
-    /// One life of one node.
+    /// One boot of one node.
     pub caller: u64,
     /// One of the caller's lanes.
     pub lane: u32,

@@ -1,16 +1,14 @@
-//! What a database remembers: some things for the reign of a leader, and a draft for each job.
+//! What a database remembers: some things for the term of a leader, and a draft for each job.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use crate::commands::Expiring;
-use crate::error::Error;
 use crate::head::Head;
 use crate::limits::ITEM_BYTES;
-use crate::names::{self, Name};
-use crate::reply::Encoder;
+use crate::names::{self, BucketIndex, Name};
 use crate::root::Root;
+use crate::statistics::Expiring;
 use crate::step::Moment;
 use crate::sweep::{Note, Progress};
 use crate::tx::last_page::LastPage;
@@ -33,28 +31,28 @@ pub struct State {
 #[derive(Default)]
 pub struct Draft {
     pub writes: Writes,
-    pub replies: Encoder,
+    pub replies: Vec<u8>,
+    /// The caller's limit.
+    pub replies_bytes_max: usize,
     pub signals: Vec<Bytes>,
     pub published: Vec<(Bytes, Bytes)>,
     /// The weight of `signals` and `published`.
     pub told_bytes: usize,
-    /// The signals that the job's only command waits for.
+    /// The signals that the job waits for.
     pub waits: Vec<Bytes>,
     /// The keys that it has found expired.
     pub expired: Vec<(Bytes, Traces)>,
-    /// The last two heads that came from the driver. A command reads a head again when it writes it.
+    /// The last two heads that came from the driver. An operation reads a head again when it writes it.
     pub heads: [(Name, Option<Bytes>); 2],
     pub last_page: LastPage,
     /// Where an abort goes back to.
     pub fallback: Option<Savepoint>,
-    /// The revision of the running command, once it has needed one.
+    /// The revision of the running operation, once it has needed one.
     pub revision: Option<u64>,
     pub may_write: bool,
     /// The job is known not to have run before.
     pub is_new: bool,
-    /// The job is a pipeline of one command.
-    pub is_single: bool,
-    /// How many commands are running: 2 for a command that a script calls.
+    /// How many operations are running: 2 for one that a script calls.
     pub depth: usize,
     pub held_bytes: usize,
     pub work: usize,
@@ -89,13 +87,18 @@ impl Traces {
 }
 
 impl Draft {
+    #[inline]
     pub fn written_bytes(&self) -> usize {
         self.writes.bytes() + self.told_bytes
     }
 
     pub fn write(&mut self, name: Name, value: Option<Bytes>) {
+        self.write_in(BucketIndex::FIRST, name, value);
+    }
+
+    pub fn write_in(&mut self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
         self.work += cost(value.as_ref());
-        self.writes.put(name, value);
+        self.writes.put(bucket, name, value);
     }
 
     pub fn signal(&mut self, signal: Bytes) {
@@ -107,6 +110,7 @@ impl Draft {
 }
 
 /// The work of handling a record.
+#[inline]
 pub fn cost(record: Option<&Bytes>) -> usize {
     1 + record.map_or(0, Bytes::len) / 4096
 }
@@ -124,7 +128,7 @@ impl State {
         Savepoint {
             mark: draft.writes.mark(),
             root: self.root,
-            replies_bytes: draft.replies.bytes(),
+            replies_bytes: draft.replies.len(),
             signals: draft.signals.len(),
             published: draft.published.len(),
             told_bytes: draft.told_bytes,
@@ -132,13 +136,21 @@ impl State {
         }
     }
 
-    pub fn keep(&mut self, savepoint: Savepoint) {
+    pub fn close(&mut self, savepoint: Savepoint, is_kept: bool) {
+        if is_kept {
+            self.keep(savepoint)
+        } else {
+            self.refuse(savepoint)
+        }
+    }
+
+    fn keep(&mut self, savepoint: Savepoint) {
         self.draft.writes.keep(savepoint.mark);
     }
 
-    /// Takes a refused command back. Its error may show that a key has expired, so such keys stay deleted: the next
+    /// Takes a refused operation back. Its error may show that a key has expired, so such keys stay deleted: the next
     /// leader's time may be a little earlier.
-    pub fn refuse(&mut self, savepoint: Savepoint) {
+    fn refuse(&mut self, savepoint: Savepoint) {
         let expired = self.draft.expired.split_off(savepoint.expired);
         self.undo(savepoint);
         for (key, traces) in expired {
@@ -154,10 +166,11 @@ impl State {
         self.draft.fallback = Some(self.savepoint());
     }
 
-    /// Puts the error in the place of all that is not settled.
-    pub fn abort(&mut self, error: Error) {
+    /// Takes back all that is not settled.
+    pub fn abort(&mut self) {
         let fallback = self.draft.fallback.take().unwrap_or_else(|| self.savepoint());
-        self.draft.replies.fail_at(fallback.replies_bytes, error);
+        self.draft.replies.truncate(fallback.replies_bytes);
+        self.draft.replies.shrink_to_fit();
         self.undo(fallback);
     }
 
@@ -175,15 +188,15 @@ impl State {
         draft.waits.clear();
     }
 
-    /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the clients that wait
-    /// there would get WRONGTYPE.
+    /// The job's signals, each once and in order. A key that has lost its type again wakes nobody: the jobs that wait
+    /// there would fail.
     pub fn take_signals(&mut self) -> Vec<Bytes> {
         let (mut signals, mut seen) = (std::mem::take(&mut self.draft.signals), BTreeSet::new());
         signals.retain(|signal| {
             let head = self
                 .draft
                 .writes
-                .get(&self.root.head_name(&signal[1..]))
+                .get(BucketIndex::FIRST, &self.root.head_name(&signal[1..]))
                 .flatten()
                 .and_then(Head::decode);
             head.is_some_and(|head| head.kind as u8 == signal[0]) && seen.insert(signal.clone())
@@ -191,7 +204,7 @@ impl State {
         signals
     }
 
-    /// `None` deletes the head. The command has mostly just read it, and then its name needs no allocation.
+    /// `None` deletes the head. The operation has mostly just read it, and then its name needs no allocation.
     pub fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
         let (name, last_read) = (self.root.head_name(key), &self.draft.heads[0].0);
         let name = if name[..] == last_read[..] {

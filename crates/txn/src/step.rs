@@ -2,19 +2,19 @@
 
 use bytes::Bytes;
 
+use crate::job::Replies;
 use crate::limits::JobLimits;
-use crate::names::Name;
+use crate::names::{BucketIndex, Name};
 use crate::page::{Page, Range};
-use crate::reply::Replies;
 
 /// The circumstances of a job. They stay the same while it runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moment {
     /// The group's time, rounded down. Keys expire by it. It may step back a little between leaders.
     pub time_ms: u64,
-    /// The leader's calendar: for EXPIREAT, TIME, the ids of streams and their kin.
+    /// The leader's calendar, for what clients give or see as a date.
     pub wall_ms: u64,
-    /// All chance of the job comes from it.
+    /// All randomness of the job comes from it.
     pub seed: u64,
     /// New revisions are above this. A rescue raises it.
     pub revision_min: u64,
@@ -22,11 +22,11 @@ pub struct Moment {
     pub value_bytes_max: u32,
     /// How much the job may write and answer.
     pub limits: JobLimits,
-    /// For new keys that get no ttl from their command.
+    /// For new keys that get no ttl from their operation.
     pub default_ttl_ms: Option<u64>,
-    /// Commands that add data are refused.
+    /// Operations that add data are refused.
     pub is_full: bool,
-    /// A blocking command that finds nothing may wait.
+    /// A job that finds nothing may wait.
     pub may_wait: bool,
 }
 
@@ -34,9 +34,9 @@ pub struct Moment {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The latest record of this name.
-    Get(Name),
+    Get(BucketIndex, Name),
     /// A page of the latest records.
-    Scan(Range),
+    Scan(BucketIndex, Range),
     /// It has worked for about a millisecond, and lets the node do other things.
     Pause,
     /// The job is over.
@@ -60,8 +60,8 @@ pub enum Given {
 pub struct Done {
     /// What the caller learns.
     pub ending: Ending,
-    /// Each name once; `None` deletes the record.
-    pub writes: Vec<(Name, Option<Bytes>)>,
+    /// Each record once; `None` deletes the record.
+    pub writes: Vec<(BucketIndex, Name, Option<Bytes>)>,
     /// The type and key of all that got elements. Jobs that wait for one of them should run again.
     pub signals: Vec<Bytes>,
     /// Channels and messages, to be sent once the writes are committed.
@@ -73,9 +73,9 @@ pub struct Done {
 pub enum Ending {
     /// It has run, now or earlier.
     Answered(Replies),
-    /// Its only command blocks until one of these signals. No answer is stored; the driver runs the job again.
+    /// It waits for one of these signals. No answer is stored; the driver runs the job again.
     Waits(Vec<Bytes>),
-    /// Its only command would block, and may not.
+    /// It would wait, and may not.
     TimedOut(Replies),
     /// It did not run now, and its answer is not known: the caller has made a later call, or the record is unreadable.
     Stale,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::error::{Error, Result};
 use crate::head::{Expiry, Head, Kind};
 use crate::limits::KEY_BYTES_MAX;
-use crate::names::{self, Name};
+use crate::names::{self, BucketIndex, Name};
 use crate::root::GENERATIONS;
 use crate::tx::Tx;
 use crate::tx::state::{Traces, cost};
@@ -22,14 +22,14 @@ impl Tx {
     /// The head of a key that must be absent or of this kind.
     pub async fn head_of(&self, key: &[u8], kind: Kind) -> Result<Option<Head>> {
         match self.head(key).await? {
-            Some(head) if head.kind != kind => Err(Error::WRONG_TYPE),
+            Some(head) if head.kind != kind => Err(Error::WrongKind),
             head => Ok(head),
         }
     }
 
     /// `head` for a record that a scan has found.
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
-        let head = Head::decode(record).ok_or(Error::DAMAGED)?;
+        let head = Head::decode(record).ok_or(Error::Damaged)?;
         let mut state = self.state();
         if head.is_expired(state.moment.time_ms) {
             state.expire(Bytes::copy_from_slice(key), Traces::of(&head));
@@ -52,20 +52,17 @@ impl Tx {
         }
     }
 
-    /// Writes the head with the command's revision. Each change of a key ends with this. If the old head had another
+    /// Writes the head with the operation's revision. Each change of a key ends with this. If the old head had another
     /// id, its records are discarded.
     pub async fn put_head(&self, key: &[u8], head: &Head) -> Result<()> {
         let old = self.head(key).await?;
         self.replace_head(key, old.as_ref(), head)
     }
 
-    /// `put_head` for a command that has just read `old`.
+    /// `put_head` for an operation that has just read `old`.
     pub fn replace_head(&self, key: &[u8], old: Option<&Head>, head: &Head) -> Result<()> {
         if key.len() > KEY_BYTES_MAX {
-            return Err(Error::new(format!(
-                "ERR the key has {} bytes, and the limit is {KEY_BYTES_MAX}; use a shorter key",
-                key.len()
-            )));
+            return Err(Error::KeyTooLong { bytes: key.len() });
         }
         self.write_head(key, old, head, head.encode(self.revision(), None));
         Ok(())
@@ -103,10 +100,7 @@ impl Tx {
     pub fn flush(&self) -> Result<()> {
         let mut state = self.state();
         if state.root.flushes + 1 >= state.root.flushes_swept + GENERATIONS {
-            return Err(Error::new(format!(
-                "TRYAGAIN the records of {} earlier flushes are still being deleted; wait a moment",
-                GENERATIONS - 1
-            )));
+            return Err(Error::FlushesPending { count: GENERATIONS - 1 });
         }
         if state.root.keys > 0 {
             state.discard(None);
@@ -117,11 +111,27 @@ impl Tx {
         Ok(())
     }
 
-    /// The revision of what the running command writes.
+    /// The revision of what the running operation writes.
     pub fn revision(&self) -> u64 {
         self.state().revision()
     }
 
+    /// The last revision that was given out.
+    pub fn last_revision(&self) -> u64 {
+        self.state().root.revision
+    }
+
+    /// How many keys there are, with expired ones that are not deleted yet.
+    pub fn key_count(&self) -> u64 {
+        self.state().root.keys
+    }
+
+    /// The start and the end of the heads from a place on. [`names::split_head`] reads their names.
+    pub fn heads_from(&self, place: u64) -> (Name, Name) {
+        names::heads_from(self.state().root.generation(), place)
+    }
+
+    /// The end of a ttl that begins now.
     pub fn expiry_in(&self, ttl_ms: u64) -> Expiry {
         let moment = self.moment();
         Expiry {
@@ -157,7 +167,7 @@ impl Tx {
         let name = {
             let state = self.state();
             let name = state.root.head_name(key);
-            if let Some(record) = state.draft.writes.get(&name) {
+            if let Some(record) = state.draft.writes.get(BucketIndex::FIRST, &name) {
                 return record.cloned();
             }
             if let Some((_, record)) = state.draft.heads.iter().find(|(known, _)| known[..] == name[..]) {
@@ -165,7 +175,7 @@ impl Tx {
             }
             Bytes::copy_from_slice(&name)
         };
-        let record = self.load(name.clone()).await;
+        let record = self.load(BucketIndex::FIRST, name.clone()).await;
         let draft = &mut self.state().draft;
         draft.work += cost(record.as_ref());
         draft.heads.swap(0, 1);

@@ -9,7 +9,7 @@ pub enum Mutant {
     OldTokenUnlocks,
     /// An owner who locks again gets its old token.
     SameTokenAgain,
-    /// WATCH misses that a key was deleted.
+    /// The check of a watched key misses that it was deleted.
     WatchMissesDeletion,
 }
 

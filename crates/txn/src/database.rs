@@ -1,4 +1,4 @@
-//! Runs one job at a time: looks for its stored answer, runs its commands, and gathers what they have written.
+//! Runs one job at a time: looks for its stored answer, lets its language run it, and gathers what it has written.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,50 +10,61 @@ use bytes::Bytes;
 
 use crate::answers::{Answer, CallId};
 use crate::error::{Error, Result};
-use crate::interpreter::Interpreter;
-use crate::job::Job;
-use crate::limits::{KEY_BYTES_MAX, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::job::{Job, Replies};
+use crate::language::{Language, LanguageId, Languages};
+use crate::limits::KEY_BYTES_MAX;
 use crate::mutants::{Mutant, active};
-use crate::names::{self, Name};
-use crate::reply::{Reply, TooLarge, too_large};
+use crate::names::{self, BucketIndex, Name};
 use crate::root::Root;
 use crate::step::{Done, Ending, Given, Moment, Step};
+use crate::sweep;
 use crate::tx::Tx;
-use crate::{sweep, watch};
 
 /// A lane that is forgotten costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
 
 /// It ends with `None` if the replies are in the draft. An error aborts the job.
-type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
+pub type Coroutine = Pin<Box<dyn Future<Output = Result<Option<Ending>>>>>;
 
-/// The commands of one bucket, for one reign of its leader. It remembers what it has written: the driver must log every
+/// Runs the jobs of one group, for one term of its leader. It remembers what it has written: the driver must log every
 /// [`Done`], or drop the database.
 pub struct Database {
+    languages: Languages,
     tx: Rc<Tx>,
     running: Option<Coroutine>,
-    /// The running call; `None` for the expiry sweep.
-    call: Option<CallId>,
+    /// The running call and its language; `None` for the expiry sweep.
+    call: Option<(CallId, LanguageId)>,
     /// The number of the stored answer for each caller and lane. A higher one is new, and needs no read.
     numbers: BTreeMap<(u64, u32), u64>,
 }
 
 impl Database {
-    /// Without an interpreter, scripts are refused.
-    pub fn new(scripts: Option<Rc<dyn Interpreter>>) -> Self {
+    /// It reads the root with its first job.
+    pub fn new(languages: Languages) -> Self {
         Self {
-            tx: Rc::new(Tx::new(scripts)),
+            languages,
+            tx: Rc::new(Tx::new()),
             running: None,
             call: None,
             numbers: BTreeMap::new(),
         }
     }
 
-    /// Begins a job. `go_on(Given::Nothing)` follows.
+    pub fn languages(&self) -> &Languages {
+        &self.languages
+    }
+
+    /// Begins a job that this node has made, or has checked. `go_on(Given::Nothing)` follows.
     pub fn begin(&mut self, call: CallId, job: &Job, moment: Moment) {
-        self.start(Some(call), moment, Box::pin(run(self.tx.clone(), call, job.clone())));
+        let language = self
+            .languages
+            .find(job.language())
+            .expect("a node makes and takes jobs only in its languages");
+        let coroutine = language.clone().begin(self.tx.clone(), call, job.clone());
+        self.start(Some((call, job.language())), moment, coroutine);
         let draft = &mut self.tx.state().draft;
         draft.may_write = job.may_write();
+        draft.replies_bytes_max = job.replies_bytes_max();
         draft.is_new = !job.may_write()
             || self
                 .numbers
@@ -79,17 +90,17 @@ impl Database {
         };
         self.running = None;
         let ending = result.unwrap_or_else(|error| {
-            self.tx.state().abort(error);
+            self.refuse(error);
             None
         });
         Step::Done(self.finish(ending))
     }
 
-    /// Ends the job: the running command, or the whole transaction, writes nothing and answers this error.
+    /// Ends the job: what it has not settled is taken back, and answered with this error.
     /// `go_on(Given::Nothing)` follows.
-    pub fn abort(&mut self, error: &str) {
+    pub fn abort(&mut self, error: Error) {
         if let Some(running) = &mut self.running {
-            *running = Box::pin(std::future::ready(Err(Error::new(error.to_owned()))));
+            *running = Box::pin(std::future::ready(Err(error)));
         }
     }
 
@@ -98,10 +109,19 @@ impl Database {
         Bytes::copy_from_slice(&self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)]))
     }
 
-    fn start(&mut self, call: Option<CallId>, moment: Moment, coroutine: Coroutine) {
+    fn start(&mut self, call: Option<(CallId, LanguageId)>, moment: Moment, coroutine: Coroutine) {
         assert!(self.running.is_none(), "one job runs at a time");
         (self.call, self.running) = (call, Some(coroutine));
         self.tx.state().moment = moment;
+    }
+
+    fn refuse(&self, error: Error) {
+        let mut state = self.tx.state();
+        state.abort();
+        let language = self.call.and_then(|(_, language)| self.languages.find(language));
+        if let Some(language) = language.filter(|_| error != Error::OverReplyLimit) {
+            language.refuse(error, &mut state.draft.replies);
+        }
     }
 
     fn finish(&mut self, ending: Option<Ending>) -> Done {
@@ -111,7 +131,7 @@ impl Database {
         let mut writes = draft.writes.finish();
         if state.stored_root.is_some_and(|stored| stored != state.root) {
             state.stored_root = Some(state.root);
-            writes.push((names::ROOT, Some(state.root.encode())));
+            writes.push((BucketIndex::FIRST, names::ROOT, Some(state.root.encode())));
         }
         let is_timed_out = !draft.waits.is_empty();
         let ending = match (ending, self.call) {
@@ -119,19 +139,19 @@ impl Database {
             (None, None) => Ending::Swept { is_more: false },
             (None, Some(_)) if !draft.is_new => Ending::Stale,
             (None, Some(_)) if is_timed_out && state.moment.may_wait => Ending::Waits(draft.waits),
-            (None, Some(CallId { caller, lane, number })) => {
+            (None, Some((CallId { caller, lane, number }, _))) => {
                 let answer = Answer {
                     number,
                     time_ms: state.moment.time_ms,
                     is_timed_out,
-                    replies: draft.replies.finish(),
+                    replies: Replies(draft.replies.into()),
                 };
                 if draft.may_write {
                     if self.numbers.len() >= NUMBERS_MAX {
                         self.numbers.clear();
                     }
                     self.numbers.insert((caller, lane), number);
-                    writes.push((names::answer(caller, lane), Some(answer.encode())));
+                    writes.push((BucketIndex::FIRST, names::answer(caller, lane), Some(answer.encode())));
                 }
                 answer.ending()
             }
@@ -156,12 +176,11 @@ impl fmt::Debug for Database {
 
 async fn sweep(tx: Rc<Tx>) -> Result<Option<Ending>> {
     open(&tx).await?;
-    tx.state().settle();
     let is_more = sweep::sweep(&tx).await;
     Ok(Some(Ending::Swept { is_more }))
 }
 
-async fn run(tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
+pub async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
     if !tx.state().draft.is_new {
         if let Some(record) = tx.get(&names::answer(call.caller, call.lane)).await {
             match Answer::decode(&record) {
@@ -174,19 +193,17 @@ async fn run(tx: Rc<Tx>, call: CallId, job: Job) -> Result<Option<Ending>> {
         tx.state().draft.is_new = true;
     }
     open(&tx).await?;
-    if job.is_transaction() {
-        transaction(&tx, &job).await?;
-    } else {
-        pipeline(&tx, &job).await?;
+    if !job.body().is_empty() {
+        language.run(tx, &job).await?;
     }
     Ok(None)
 }
 
-/// Reads the root, once in a reign.
+/// Reads the root, once in a term. An abort goes back to here at most.
 async fn open(tx: &Tx) -> Result<()> {
     if tx.state().stored_root.is_none() {
         let root = match tx.get(&names::ROOT).await {
-            Some(record) => Root::decode(&record).ok_or(Error::DAMAGED)?,
+            Some(record) => Root::decode(&record).ok_or(Error::Damaged)?,
             None => Root {
                 salt: tx.random(),
                 ..Root::default()
@@ -199,54 +216,6 @@ async fn open(tx: &Tx) -> Result<()> {
     let mut state = tx.state();
     state.root.revision = state.root.revision.max(state.moment.revision_min);
     state.stored_root = Some(state.root);
+    state.settle();
     Ok(())
-}
-
-async fn pipeline(tx: &Tx, job: &Job) -> Result<()> {
-    let mut commands = job.commands().enumerate().peekable();
-    while let Some((place, words)) = commands.next() {
-        tx.state().draft.is_single = place == 0 && commands.peek().is_none();
-        tx.state().settle();
-        answer(tx, job, &tx.call(&words).await, 0)?;
-        let draft = &tx.state().draft;
-        if draft.replies.bytes() + draft.written_bytes() >= PIPELINE_BYTES || draft.work >= PIPELINE_WORK {
-            break;
-        }
-    }
-    Ok(())
-}
-
-async fn transaction(tx: &Tx, job: &Job) -> Result<()> {
-    tx.state().settle();
-    for (key, revision) in job.watched() {
-        if !watch::is_unchanged(tx, &key, revision).await? {
-            return answer(tx, job, &Reply::NilArray, 0);
-        }
-    }
-    // A full disk refuses the whole. Otherwise a transaction that moves something would only take it away.
-    if tx.moment().is_full {
-        for words in job.commands() {
-            tx.work(1 + words.len() / 16).await;
-            if tx.admit(&words).is_err_and(|error| error == Error::FULL) {
-                return Err(Error::FULL);
-            }
-        }
-    }
-    tx.state().draft.replies.begin_array(job.count());
-    for words in job.commands() {
-        answer(tx, job, &tx.call(&words).await, 1)?;
-    }
-    Ok(())
-}
-
-fn answer(tx: &Tx, job: &Job, reply: &Reply, depth: usize) -> Result<()> {
-    tx.check_writes()?;
-    let limits = tx.state().moment.limits;
-    let draft = &mut tx.state().draft;
-    let bytes_max = limits.replies_bytes.min(limits.done_bytes - draft.written_bytes());
-    let pushed = draft.replies.push(reply, depth, bytes_max.min(job.replies_bytes_max()));
-    if draft.replies.bytes() > job.replies_bytes_max() && job.replies_bytes_max() < bytes_max {
-        return Err(Error::OVER_REPLY_LIMIT);
-    }
-    pushed.map_err(|TooLarge| too_large(limits))
 }

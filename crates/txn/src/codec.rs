@@ -1,7 +1,8 @@
-//! The two parts of all encodings here: numbers in LEB128, and bytes after their length.
+//! The two parts of the encodings of jobs, replies and records: numbers in LEB128, and bytes after their length.
 
 use bytes::Bytes;
 
+#[inline]
 pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -10,6 +11,8 @@ pub fn put_number(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
+/// Appends bytes after their length.
+#[inline]
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
@@ -23,18 +26,29 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub fn new(whole: &'a Bytes) -> Self {
         Self { whole, left: whole }
     }
 
+    #[inline]
+    pub(crate) fn after(whole: &'a Bytes, skipped: usize) -> Self {
+        let left = &whole[skipped..];
+        Self { whole, left }
+    }
+
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.left.is_empty()
     }
 
+    #[inline]
     pub fn byte(&mut self) -> Option<u8> {
         self.left.split_off_first().copied()
     }
 
+    /// What [`put_number`] wrote.
+    #[inline]
     pub fn number(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
@@ -48,15 +62,20 @@ impl<'a> Reader<'a> {
     }
 
     /// A number below 2^63. It fits a reply, and can rise without overflow.
+    #[inline]
     pub fn counter(&mut self) -> Option<u64> {
         self.number().filter(|number| number >> 63 == 0)
     }
 
+    /// What [`put_bytes`] wrote.
+    #[inline]
     pub fn slice(&mut self) -> Option<&'a [u8]> {
         let length = usize::try_from(self.number()?).ok()?;
         self.left.split_off(..length)
     }
 
+    /// The same, sharing the memory of the input.
+    #[inline]
     pub fn bytes(&mut self) -> Option<Bytes> {
         Some(self.whole.slice_ref(self.slice()?))
     }
@@ -66,6 +85,7 @@ impl<'a> Reader<'a> {
         Some(self.whole.slice_ref(self.left.split_off(..length)?))
     }
 
+    #[inline]
     pub fn rest(&mut self) -> Bytes {
         self.whole.slice_ref(std::mem::take(&mut self.left))
     }

@@ -1,6 +1,6 @@
 //! The names of all records; `docs/internals/transactions.md` draws them. Numbers are big-endian.
 //!
-//! The first eight bytes are a generation (2), a space (1) and a place (5). FLUSHDB begins a new generation, and
+//! The first eight bytes are a generation (2), a space (1) and a place (5). A flush begins a new generation, and
 //! generation 0 holds what outlasts it. The place is a hash for records that are read singly, and 0 for those that are
 //! scanned together, since the store is fastest that way.
 
@@ -10,21 +10,30 @@ use smallvec::SmallVec;
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
 
-pub const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
-pub const ANSWERS: &[u8] = b"\0\0A";
+/// One of the buckets that a group holds. Each has its own names.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BucketIndex(pub u32);
+
+impl BucketIndex {
+    /// It has the keys, the root and the stored answers.
+    pub const FIRST: Self = Self(0);
+}
+
+pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
+pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// Places are below this.
 pub const PLACES: u64 = 1 << 40;
 /// The bytes that all records under one id have in common.
 pub const ELEMENT_PREFIX_BYTES: usize = 11;
 
-pub fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
+pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
     let mut name = SmallVec::from_slice(&front(generation, b'H', place));
     name.extend_from_slice(key);
     name
 }
 
 /// The start and the end of the heads from `place` on.
-pub fn heads_from(generation: u16, place: u64) -> (Name, Name) {
+pub(crate) fn heads_from(generation: u16, place: u64) -> (Name, Name) {
     let start = front(generation, b'H', place);
     (joined(&start, &[]), end_of(&start[..3]))
 }
@@ -34,44 +43,44 @@ pub fn split_head(name: &Name) -> Option<(u64, Bytes)> {
     Some((u64::from_be_bytes(*name.first_chunk()?) % PLACES, name.slice(8..)))
 }
 
-pub fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
+pub(crate) fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
     let mut prefix = [b'E'; ELEMENT_PREFIX_BYTES];
     prefix[..2].copy_from_slice(&generation.to_be_bytes());
     prefix[3..].copy_from_slice(&mixed(id).to_be_bytes());
     joined(&prefix, parts)
 }
 
-pub fn expiry(generation: u16, at_ms: u64, key: &[u8]) -> Name {
+pub(crate) fn expiry(generation: u16, at_ms: u64, key: &[u8]) -> Name {
     joined(&front(generation, b'X', 0), &[&at_ms.to_be_bytes(), key])
 }
 
 /// The time and the key in the name of an expiry.
-pub fn split_expiry(name: &[u8]) -> Option<(u64, &[u8])> {
+pub(crate) fn split_expiry(name: &[u8]) -> Option<(u64, &[u8])> {
     let (at_ms, key) = name.get(8..)?.split_first_chunk()?;
     Some((u64::from_be_bytes(*at_ms), key))
 }
 
-pub fn note(number: u64) -> Name {
+pub(crate) fn note(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
-pub fn answer(caller: u64, lane: u32) -> Name {
+pub(crate) fn answer(caller: u64, lane: u32) -> Name {
     let place = mixed(mixed(caller) ^ u64::from(lane));
     joined(&front(0, b'A', place), &[&caller.to_be_bytes(), &lane.to_be_bytes()])
 }
 
 /// The answer to a write with a request id. It lies among the answers to calls, and is swept with them.
-pub fn request(hash: u64, key: &[u8]) -> Name {
+pub(crate) fn request(hash: u64, key: &[u8]) -> Name {
     joined(&front(0, b'A', hash), &[&hash.to_be_bytes(), b"request", key])
 }
 
-/// A name that FLUSHDB leaves alone.
+/// A name that a flush leaves alone.
 pub fn lasting(space: u8, rest: &[u8]) -> Name {
     joined(&front(0, b'L', space.into()), &[rest])
 }
 
 /// The lowest name that begins with `prefix`.
-pub fn start_of(prefix: &[u8]) -> Name {
+pub(crate) fn start_of(prefix: &[u8]) -> Name {
     joined(prefix, &[&[0; 8][prefix.len().min(8)..]])
 }
 
@@ -85,7 +94,7 @@ pub fn end_of(prefix: &[u8]) -> Name {
 }
 
 /// Scatters numbers, one to one: the last step of SplitMix64.
-pub fn mixed(number: u64) -> u64 {
+pub(crate) fn mixed(number: u64) -> u64 {
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     number ^ (number >> 31)

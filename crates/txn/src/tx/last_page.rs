@@ -1,5 +1,5 @@
-//! The last page that a script has read, as it was before the job. Scripts walk in short steps and then read what they have found,
-//! and each trip to the store takes longer than a command.
+//! The last page that a nested operation has read in the first bucket, as it was before the job. Scripts walk in short
+//! steps and then read what they have found, and each trip to the store takes longer than an operation.
 
 use bytes::Bytes;
 
@@ -32,7 +32,8 @@ impl LastPage {
         })
     }
 
-    /// What to ask the store for, unless a full page of the range is here. A walk that goes on reads twice as far each time.
+    /// What to ask the store for, unless a full page of the range is here. A walk that goes on reads twice as far
+    /// each time.
     pub fn to_read(&self, range: &Range) -> Option<Range> {
         let mut wanted = range.clone();
         if self.start <= range.start && range.start <= self.end {

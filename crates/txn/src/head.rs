@@ -16,13 +16,15 @@ const HAS_ID: u8 = 0x80;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
+    /// Says how to read the body.
     pub kind: Kind,
-    /// Of the last command that changed the key: its ETag, and its token if it is a lock.
+    /// Of the last operation that changed the key: its token if it is a lock.
     pub revision: u64,
-    /// The revision of a later `TORC.RENEW`. That keeps the token, but WATCH must notice it.
+    /// The revision of a later [`Tx::renew`](crate::Tx::renew). That keeps the token, but counts as a change.
     pub renewal: Option<u64>,
+    /// `None` for a key that stays.
     pub expiry: Option<Expiry>,
-    /// Empty unless the key was written over HTTP.
+    /// Empty unless a typed put gave one.
     pub content_type: Bytes,
     /// The key's further records lie under this id.
     pub id: Option<u64>,
@@ -30,6 +32,7 @@ pub struct Head {
     pub body: Bytes,
 }
 
+/// The type of a value. The numbers are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     String = 0,
@@ -44,17 +47,17 @@ pub enum Kind {
 pub struct Expiry {
     /// The last millisecond of the group's time in which the key exists.
     pub at_ms: u64,
-    /// The same moment by the calendar of the leader that set it, for EXPIRETIME.
+    /// The same moment by the calendar of the leader that set it.
     pub wall_ms: u64,
 }
 
 impl Head {
     /// The ttl began somewhere within a millisecond, so all of the last one must pass.
-    pub fn is_expired(&self, time_ms: u64) -> bool {
+    pub(crate) fn is_expired(&self, time_ms: u64) -> bool {
         self.expiry.is_some_and(|expiry| expiry.at_ms < time_ms)
     }
 
-    pub fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
+    pub(crate) fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
         let numbers = if self.expiry.is_some() || self.id.is_some() {
             56
         } else {
@@ -84,6 +87,7 @@ impl Head {
         out.into()
     }
 
+    /// `None` if the record is damaged, or of a later version.
     pub fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
         let first = reader.byte()?;
@@ -116,6 +120,7 @@ impl Head {
 }
 
 impl Kind {
+    /// By their numbers.
     pub const ALL: [Self; 6] = [
         Self::String,
         Self::Hash,
@@ -125,13 +130,8 @@ impl Kind {
         Self::Stream,
     ];
 
-    /// What TYPE answers.
-    pub fn name(self) -> &'static str {
-        ["string", "hash", "list", "set", "zset", "stream"][self as usize]
-    }
-
     /// The signal that a key of this kind has got elements.
-    pub fn signal(self, key: &[u8]) -> Bytes {
+    pub(crate) fn signal(self, key: &[u8]) -> Bytes {
         [&[self as u8], key].concat().into()
     }
 }

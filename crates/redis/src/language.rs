@@ -1,0 +1,88 @@
+//! Redis as a language of jobs: pipelines and transactions of commands.
+
+use std::rc::Rc;
+
+use torc_txn::{Job, Language, LanguageId, Languages};
+
+use crate::error::Error;
+use crate::interpreter::Interpreter;
+use crate::job::{self, RedisJob};
+use crate::reply::{Encoder, Reply};
+use crate::tx::Tx;
+
+#[derive(Default)]
+pub struct Redis {
+    /// Without one, scripts are refused.
+    pub interpreter: Option<Rc<dyn Interpreter>>,
+}
+
+impl From<Redis> for Languages {
+    fn from(redis: Redis) -> Self {
+        Self::default().with(redis)
+    }
+}
+
+impl Language for Redis {
+    const ID: LanguageId = LanguageId(0);
+
+    fn check(&self, job: Job) -> Option<Job> {
+        job::checked(job)
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<torc_txn::Tx>, job: &Job) -> torc_txn::Result<()> {
+        let tx = Tx::new(tx, self);
+        if job.is_transaction() {
+            transaction(&tx, job).await
+        } else {
+            pipeline(&tx, job).await
+        }
+    }
+
+    fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
+        Encoder::push_error(replies, error.into());
+    }
+}
+
+async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
+    let (mut commands, mut encoder) = (job.commands().enumerate().peekable(), Encoder::default());
+    while let Some((place, words)) = commands.next() {
+        let is_last = commands.peek().is_none();
+        tx.is_single.set(place == 0 && is_last);
+        answer(tx, &mut encoder, &tx.call(&words).await, 0)?;
+        if is_last || tx.should_yield() {
+            break;
+        }
+        tx.settle();
+    }
+    Ok(())
+}
+
+async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
+    let mut encoder = Encoder::default();
+    for (key, revision) in job.watched() {
+        if !tx.is_unchanged(&key, revision).await? {
+            return answer(tx, &mut encoder, &Reply::NilArray, 0);
+        }
+    }
+    // A full disk refuses the whole. Otherwise a transaction that moves something would only take it away.
+    if tx.moment().is_full {
+        for words in job.commands() {
+            tx.work(1 + words.len() / 16).await;
+            if tx.admit(&words).is_err_and(|error| error == Error::FULL) {
+                return Err(torc_txn::Error::DiskFull);
+            }
+        }
+    }
+    tx.reply(|out, _| {
+        encoder.begin_array(out, job.count());
+        true
+    })?;
+    for words in job.commands() {
+        answer(tx, &mut encoder, &tx.call(&words).await, 1)?;
+    }
+    Ok(())
+}
+
+fn answer(tx: &Tx, encoder: &mut Encoder, reply: &Reply, depth: usize) -> torc_txn::Result<()> {
+    tx.reply(|out, bytes_max| encoder.push(out, reply, depth, bytes_max).is_ok())
+}

@@ -1,0 +1,94 @@
+//! What a command sees: the job's records ([`torc_txn::Tx`]), and the other commands.
+
+use std::cell::Cell;
+use std::ops::Deref;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use torc_txn::limits::PAUSE_WORK;
+
+use crate::error::{Error, Result};
+use crate::flags::GROWS;
+use crate::glob::Matching;
+use crate::interpreter::Interpreter;
+use crate::language::Redis;
+use crate::reply::Reply;
+use crate::table::{Spec, find};
+use crate::word::Word;
+
+pub struct Tx {
+    records: Rc<torc_txn::Tx>,
+    redis: Rc<Redis>,
+    /// The job is a pipeline of one command.
+    pub is_single: Cell<bool>,
+}
+
+impl Deref for Tx {
+    type Target = torc_txn::Tx;
+
+    fn deref(&self) -> &torc_txn::Tx {
+        &self.records
+    }
+}
+
+impl Tx {
+    pub fn new(records: Rc<torc_txn::Tx>, redis: Rc<Redis>) -> Self {
+        Self {
+            records,
+            redis,
+            is_single: Cell::new(false),
+        }
+    }
+
+    pub fn interpreter(&self) -> Option<&dyn Interpreter> {
+        self.redis.interpreter.as_deref()
+    }
+
+    /// Runs a command, also from within another one. If the command fails, it has written nothing.
+    pub async fn call(&self, words: &[Bytes]) -> Reply {
+        self.work(1 + words.len() / 16).await;
+        let spec = match self.admit(words) {
+            Ok(spec) => spec,
+            Err(error) => return error.into(),
+        };
+        self.operation((spec.handler)(self, words))
+            .await
+            .unwrap_or_else(Reply::from)
+    }
+
+    /// The command, if it may run.
+    pub fn admit(&self, words: &[Bytes]) -> Result<&'static Spec> {
+        let name = words.first().map_or(&[][..], |name| name);
+        let spec = find(name).ok_or_else(|| Error::new(format!("ERR unknown command '{}'", name.shown())))?;
+        if !spec.takes(words.len()) {
+            Err(Error::arity(spec.name))
+        } else if spec.may_write() && !self.may_write() {
+            Err(Error::fixed(
+                "ERR Write commands are not allowed from read-only scripts.",
+            ))
+        } else if spec.has(GROWS) && self.moment().is_full {
+            Err(Error::FULL)
+        } else {
+            Ok(spec)
+        }
+    }
+
+    /// False if the command is part of a pipeline, transaction or script.
+    pub fn can_wait(&self) -> bool {
+        self.is_single.get() && !self.is_nested()
+    }
+
+    /// `glob::matches` with pauses.
+    pub async fn matches(&self, pattern: &[u8], text: &[u8]) -> bool {
+        const STEPS_PER_UNIT: usize = 256;
+        let mut matching = Matching::default();
+        loop {
+            let mut steps = PAUSE_WORK * STEPS_PER_UNIT;
+            let result = matching.go_on(pattern, text, &mut steps);
+            self.work(PAUSE_WORK - steps / STEPS_PER_UNIT).await;
+            if let Some(is_match) = result {
+                return is_match;
+            }
+        }
+    }
+}

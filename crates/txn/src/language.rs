@@ -1,0 +1,88 @@
+//! The seam between the database and the protocols. A node is handed its languages, and each job names one of them.
+
+use std::fmt;
+use std::rc::Rc;
+
+use crate::answers::CallId;
+use crate::database::{self, Coroutine};
+use crate::error::{Error, Result};
+use crate::job::Job;
+use crate::tx::Tx;
+
+/// Names a language in its jobs. A job may be sent in a new language only once all members of the cluster have that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LanguageId(pub u8);
+
+/// Gives the bodies of jobs a meaning. One value serves all groups of a node.
+pub trait Language: 'static {
+    /// No other language has it.
+    const ID: LanguageId;
+
+    /// Takes a job from another node: gives it back with its key declared, or `None` if its body is malformed.
+    fn check(&self, job: Job) -> Option<Job>;
+
+    /// Runs a job whose call has not run before, and gives its replies to [`Tx::reply`].
+    ///
+    /// An error takes back all that was done since the last [`Tx::settle`]. So does an abort by the driver, which drops
+    /// the future at any `await`. The future may wait for nothing but `tx`.
+    fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> impl Future<Output = Result<()>>;
+
+    /// Appends the reply that stands for what an error or an abort has taken back.
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>);
+}
+
+/// The languages of a node.
+#[derive(Clone, Default)]
+pub struct Languages(Vec<(LanguageId, Rc<dyn DynLanguage>)>);
+
+impl Languages {
+    pub fn with<L: Language>(mut self, language: L) -> Self {
+        assert!(self.find(L::ID).is_none(), "each language has an id of its own");
+        self.0.push((L::ID, Rc::new(language)));
+        self
+    }
+
+    /// Takes a job from another node; `None` if it is malformed, or in an unknown language.
+    pub fn check(&self, job: Job) -> Option<Job> {
+        let language = self.find(job.language())?;
+        if job.body().is_empty() {
+            Some(job)
+        } else {
+            language.check(job)
+        }
+    }
+
+    pub(crate) fn find(&self, id: LanguageId) -> Option<&Rc<dyn DynLanguage>> {
+        self.0.iter().find(|known| known.0 == id).map(|known| &known.1)
+    }
+}
+
+impl fmt::Debug for Languages {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_list()
+            .entries(self.0.iter().map(|known| known.0))
+            .finish()
+    }
+}
+
+/// A language as a trait object. Its future and the database's own work share one allocation for each job.
+pub(crate) trait DynLanguage {
+    fn check(&self, job: Job) -> Option<Job>;
+    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>);
+}
+
+impl<L: Language> DynLanguage for L {
+    fn check(&self, job: Job) -> Option<Job> {
+        Language::check(self, job)
+    }
+
+    fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine {
+        Box::pin(database::run(self, tx, call, job))
+    }
+
+    fn refuse(&self, error: Error, replies: &mut Vec<u8>) {
+        Language::refuse(self, error, replies);
+    }
+}

@@ -1,0 +1,43 @@
+//! Runs the jobs of consistent buckets on ordered records. What a job's bytes mean is the business of its [`Language`].
+//!
+//! The leader of a group hands its [`Database`] one [`Job`] at a time. The database asks for records, [`Step`] by step,
+//! and ends with the replies and the records to write. It has no IO, no clock and no randomness of its own. A language
+//! is an `async fn` over a [`Tx`], which serves as a coroutine without a runtime. `docs/internals/transactions.md`
+//! shows the records.
+
+// Each thread has its own planted bug. Clippy takes this exception only for a whole crate.
+#![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
+
+mod answers;
+pub mod codec;
+mod database;
+mod error;
+mod head;
+mod job;
+pub mod kv;
+mod language;
+pub mod limits;
+mod memory;
+pub mod mutants;
+pub mod names;
+mod page;
+mod root;
+mod statistics;
+mod step;
+mod sweep;
+mod tx;
+mod watch;
+
+pub use answers::CallId;
+pub use database::Database;
+pub use error::{Error, Result};
+pub use head::{Expiry, Head, Kind};
+pub use job::{Job, JobWriter, Replies};
+pub use language::{Language, LanguageId, Languages};
+pub use limits::JobLimits;
+pub use memory::Memory;
+pub use names::{BucketIndex, Name};
+pub use page::{Page, Range};
+pub use statistics::Statistics;
+pub use step::{Done, Ending, Given, Moment, Step};
+pub use tx::{Heads, Tx, Walk};

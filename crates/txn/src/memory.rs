@@ -1,0 +1,150 @@
+//! A driver for tests: a database over a map in memory.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::answers::CallId;
+use crate::database::Database;
+use crate::error::Error;
+use crate::job::Job;
+use crate::language::Languages;
+use crate::names::{BucketIndex, Name};
+use crate::page::{Page, Range};
+use crate::step::{Done, Ending, Given, Moment, Step};
+
+/// A group in memory.
+#[derive(Debug)]
+pub struct Memory {
+    /// The records of the first bucket.
+    pub records: BTreeMap<Name, Bytes>,
+    /// For the next job. Only the seed changes by itself.
+    pub moment: Moment,
+    /// Pages are cut to this length, as a store may cut them.
+    pub page_records_max: u32,
+    /// How many gets and scans it has served.
+    pub reads: usize,
+    /// How often jobs have paused.
+    pub pauses: usize,
+    /// The next job is aborted after so many steps, with [`Memory::ABORT`].
+    pub abort_after: Option<usize>,
+    other_buckets: BTreeMap<BucketIndex, BTreeMap<Name, Bytes>>,
+    database: Database,
+    calls: u64,
+}
+
+impl Memory {
+    /// What `abort_after` ends a job with.
+    pub const ABORT: Error = Error::Stopped { after_ms: 0 };
+
+    /// An empty group that takes values of 1 MiB.
+    pub fn new(languages: Languages) -> Self {
+        Self {
+            records: BTreeMap::new(),
+            moment: Moment {
+                time_ms: 1_000,
+                wall_ms: 1_700_000_000_000,
+                value_bytes_max: 1 << 20,
+                ..Moment::default()
+            },
+            page_records_max: u32::MAX,
+            reads: 0,
+            pauses: 0,
+            abort_after: None,
+            other_buckets: BTreeMap::new(),
+            database: Database::new(languages),
+            calls: 0,
+        }
+    }
+
+    /// Another leader takes over: only the records stay.
+    pub fn change_leader(&mut self) {
+        self.database = Database::new(self.database.languages().clone());
+    }
+
+    /// Lets time pass.
+    pub fn pass(&mut self, ms: u64) {
+        self.moment.time_ms += ms;
+        self.moment.wall_ms += ms;
+    }
+
+    /// Runs a job as the next call of caller 0.
+    pub fn call(&mut self, job: &Job) -> Done {
+        self.calls += 1;
+        self.submit(
+            CallId {
+                number: self.calls,
+                ..CallId::default()
+            },
+            job,
+        )
+    }
+
+    /// Runs a job and stores its writes.
+    pub fn submit(&mut self, call: CallId, job: &Job) -> Done {
+        self.database.begin(call, job, self.moment);
+        self.drive()
+    }
+
+    /// Sweeps until nothing is due.
+    pub fn sweep(&mut self) {
+        while self.sweep_once().ending == (Ending::Swept { is_more: true }) {}
+    }
+
+    /// Does one piece of the expiry sweep.
+    pub fn sweep_once(&mut self) -> Done {
+        self.database.begin_sweep(self.moment);
+        self.drive()
+    }
+
+    fn drive(&mut self) -> Done {
+        self.moment.seed = self.moment.seed.wrapping_add(1);
+        let (abort_after, mut steps, mut given) = (self.abort_after.take(), 0, Given::Nothing);
+        let done = loop {
+            if abort_after == Some(steps) {
+                self.database.abort(Self::ABORT);
+                given = Given::Nothing;
+            }
+            steps += 1;
+            given = match self.database.go_on(given) {
+                Step::Get(bucket, name) => Given::Record(self.records_of(bucket).get(&name).cloned()),
+                Step::Scan(bucket, range) => Given::Page(self.page(bucket, range)),
+                Step::Pause => Given::Nothing,
+                Step::Done(done) => break done,
+            };
+            *(if given == Given::Nothing {
+                &mut self.pauses
+            } else {
+                &mut self.reads
+            }) += 1;
+        };
+        for (bucket, name, value) in &done.writes {
+            assert!((8..=4096).contains(&name.len()), "the store takes the name {name:?}");
+            match value {
+                Some(value) => self.records_of(*bucket).insert(name.clone(), value.clone()),
+                None => self.records_of(*bucket).remove(name),
+            };
+        }
+        done
+    }
+
+    fn records_of(&mut self, bucket: BucketIndex) -> &mut BTreeMap<Name, Bytes> {
+        match bucket {
+            BucketIndex::FIRST => &mut self.records,
+            other => self.other_buckets.entry(other).or_default(),
+        }
+    }
+
+    fn page(&mut self, bucket: BucketIndex, range: Range) -> Page {
+        let records_max = range.records_max.min(self.page_records_max) as usize;
+        let mut found = self
+            .records_of(bucket)
+            .range(range.start..range.end)
+            .map(|(name, value)| (name.clone(), value.clone()));
+        let records = found.by_ref().take(records_max).collect();
+        Page {
+            records,
+            next: found.next().map(|(name, _)| name),
+        }
+    }
+}

@@ -1,0 +1,220 @@
+//! What a job sees: the latest records, with its own writes on top.
+//!
+//! Each `await` may hand a step to the driver. It may also be the job's last: an aborted job is dropped, and its writes
+//! are taken back. So languages handle neither failed reads nor the limit on writes.
+
+mod heads;
+mod job;
+mod keys;
+mod last_page;
+mod state;
+mod walk;
+mod writes;
+
+use std::cell::{Cell, RefCell, RefMut};
+use std::future::poll_fn;
+use std::task::Poll;
+
+use bytes::Bytes;
+
+use crate::error::{Error, Result};
+use crate::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
+use crate::names::{BucketIndex, Name, mixed};
+use crate::page::{Page, Range};
+use crate::step::{Given, Moment, Step};
+
+pub use heads::Heads;
+use last_page::LastPage;
+use state::{State, cost};
+pub use walk::Walk;
+
+/// The running job's access to records. Functions that name no bucket mean [`BucketIndex::FIRST`].
+pub struct Tx {
+    state: RefCell<State>,
+    /// Why the coroutine has stopped: it needs a step, or asks to be aborted.
+    pub(crate) wanted: Cell<Option<Result<Step>>>,
+    pub(crate) given: Cell<Given>,
+}
+
+impl Tx {
+    pub(crate) fn new() -> Self {
+        Self {
+            state: RefCell::default(),
+            wanted: Cell::default(),
+            given: Cell::default(),
+        }
+    }
+
+    /// Must not be held over an `await`.
+    #[inline]
+    pub(crate) fn state(&self) -> RefMut<'_, State> {
+        self.state.borrow_mut()
+    }
+
+    #[inline]
+    pub fn moment(&self) -> Moment {
+        self.state().moment
+    }
+
+    /// The next number from the job's seed.
+    pub fn random(&self) -> u64 {
+        let mut state = self.state();
+        state.draft.draws += 1;
+        mixed(mixed(state.moment.seed).wrapping_add(state.draft.draws))
+    }
+
+    pub fn get(&self, name: &Name) -> impl Future<Output = Option<Bytes>> {
+        self.get_in(BucketIndex::FIRST, name)
+    }
+
+    /// A record of any bucket of the group.
+    pub async fn get_in(&self, bucket: BucketIndex, name: &Name) -> Option<Bytes> {
+        let written = self
+            .state()
+            .draft
+            .writes
+            .get(bucket, name)
+            .map(Option::<&Bytes>::cloned);
+        let record = match written {
+            Some(record) => record,
+            None => self.load(bucket, name.clone()).await,
+        };
+        self.work(cost(record.as_ref())).await;
+        record
+    }
+
+    /// The record as it was before the job.
+    async fn load(&self, bucket: BucketIndex, name: Name) -> Option<Bytes> {
+        if bucket == BucketIndex::FIRST
+            && let Some(record) = self.state().draft.last_page.get(&name)
+        {
+            return record;
+        }
+        match self.ask(Ok(Step::Get(bucket, name))).await {
+            Given::Record(record) => record,
+            Given::Nothing | Given::Page(_) => panic!("the driver answers a get with a record"),
+        }
+    }
+
+    /// A page as it was before the job.
+    async fn load_page(&self, bucket: BucketIndex, range: Range) -> Page {
+        match self.ask(Ok(Step::Scan(bucket, range))).await {
+            Given::Page(page) => page,
+            Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),
+        }
+    }
+
+    async fn load_page_ahead(&self, range: &Range) -> Page {
+        let wanted = self.state().draft.last_page.to_read(range);
+        if let Some(wanted) = wanted {
+            let page = self.load_page(BucketIndex::FIRST, wanted.clone()).await;
+            self.state().draft.last_page = LastPage::new(&wanted, page);
+        }
+        self.state().draft.last_page.page(range)
+    }
+
+    /// The first records of a range.
+    pub fn scan(&self, range: Range) -> impl Future<Output = Page> {
+        self.scan_in(BucketIndex::FIRST, range)
+    }
+
+    /// The first records of a range in any bucket of the group.
+    pub async fn scan_in(&self, bucket: BucketIndex, range: Range) -> Page {
+        if range.start >= range.end {
+            return Page::default();
+        }
+        let page = if bucket == BucketIndex::FIRST && self.is_nested() {
+            self.load_page_ahead(&range).await
+        } else {
+            self.load_page(bucket, range.clone()).await
+        };
+        let mut work = 1 + page.records.len();
+        let page = page.overlaid(
+            &range,
+            self.state()
+                .draft
+                .writes
+                .from(bucket, &range.start)
+                .inspect(|_| work += 1),
+        );
+        self.work(work).await;
+        page
+    }
+
+    pub fn put(&self, name: Name, value: Bytes) {
+        self.write_in(BucketIndex::FIRST, name, Some(value));
+    }
+
+    pub fn delete(&self, name: Name) {
+        self.write_in(BucketIndex::FIRST, name, None);
+    }
+
+    /// Writes a record of any bucket of the group; `None` deletes it.
+    pub fn write_in(&self, bucket: BucketIndex, name: Name, value: Option<Bytes>) {
+        self.state().draft.write_in(bucket, name, value);
+    }
+
+    /// Counts about so many microseconds of work, and pauses if that is due.
+    pub async fn work(&self, units: usize) {
+        let is_due = {
+            let State { draft, moment, .. } = &mut *self.state();
+            draft.work += units;
+            draft.work - draft.work_at_pause >= PAUSE_WORK || draft.written_bytes() > moment.limits.writes_bytes
+        };
+        if is_due {
+            self.pause().await;
+        }
+    }
+
+    /// Lets the node do other things.
+    pub async fn pause(&self) {
+        {
+            let draft = &mut self.state().draft;
+            draft.work = draft.work.max(draft.work_at_pause + PAUSE_WORK);
+            draft.work_at_pause = draft.work;
+        }
+        self.ask(self.check_writes().map(|()| Step::Pause)).await;
+    }
+
+    #[inline]
+    fn check_writes(&self) -> Result<()> {
+        let state = self.state();
+        let bytes_max = state.moment.limits.writes_bytes;
+        if state.draft.written_bytes() > bytes_max {
+            return Err(Error::WritesTooLarge { bytes_max });
+        }
+        Ok(())
+    }
+
+    fn ask(&self, wanted: Result<Step>) -> impl Future<Output = Given> {
+        self.wanted.set(Some(wanted));
+        let mut has_stopped = false;
+        poll_fn(move |_| {
+            if std::mem::replace(&mut has_stopped, true) {
+                Poll::Ready(self.given.take())
+            } else {
+                Poll::Pending
+            }
+        })
+    }
+
+    /// Counts an element that the operation keeps in memory until it ends.
+    pub fn hold(&self, bytes: usize) -> Result<()> {
+        let held = &mut self.state().draft.held_bytes;
+        *held = held.saturating_add(bytes).saturating_add(ITEM_BYTES);
+        if *held > HELD_BYTES_MAX {
+            return Err(Error::HoldsTooMuch);
+        }
+        Ok(())
+    }
+
+    /// Refuses a string or an element that is too long for the bucket.
+    #[inline]
+    pub fn check_value(&self, bytes: usize) -> Result<()> {
+        let bytes_max = self.state().moment.value_bytes_max;
+        if bytes > bytes_max as usize {
+            return Err(Error::ValueTooLong { bytes, bytes_max });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,5 @@
+//! The database, driven over records in memory by a tiny language.
+
+mod jobs;
+mod kv;
+mod lines;
