@@ -25,9 +25,26 @@ pub struct BucketId(pub u32);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u64);
 
-/// Nodes that keep one log together. 0 is the cluster group.
+/// A Raft group. 0 is the cluster group, and the group of a consistent bucket has that bucket's number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct GroupId(pub u64);
+
+impl GroupId {
+    /// The group that holds a consistent bucket.
+    #[must_use]
+    pub const fn of(bucket: BucketId) -> Self {
+        Self(bucket.0 as u64)
+    }
+
+    /// The bucket that this group holds; `None` for the cluster group, and for a number that no bucket can have.
+    #[must_use]
+    pub fn bucket(self) -> Option<BucketId> {
+        u32::try_from(self.0)
+            .ok()
+            .filter(|_| self != CLUSTER_GROUP)
+            .map(BucketId)
+    }
+}
 
 /// A bucket's part in a partition.
 pub type Place = (PartitionId, BucketId);

@@ -1,7 +1,7 @@
 //! Buckets come, go, and change their settings and their number of copies.
 
 use crate::base::features;
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::{
     BUCKETS_MAX, DATABASES_MAX, PLACEMENTS_MAX, REPLICAS_MAX, SIBLINGS_MAX, SIBLINGS_MAX_MAX, TTL_SECONDS_MAX,
     VALUE_BYTES_MAX_MAX,
@@ -250,7 +250,7 @@ impl Cluster {
 
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
-        self.descriptors.remove(&id);
+        self.descriptors.remove(&GroupId::of(id));
         self.last_bucket -= u32::from(active(Mutant::BucketIdReused));
         self.drop_placements();
         Ok(Answer::Done)

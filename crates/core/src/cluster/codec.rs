@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::base::cursor::{Cursor, Malformed, push_bytes};
-use crate::base::id::{BucketId, NodeId, PartitionId};
+use crate::base::id::{BucketId, GroupId, NodeId, PartitionId};
 use crate::base::packed::{Packed, enums, from_bytes, structs, to_bytes};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{
@@ -55,6 +55,7 @@ impl Cluster {
 structs! {
     NodeId { 0 }
     BucketId { 0 }
+    GroupId { 0 }
     PartitionId { 0 }
     PlacementId { 0 }
     Member { name address dc rack capacity features is_gone }
@@ -88,7 +89,7 @@ enums! {
         11 Spare { expected expected node node }
         12 Conclude { expected expected obstacle obstacle }
         14 SetDatabases { expected expected databases databases }
-        13 Found { bucket bucket after after voters voters }
+        13 Found { group group after after voters voters }
     }
     Step {
         1 Join { source source target target }

@@ -1,6 +1,6 @@
 //! What may be asked of the cluster group, and what it answers.
 
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Flaw, Member, Obstacle, PartId, Replicas};
 use crate::model::bucket::{Bucket, Databases};
@@ -93,7 +93,7 @@ pub enum Command {
     Steps(Vec<(PartId, u64, Step)>),
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
-        bucket: BucketId,
+        group: GroupId,
         /// The era that ends; 0 if there was none.
         after: u64,
         /// At first a majority of the replicas; later the one survivor.

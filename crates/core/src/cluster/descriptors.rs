@@ -1,6 +1,6 @@
 //! Group descriptors: with which voters the group of a consistent bucket was founded. From then on the group's own log names its voters.
 
-use crate::base::id::BucketId;
+use crate::base::id::GroupId;
 use crate::base::limits::REPLICAS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{Partitions, placement_hash};
@@ -19,23 +19,23 @@ pub struct GroupDescriptor {
 }
 
 impl Cluster {
-    /// The group descriptor of a consistent bucket; `None` until the bucket is used.
+    /// `None` until the group is founded, which the first use of its bucket does.
     #[must_use]
-    pub fn descriptor(&self, bucket: BucketId) -> Option<&GroupDescriptor> {
-        self.descriptors.get(&bucket)
+    pub fn descriptor(&self, group: GroupId) -> Option<&GroupDescriptor> {
+        self.descriptors.get(&group)
     }
 
-    /// The buckets that have one.
-    pub fn founded(&self) -> impl Iterator<Item = BucketId> {
+    /// The groups that have one.
+    pub fn founded(&self) -> impl Iterator<Item = GroupId> {
         self.descriptors.keys().copied()
     }
 
-    /// The place whose replicas are the voters of a consistent bucket; `None` for any other bucket.
+    /// The place whose replicas are the group's voters; `None` unless it holds a consistent bucket.
     #[must_use]
-    pub fn place_of_group(&self, bucket: BucketId) -> Option<PartId> {
+    pub fn place_of_group(&self, group: GroupId) -> Option<PartId> {
         let (bucket, placement) = self
             .buckets
-            .get(&bucket)
+            .get(&group.bucket()?)
             .filter(|known| known.0.mode == Mode::Consistent)?;
         Some(PartId {
             placement: *placement,
@@ -46,11 +46,11 @@ impl Cluster {
     pub(super) fn found_group(
         &mut self,
         era: u64,
-        bucket: BucketId,
+        group: GroupId,
         after: u64,
         voters: Vec<MemberId>,
     ) -> Result<Answer, Refusal> {
-        let before = self.descriptor(bucket).filter(|_| !active(Mutant::FoundedTwice));
+        let before = self.descriptor(group).filter(|_| !active(Mutant::FoundedTwice));
         if before.map_or(0, |descriptor| descriptor.era) != after {
             return Err(Refusal::Stale);
         }
@@ -59,7 +59,7 @@ impl Cluster {
         if !(1..=REPLICAS_MAX.into()).contains(&voters.len()) || !voters.iter().all(is_once) {
             return Err(Refusal::Unsound);
         }
-        let place = self.place_of_group(bucket).ok_or(Refusal::Unknown)?;
+        let place = self.place_of_group(group).ok_or(Refusal::Unknown)?;
         let part = self.part(place).ok_or(Refusal::Unknown)?;
         let is_alive = |node| !self.was_removed(node);
         let replicas = part.replicas.iter().filter(|replica| is_alive(**replica));
@@ -77,8 +77,7 @@ impl Cluster {
         let part = self.part_mut(place)?;
         part.epoch = era;
         part.ready.clear();
-        self.descriptors
-            .insert(bucket, GroupDescriptor { era, rescues, voters });
+        self.descriptors.insert(group, GroupDescriptor { era, rescues, voters });
         self.epoch = era;
         Ok(Answer::Done)
     }

@@ -35,12 +35,14 @@ mod voters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
+use crate::cluster::course::Course;
+use crate::model::bucket::{Bucket, Databases};
+
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
 pub use crate::cluster::buckets::Flaw;
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
-use crate::cluster::course::Course;
 pub use crate::cluster::course::Phase;
 pub use crate::cluster::descriptors::GroupDescriptor;
 pub use crate::cluster::members::{Arrival, Member};
@@ -54,7 +56,6 @@ pub use crate::cluster::rescue::NoRescue;
 pub use crate::cluster::snapshot::Snapshot;
 pub use crate::cluster::survey::{Needed, Survey};
 pub use crate::cluster::voters::voters_wanted;
-use crate::model::bucket::{Bucket, Databases};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Cluster {
@@ -80,7 +81,7 @@ pub struct Cluster {
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
     course: Course,
-    descriptors: BTreeMap<BucketId, GroupDescriptor>,
+    descriptors: BTreeMap<GroupId, GroupDescriptor>,
 }
 
 impl Cluster {
@@ -209,7 +210,7 @@ impl Cluster {
                 self.conclude(obstacle)
             }
             Command::Steps(steps) => self.steps(index, steps),
-            Command::Found { bucket, after, voters } => self.found_group(index, bucket, after, voters),
+            Command::Found { group, after, voters } => self.found_group(index, group, after, voters),
         }
     }
 }

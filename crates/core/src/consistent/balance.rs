@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{GroupId, NodeId};
 use crate::base::time::Time;
 use crate::cluster::Cluster;
 use crate::consistent::group::BucketGroup;
@@ -18,7 +18,7 @@ const STEP_GROUPS_MAX: usize = 4;
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Balance {
-    preferred: BTreeMap<BucketId, NodeId>,
+    preferred: BTreeMap<GroupId, NodeId>,
     /// How many groups this node may lead. To hand over the only one would even out nothing.
     share: usize,
     next_at: Time,
@@ -28,18 +28,18 @@ impl Balance {
     /// Each group in turn prefers that one of its replicas which has the fewest so far.
     pub fn follow_ring(&mut self, own: NodeId, cluster: &Cluster) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
-        let choose = |bucket| {
-            let replicas = cluster.part(cluster.place_of_group(bucket)?)?.next_replicas();
+        let choose = |group| {
+            let replicas = cluster.part(cluster.place_of_group(group)?)?.next_replicas();
             let node = replicas.into_iter().min_by_key(|node| counts.get(node).copied())?;
             *counts.entry(node).or_default() += 1;
-            Some((bucket, node))
+            Some((group, node))
         };
         self.preferred = cluster.founded().filter_map(choose).collect();
         self.share = counts.get(&own).copied().unwrap_or(1);
     }
 
     /// The groups that are to be handed over now, and to whom.
-    pub fn next_step(&mut self, groups: &BTreeMap<BucketId, BucketGroup>, site: &Site) -> Vec<(BucketId, NodeId)> {
+    pub fn next_step(&mut self, groups: &BTreeMap<GroupId, BucketGroup>, site: &Site) -> Vec<(GroupId, NodeId)> {
         let now = site.now.time;
         if now < self.next_at {
             return Vec::new();
@@ -49,8 +49,8 @@ impl Balance {
         let leading = members.filter(|member| member.journal.is_leading());
         let surplus = leading.clone().count().saturating_sub(self.share);
         let steps = leading.filter_map(|member| {
-            let (&bucket, &node) = self.preferred.get_key_value(&member.journal.bucket)?;
-            member.may_pass_to(node, now).then_some((bucket, node))
+            let (&group, &node) = self.preferred.get_key_value(&member.journal.group)?;
+            member.may_pass_to(node, now).then_some((group, node))
         });
         steps.take(surplus.min(STEP_GROUPS_MAX)).collect()
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{GroupId, NodeId};
 use crate::base::time::Time;
 use crate::cluster::{self, Part, Replicas};
 use crate::consistent::calls::Leader;
@@ -100,8 +100,8 @@ impl Census {
     }
 
     /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
-    pub fn founding(&self, bucket: BucketId, is_late: bool, site: &Site) -> Option<cluster::Command> {
-        let mut replicas = part_of(bucket, site)?.replicas.clone();
+    pub fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
+        let mut replicas = part_of(group, site)?.replicas.clone();
         replicas.retain(|node| *node == site.id || site.peers.is_known(*node));
         let voters: Vec<MemberId> = replicas
             .iter()
@@ -113,16 +113,16 @@ impl Census {
             replicas.len().max(1)
         };
         (voters.len() >= needed).then_some(cluster::Command::Found {
-            bucket,
+            group,
             after: 0,
             voters,
         })
     }
 
     /// See [`Rescue`].
-    pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
-        let descriptor = site.routing.ring().cluster().descriptor(bucket);
-        let (descriptor, part) = descriptor.zip(part_of(bucket, site)).ok_or(NoRescue::NotNeeded)?;
+    pub fn rescue(&self, group: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
+        let descriptor = site.routing.ring().cluster().descriptor(group);
+        let (descriptor, part) = descriptor.zip(part_of(group, site)).ok_or(NoRescue::NotNeeded)?;
         let holders = holders(part, site);
         let fresh = |node: NodeId| {
             self.fresh(node, site.now.time)
@@ -166,7 +166,7 @@ impl Census {
         }
         let (after, voters) = (descriptor.era, vec![*member_id]);
         Ok(Rescue {
-            command: cluster::Command::Found { bucket, after, voters },
+            command: cluster::Command::Found { group, after, voters },
             survivor: member_id.node,
             last: best.last.index,
             is_caught_up: is_caught_up(best),

@@ -3,9 +3,9 @@
 
 use bytes::Bytes;
 
-use crate::base::id::{BucketId, GroupId, Token};
+use crate::base::id::{GroupId, Token};
 use crate::base::limits::STEP_RECORDS_MAX;
-use crate::consistent::records;
+use crate::consistent::{bucket_of, records};
 use crate::model::storage::{LogChange, StoreOp, StoreReply};
 use crate::site::Site;
 
@@ -15,7 +15,7 @@ pub const CLEARING: &[u8] = &[0];
 /// See the module.
 #[derive(Debug)]
 pub struct Clearing {
-    bucket: BucketId,
+    group: GroupId,
     /// What the store works on; `None` after it has failed.
     pub token: Option<Token>,
     /// The records from this name on are left.
@@ -24,11 +24,11 @@ pub struct Clearing {
 }
 
 impl Clearing {
-    pub fn begin(bucket: BucketId, site: &mut Site) -> Self {
+    pub fn begin(group: GroupId, site: &mut Site) -> Self {
         Self {
-            bucket,
-            token: Some(drop_log(bucket, CLEARING, site)),
-            next: Some(records::bounds(bucket).0),
+            group,
+            token: Some(drop_log(group, CLEARING, site)),
+            next: Some(records::bounds(bucket_of(group)).0),
             is_ending: false,
         }
     }
@@ -41,12 +41,12 @@ impl Clearing {
         self.is_ending = self.next.is_none();
         self.token = Some(match self.next.clone() {
             Some(next) => records::scan(
-                self.bucket,
-                (next, records::bounds(self.bucket).1),
+                bucket_of(self.group),
+                (next, records::bounds(bucket_of(self.group)).1),
                 STEP_RECORDS_MAX,
                 site,
             ),
-            None => drop_log(self.bucket, &[], site),
+            None => drop_log(self.group, &[], site),
         });
     }
 
@@ -67,9 +67,9 @@ impl Clearing {
     }
 }
 
-fn drop_log(bucket: BucketId, head: &'static [u8], site: &mut Site) -> Token {
+fn drop_log(group: GroupId, head: &'static [u8], site: &mut Site) -> Token {
     site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
-        group: GroupId(bucket.0.into()),
+        group,
         head: Bytes::from_static(head),
         ..LogChange::default()
     })))

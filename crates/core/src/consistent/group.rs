@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::id::{BucketId, NodeId, RequestId, Token};
+use crate::base::id::{GroupId, NodeId, RequestId, Token};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -16,7 +16,7 @@ use crate::consistent::clearing::Clearing;
 use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
-use crate::consistent::{Settings, part_of, publish, say};
+use crate::consistent::{Settings, bucket_of, part_of, publish, say};
 use crate::model::outcome::Answered;
 use crate::model::storage::{GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
@@ -36,7 +36,7 @@ const HOPELESS_MS: u64 = 3_000;
 /// See the module.
 #[derive(Debug)]
 pub struct BucketGroup {
-    bucket: BucketId,
+    id: GroupId,
     pub calls: Calls,
     pub census: Census,
     pub member: Option<GroupMember>,
@@ -59,12 +59,10 @@ pub struct BucketGroup {
 
 impl BucketGroup {
     /// With the log that the disk has, if any.
-    pub fn new(bucket: BucketId, log: Option<&GroupLog>, site: &mut Site) -> Self {
-        let member = log
-            .and_then(|log| Journal::open(bucket, log, site))
-            .map(GroupMember::new);
+    pub fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
+        let member = log.and_then(|log| Journal::open(id, log, site)).map(GroupMember::new);
         let mut group = Self {
-            bucket,
+            id,
             calls: Calls::new(if active(Mutant::CallerReused) {
                 site.id.0.into()
             } else {
@@ -72,7 +70,7 @@ impl BucketGroup {
             }),
             census: Census::default(),
             clearing: (log.is_some() && member.is_none() && !active(Mutant::ClearingForgotten))
-                .then(|| Clearing::begin(bucket, site)),
+                .then(|| Clearing::begin(id, site)),
             member,
             proposal: None,
             propose_at: Time(0),
@@ -88,7 +86,7 @@ impl BucketGroup {
     }
 
     fn role(&self, site: &Site) -> Role {
-        part_of(self.bucket, site).map_or(Role::Nobody, |part| role_of(site.id, part))
+        part_of(self.id, site).map_or(Role::Nobody, |part| role_of(site.id, part))
     }
 
     fn is_to_hold(&self, site: &Site) -> bool {
@@ -98,14 +96,14 @@ impl BucketGroup {
     /// Becomes a member, or stops being one, as ring and group descriptor say.
     pub fn follow_ring(&mut self, site: &mut Site) {
         self.look_at = site.now.time;
-        let replicas = part_of(self.bucket, site).map(|part| part.replicas.len() as u8);
+        let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
         // Calls to a bucket that their use creates wait for that.
-        let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(self.bucket)?.n)) else {
+        let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
             self.calls.end_all(site);
             return self.clear_out(site);
         };
         (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
-        let descriptor = site.routing.ring().cluster().descriptor(self.bucket).cloned();
+        let descriptor = site.routing.ring().cluster().descriptor(self.id).cloned();
         if let Some(descriptor) = descriptor {
             let is_named = |member: &GroupMember| descriptor.voters.contains(&member.journal.member_id());
             match self.member.take_if(|member| member.journal.era < descriptor.era) {
@@ -114,7 +112,7 @@ impl BucketGroup {
                     journal.found(descriptor.era, descriptor.voters, site);
                     self.member = Some(GroupMember::new(journal));
                 }
-                Some(_) => self.clearing = Some(Clearing::begin(self.bucket, site)),
+                Some(_) => self.clearing = Some(Clearing::begin(self.id, site)),
                 None => self.take_member_id(descriptor.era, site),
             }
         }
@@ -127,13 +125,13 @@ impl BucketGroup {
 
     fn take_member_id(&mut self, era: u64, site: &mut Site) {
         if self.member.is_none() && self.clearing.is_none() && self.is_to_hold(site) && !site.out_of_service {
-            self.member = Some(GroupMember::new(Journal::create(self.bucket, era, site)));
+            self.member = Some(GroupMember::new(Journal::create(self.id, era, site)));
         }
     }
 
     fn clear_out(&mut self, site: &mut Site) {
         if self.member.take().is_some() {
-            self.clearing = Some(Clearing::begin(self.bucket, site));
+            self.clearing = Some(Clearing::begin(self.id, site));
         }
     }
 
@@ -224,7 +222,7 @@ impl BucketGroup {
             if bytes >= RAFT_APPEND_BYTES_MAX {
                 say(
                     &[leader.2],
-                    self.bucket,
+                    self.id,
                     GroupMessage::Calls(std::mem::take(&mut asks)),
                     site,
                 );
@@ -232,7 +230,7 @@ impl BucketGroup {
             }
         });
         if !asks.is_empty() {
-            say(&[leader.2], self.bucket, GroupMessage::Calls(asks), site);
+            say(&[leader.2], self.id, GroupMessage::Calls(asks), site);
         }
     }
 
@@ -256,7 +254,7 @@ impl BucketGroup {
             }
             let own = by_node.remove(&site.id).unwrap_or_default();
             for (node, answers) in by_node {
-                say(&[node], self.bucket, GroupMessage::Answers(answers), site);
+                say(&[node], self.id, GroupMessage::Answers(answers), site);
             }
             // Last, so that the other nodes write to their clients meanwhile.
             for (call, answer) in own {
@@ -270,7 +268,7 @@ impl BucketGroup {
         if needs_leader && now >= self.propose_at {
             self.propose_creation(site);
         }
-        let replicas = part_of(self.bucket, site).into_iter().flat_map(|part| &part.replicas);
+        let replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
         let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
         let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
         let is_late = self.calls.look(
@@ -301,17 +299,17 @@ impl BucketGroup {
 
     /// Does nothing unless the bucket is unused.
     fn propose_creation(&mut self, site: &Site) {
-        if let Some(command) = site.routing.ring().cluster().to_create_unused(self.bucket) {
+        if let Some(command) = site.routing.ring().cluster().to_create_unused(bucket_of(self.id)) {
             (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
         }
     }
 
     /// Asks all nodes that may have a log what they know.
     pub fn ask_around(&mut self, site: &mut Site) {
-        let Some(part) = part_of(self.bucket, site) else { return };
+        let Some(part) = part_of(self.id, site) else { return };
         let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
         nodes.retain(|node| site.peers.is_up(*node));
-        say(&nodes, self.bucket, GroupMessage::StatusRequest { is_needed }, site);
+        say(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
         let own = self.status(site.id, is_needed, site);
         self.on_status(site.id, own, site);
     }
@@ -328,16 +326,16 @@ impl BucketGroup {
         let now = site.now.time;
         if let Some(member) = &mut self.member {
             member.on_status(&status, site);
-            let epoch = part_of(self.bucket, site).map_or(0, |part| part.epoch);
+            let epoch = part_of(self.id, site).map_or(0, |part| part.epoch);
             if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
                 self.clear_out(site);
             }
         }
         self.census.note(from, status, now);
-        let is_founded = site.routing.ring().cluster().descriptor(self.bucket).is_some();
+        let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
             let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
-            self.proposal = self.census.founding(self.bucket, is_late, site);
+            self.proposal = self.census.founding(self.id, is_late, site);
             if self.proposal.is_some() {
                 self.propose_at = now.plus_ms(FOUNDING_MS);
             }
@@ -371,7 +369,7 @@ impl BucketGroup {
             }
             (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
                 let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
-                say(&[from], self.bucket, GroupMessage::Status(status), site);
+                say(&[from], self.id, GroupMessage::Status(status), site);
             }
             (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
                 self.on_status(from, status, site)
@@ -402,7 +400,7 @@ impl BucketGroup {
     /// The client of a blocking request has gone.
     pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
         match (self.calls.abandon(request, site), self.service()) {
-            (Some((node, call)), _) if node != site.id => say(&[node], self.bucket, GroupMessage::Cancel(call), site),
+            (Some((node, call)), _) if node != site.id => say(&[node], self.id, GroupMessage::Cancel(call), site),
             (Some((_, call)), Some(service)) => service.queue.close(call),
             (Some(_) | None, _) => {}
         }

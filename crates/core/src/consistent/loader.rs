@@ -1,6 +1,6 @@
 //! Reads entries back from the disk, for a member that lacks some whose data the leader has dropped from its memory.
 
-use crate::base::id::{GroupId, Token};
+use crate::base::id::Token;
 use crate::base::time::Time;
 use crate::consistent::journal::Journal;
 use crate::model::storage::{StoreOp, StoreReply};
@@ -23,7 +23,7 @@ impl Loader {
             && self.next_at <= site.now.time
             && let Some((after, upto)) = journal.raft.to_load()
         {
-            let group = GroupId(journal.bucket.0.into());
+            let group = journal.group;
             self.reading = Some((site.ask_store(StoreOp::ReadLog { group, after, upto }), after));
         }
     }

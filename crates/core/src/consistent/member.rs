@@ -125,7 +125,7 @@ impl GroupMember {
             for node in ended.askers.into_iter().filter(|node| !is_voter(*node) && *node != own) {
                 say(
                     &[node],
-                    self.journal.bucket,
+                    self.journal.group,
                     GroupMessage::Status(self.status(node, site)),
                     site,
                 );
@@ -148,7 +148,7 @@ impl GroupMember {
                 self.is_behind = true;
                 say(
                     &[leader.node],
-                    self.journal.bucket,
+                    self.journal.group,
                     GroupMessage::StatusRequest { is_needed: false },
                     site,
                 );
@@ -182,7 +182,7 @@ impl GroupMember {
     }
 
     fn choose_members(&mut self, site: &mut Site) {
-        let Some(part) = part_of(self.journal.bucket, site).filter(|_| self.journal.is_leading()) else {
+        let Some(part) = part_of(self.journal.group, site).filter(|_| self.journal.is_leading()) else {
             return;
         };
         let member_id_of = |node: NodeId| {
@@ -232,7 +232,7 @@ impl GroupMember {
             .settled_voters()
             .is_some_and(|voters| voters.iter().all(|member_id| member_id.node != asker));
         let part =
-            part_of(journal.bucket, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
+            part_of(journal.group, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
         Status {
             member_id: journal.is_member().then(|| journal.member_id()),
             era: journal.era,

@@ -28,16 +28,14 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use torc_txn::{JobLimits, Languages};
 
-use crate::base::id::{BucketId, NodeId, Place, RequestId, Token};
+use crate::base::id::{BucketId, GroupId, NodeId, Place, RequestId, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::ring::Ring;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Part};
 use crate::consistent::balance::Balance;
-pub use crate::consistent::budget::Budget;
 use crate::consistent::budget::{Held, Share};
-pub use crate::consistent::census::{NoRescue, Rescue};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
 use crate::model::bucket::Mode;
@@ -49,6 +47,9 @@ use crate::protocol::effect::Effect;
 use crate::protocol::message::Message;
 use crate::site::Site;
 use crate::site::local::Origin;
+
+pub use crate::consistent::budget::Budget;
+pub use crate::consistent::census::{NoRescue, Rescue};
 
 /// What the node tells all its groups.
 #[derive(Debug)]
@@ -70,15 +71,15 @@ pub struct Groups {
     pub settings: Settings,
     /// For the cluster group.
     pub proposals: Vec<cluster::Command>,
-    groups: BTreeMap<BucketId, BucketGroup>,
+    groups: BTreeMap<GroupId, BucketGroup>,
     /// What they all hold.
     held: Held,
     /// How many logs the node had at the end of its last turn.
     logs: u64,
     /// Groups that wait for the others to leave room in the backlog, the longest wait first.
-    starved: VecDeque<BucketId>,
+    starved: VecDeque<GroupId>,
     /// The one of them whose turn it is.
-    served: Option<BucketId>,
+    served: Option<GroupId>,
     balance: Balance,
     due: Time,
 }
@@ -86,19 +87,24 @@ pub struct Groups {
 /// The place whose replicas are the voters of a consistent bucket; `None` for any other bucket.
 #[must_use]
 pub fn place_of(ring: &Ring, bucket: BucketId) -> Option<Place> {
-    Some((ring.cluster().place_of_group(bucket)?.partition, bucket))
+    Some((ring.cluster().place_of_group(GroupId::of(bucket))?.partition, bucket))
 }
 
-fn part_of(bucket: BucketId, site: &Site) -> Option<&Part> {
+/// A node keeps only groups that hold a bucket: those that the ring places, and those whose logs pass [`can_read`].
+fn bucket_of(group: GroupId) -> BucketId {
+    group.bucket().expect("the group holds a bucket")
+}
+
+fn part_of(group: GroupId, site: &Site) -> Option<&Part> {
     let cluster = site.routing.ring().cluster();
-    cluster.part(cluster.place_of_group(bucket)?)
+    cluster.part(cluster.place_of_group(group)?)
 }
 
-fn say(to: &[NodeId], bucket: BucketId, message: GroupMessage, site: &mut Site) {
+fn say(to: &[NodeId], group: GroupId, message: GroupMessage, site: &mut Site) {
     if !to.is_empty() {
         site.send(
             to,
-            Message::Consistent(ConsistentMessage::Group(bucket, Box::new(message))),
+            Message::Consistent(ConsistentMessage::Group(group, Box::new(message))),
         );
     }
 }
@@ -124,7 +130,8 @@ fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
 /// copy, and so would all other nodes that have the same trouble.
 #[must_use]
 pub fn can_read(logs: &[GroupLog]) -> bool {
-    of_buckets(logs).all(|log| log.head == clearing::CLEARING || journal::can_read(log))
+    let is_known = |log: &GroupLog| log.head == clearing::CLEARING || journal::can_read(log);
+    of_buckets(logs).all(|log| log.group.bucket().is_some() && is_known(log))
 }
 
 /// Entries of this log up to the one that is given are in the records. A node that starts needs none of their data
@@ -139,10 +146,7 @@ pub fn applied_in(log: &GroupLog) -> u64 {
 impl Groups {
     /// With the logs that the disk has.
     pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
-        let open = |log: &GroupLog| {
-            let bucket = BucketId(log.group.0 as u32);
-            (bucket, BucketGroup::new(bucket, Some(log), site))
-        };
+        let open = |log: &GroupLog| (log.group, BucketGroup::new(log.group, Some(log), site));
         let mut groups = Self {
             settings: Settings {
                 languages,
@@ -164,23 +168,18 @@ impl Groups {
     }
 
     /// Lets something happen to a group, and does what follows from it.
-    fn with<T>(
-        &mut self,
-        bucket: BucketId,
-        site: &mut Site,
-        event: impl FnOnce(&mut BucketGroup, &mut Site) -> T,
-    ) -> T {
+    fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
         let group = self
             .groups
-            .entry(bucket)
-            .or_insert_with(|| BucketGroup::new(bucket, None, site));
+            .entry(id)
+            .or_insert_with(|| BucketGroup::new(id, None, site));
         let others = self.held.minus(group.held);
         if let Some(member) = &mut group.member {
             member.journal.share = Share {
                 budget: self.settings.budget,
                 others,
                 logs: self.logs,
-                must_yield: !self.starved.is_empty() && self.served != Some(bucket),
+                must_yield: !self.starved.is_empty() && self.served != Some(id),
             };
         }
         let result = event(group, site);
@@ -189,7 +188,7 @@ impl Groups {
         self.held = others.plus(group.held);
         if !group.is_starved && group.member.as_ref().is_some_and(GroupMember::is_starved) {
             group.is_starved = true;
-            self.starved.push_back(bucket);
+            self.starved.push_back(id);
         }
         self.proposals.extend(group.proposal.take());
         self.due = self.due.min(group.due);
@@ -203,19 +202,17 @@ impl Groups {
             return None;
         }
         let may_write = self.held.unstored + self.held.undecided <= bytes_max;
-        let serves = |bucket| Some(self.groups.get(bucket)?.member.as_ref()?.service.is_some());
-        self.starved
-            .iter()
-            .position(|bucket| may_write || serves(bucket) != Some(true))
+        let serves = |id| Some(self.groups.get(id)?.member.as_ref()?.service.is_some());
+        self.starved.iter().position(|id| may_write || serves(id) != Some(true))
     }
 
     /// Lets starved groups go on while there is room. One that wants more afterwards waits behind the others.
     fn serve_starved(&mut self, site: &mut Site) {
         for _ in 0..self.starved.len() {
             self.served = self.next_starved().and_then(|at| self.starved.remove(at));
-            let Some(bucket) = self.served else { break };
-            if self.groups.contains_key(&bucket) {
-                self.with(bucket, site, |group, _| group.is_starved = false);
+            let Some(id) = self.served else { break };
+            if self.groups.contains_key(&id) {
+                self.with(id, site, |group, _| group.is_starved = false);
             }
         }
         self.served = None;
@@ -229,8 +226,8 @@ impl Groups {
     }
 
     fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
-        for bucket in self.groups.keys().copied().collect::<Vec<_>>() {
-            self.with(bucket, site, &event);
+        for id in self.groups.keys().copied().collect::<Vec<_>>() {
+            self.with(id, site, &event);
         }
     }
 
@@ -238,10 +235,10 @@ impl Groups {
         self.settings.budget.job_limits(site.routing.ring().cluster())
     }
 
-    /// Era and term, if this node leads a bucket and serves it.
+    /// Era and term, if this node leads a group and serves it.
     #[must_use]
-    pub fn term_led_in(&self, bucket: BucketId) -> Option<(u64, u64)> {
-        let member = self.groups.get(&bucket)?.member.as_ref()?;
+    pub fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
+        let member = self.groups.get(&id)?.member.as_ref()?;
         Some((member.journal.era, member.service.as_ref()?.term))
     }
 
@@ -255,7 +252,7 @@ impl Groups {
             Some(bucket) if bucket.mode == Mode::Consistent => {
                 let bytes_max = self.job_limits(site).job_bytes;
                 if call.job.as_bytes().len() <= bytes_max {
-                    return self.with(call.bucket, site, |group, site| {
+                    return self.with(GroupId::of(call.bucket), site, |group, site| {
                         group.calls.begin(origin, call, deadline, site)
                     });
                 }
@@ -281,10 +278,8 @@ impl Groups {
     /// Another node says something.
     pub fn on_message(&mut self, from: NodeId, message: ConsistentMessage, site: &mut Site) {
         match message {
-            ConsistentMessage::Group(bucket, message)
-                if self.groups.contains_key(&bucket) || part_of(bucket, site).is_some() =>
-            {
-                self.with(bucket, site, |group, site| group.on_group_message(from, *message, site));
+            ConsistentMessage::Group(id, message) if self.groups.contains_key(&id) || part_of(id, site).is_some() => {
+                self.with(id, site, |group, site| group.on_group_message(from, *message, site));
             }
             ConsistentMessage::Group(..) => {}
             ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
@@ -293,9 +288,9 @@ impl Groups {
 
     /// The store has answered; gives the answer back if it was not asked here.
     pub fn on_stored(&mut self, token: Token, mut reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
-        for (&bucket, group) in &mut self.groups {
+        for (&id, group) in &mut self.groups {
             let Some(unclaimed) = group.on_stored(token, reply, site) else {
-                return self.with(bucket, site, |_, _| None);
+                return self.with(id, site, |_, _| None);
             };
             reply = unclaimed;
         }
@@ -311,12 +306,12 @@ impl Groups {
     /// Sends what has gathered, and does what waits for time.
     pub fn end_turn(&mut self, site: &mut Site) {
         self.serve_starved(site);
-        for (bucket, node) in self.balance.next_step(&self.groups, site) {
-            self.with(bucket, site, |group, site| group.pass_to(node, site));
+        for (id, node) in self.balance.next_step(&self.groups, site) {
+            self.with(id, site, |group, site| group.pass_to(node, site));
         }
         let due = self.groups.iter().filter(|(_, group)| group.due <= site.now.time);
-        for bucket in due.map(|(bucket, _)| *bucket).collect::<Vec<_>>() {
-            self.with(bucket, site, BucketGroup::end_turn);
+        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.with(id, site, BucketGroup::end_turn);
         }
         self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
         self.logs = self.groups.values().filter(|group| group.member.is_some()).count() as u64;
@@ -324,26 +319,26 @@ impl Groups {
 
     /// The node acts on a new ring.
     pub fn follow_ring(&mut self, site: &mut Site) {
-        for bucket in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
+        for id in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
             self.groups
-                .entry(bucket)
-                .or_insert_with(|| BucketGroup::new(bucket, None, site));
+                .entry(id)
+                .or_insert_with(|| BucketGroup::new(id, None, site));
         }
         self.with_each(site, BucketGroup::follow_ring);
         self.balance.follow_ring(site.id, site.routing.ring().cluster());
         self.groups
-            .retain(|bucket, group| !group.is_clear() || site.catalog.bucket(*bucket).is_some());
+            .retain(|id, group| !group.is_clear() || site.catalog.bucket(bucket_of(*id)).is_some());
     }
 
     /// True if no group at this place holds up this node's next step there.
     #[must_use]
     pub fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
         let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
-        let buckets = cluster
+        let founded = cluster
             .founded()
-            .filter(|bucket| cluster.place_of_group(*bucket) == Some(place));
-        buckets
-            .filter_map(|bucket| self.groups.get(&bucket))
+            .filter(|id| cluster.place_of_group(*id) == Some(place));
+        founded
+            .filter_map(|id| self.groups.get(&id))
             .all(|group| match &group.member {
                 Some(member) => member.has_done_its_share(role),
                 None => group.is_clear() && !matches!(role, Role::Target | Role::Joining),
@@ -376,14 +371,14 @@ impl Groups {
         });
     }
 
-    /// The buckets of which this node may have records from one name of the store to another, each with its part of that range
+    /// The groups of which this node may have records from one name of the store to another, each with its part of that range
     /// and with whether another node has them too.
-    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(BucketId, (Bytes, Bytes), bool)> {
-        let touched = |(bucket, group): (&BucketId, &BucketGroup)| {
+    fn touched(&self, first: &Bytes, last: &[u8]) -> Vec<(GroupId, (Bytes, Bytes), bool)> {
+        let touched = |(id, group): (&GroupId, &BucketGroup)| {
             let member = group.member.as_ref().filter(|member| member.journal.touched() > 0)?;
-            let (start, end) = records::bounds(*bucket);
+            let (start, end) = records::bounds(member.journal.bucket());
             let range = (start.max(first.clone()), end.min([last, &[0]].concat().into()));
-            (range.0 < range.1).then(|| (*bucket, range, member.journal.has_others()))
+            (range.0 < range.1).then(|| (*id, range, member.journal.has_others()))
         };
         self.groups.iter().filter_map(touched).collect()
     }
@@ -397,8 +392,8 @@ impl Groups {
     /// Those records are damaged, and are copied. The token names the last write that notes it.
     pub fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
-        for (bucket, range, _) in self.touched(first, last) {
-            let noted = self.with(bucket, site, |group, site| {
+        for (id, range, _) in self.touched(first, last) {
+            let noted = self.with(id, site, |group, site| {
                 Some(group.member.as_mut()?.on_damage(range, site))
             });
             token = noted.or(token);
@@ -415,9 +410,9 @@ impl Groups {
     ///
     /// # Errors
     /// Why it is not rescued.
-    pub fn rescue(&self, bucket: BucketId, site: &Site) -> Result<Rescue, NoRescue> {
-        let group = self.groups.get(&bucket).ok_or(NoRescue::NotNeeded)?;
-        group.census.rescue(bucket, site)
+    pub fn rescue(&self, id: GroupId, site: &Site) -> Result<Rescue, NoRescue> {
+        let group = self.groups.get(&id).ok_or(NoRescue::NotNeeded)?;
+        group.census.rescue(id, site)
     }
 
     /// Calls of this node's clients that have no answer yet.

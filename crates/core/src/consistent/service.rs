@@ -102,7 +102,7 @@ impl Service {
             is_untidy: true,
             proposals: 0,
             askers: BTreeSet::new(),
-            bucket: journal.bucket,
+            bucket: journal.bucket(),
             first: journal.raft.last().index,
             database,
             overlay: Overlay::default(),
@@ -223,7 +223,7 @@ impl Service {
             return None;
         }
         let bucket = site.catalog.bucket(self.bucket)?;
-        let descriptor = site.routing.ring().cluster().descriptor(self.bucket)?;
+        let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
         let moment = Moment {
             time_ms: if active(Mutant::ByCalendar) {
                 site.now.wall.0

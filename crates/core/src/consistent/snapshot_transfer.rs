@@ -84,7 +84,7 @@ impl SnapshotTransfer {
                 token: token @ None,
             } if journal.stored() == journal.applied() => {
                 let range = (lack.next.clone(), page.end.clone());
-                *token = Some(records::scan(journal.bucket, range, 2 * STEP_RECORDS_MAX, site));
+                *token = Some(records::scan(journal.bucket(), range, 2 * STEP_RECORDS_MAX, site));
             }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } | State::Writing(..) => {}
         }
@@ -134,7 +134,7 @@ impl SnapshotTransfer {
         };
         say(
             &[sources[self.failures % sources.len()]],
-            journal.bucket,
+            journal.group,
             GroupMessage::Pull(pull),
             site,
         );
@@ -156,7 +156,7 @@ impl SnapshotTransfer {
         {
             pull.end = pull.end.min(lack.start.clone());
         }
-        let (first, end) = records::bounds(journal.bucket);
+        let (first, end) = records::bounds(journal.bucket());
         let is_sound = first <= pull.start
             && pull.start < pull.end
             && pull.end <= end
@@ -166,7 +166,7 @@ impl SnapshotTransfer {
         if is_sound && pull.era == journal.era && !is_reading {
             self.giving.insert(from, (pull, None));
         } else {
-            say(&[from], journal.bucket, GroupMessage::Pulled(pull.nonce, None), site);
+            say(&[from], journal.group, GroupMessage::Pulled(pull.nonce, None), site);
         }
     }
 
@@ -174,7 +174,7 @@ impl SnapshotTransfer {
         for (pull, token) in self.giving.values_mut().filter(|giving| giving.1.is_none()) {
             if journal.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
-                *token = Some(records::scan(journal.bucket, range, STEP_RECORDS_MAX, site));
+                *token = Some(records::scan(journal.bucket(), range, STEP_RECORDS_MAX, site));
             } else if (journal.applied() + 1..=journal.raft.committed()).contains(&pull.at_least) {
                 journal.apply_now(site);
             }
@@ -213,7 +213,7 @@ impl SnapshotTransfer {
                 end: page.next.unwrap_or(pull.end),
                 at_most: journal.touched(),
             });
-            say(&[to], journal.bucket, GroupMessage::Pulled(pull.nonce, page), site);
+            say(&[to], journal.group, GroupMessage::Pulled(pull.nonce, page), site);
             return None;
         }
         match &self.state {
@@ -242,13 +242,14 @@ fn is_short(bound: &[u8]) -> bool {
 
 /// Makes the member's own records equal to a page, as far as both were read.
 fn replace(own: ScanPage, page: &Pulled, journal: &mut Journal, site: &mut Site) -> State {
+    let bucket = journal.bucket();
     let lack = journal.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
     let mut bytes = 0;
     for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
         bytes += (name.len() + value.len()) as u64;
-        changes.insert(records::key_of(journal.bucket, name), Some(value.clone()));
+        changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
     for (key, record) in own.records.into_iter().filter(|_| !active(Mutant::NotEmptied)) {

@@ -64,7 +64,7 @@ impl Succession {
         }
         if !heirs.is_empty() {
             // The groups of a node don't all go to the same one.
-            let heir = heirs[journal.bucket.0 as usize % heirs.len()];
+            let heir = heirs[journal.group.0 as usize % heirs.len()];
             journal.act(site, |raft, now, out| raft.hand_over(now, heir, out));
         } else if self.timing.is_in_doubt() {
             journal.note_time(site);

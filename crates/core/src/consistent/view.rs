@@ -1,6 +1,6 @@
 //! What a node shows of its consistent buckets.
 
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::group_view::{GroupView, MemberView};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::member::GroupMember;
@@ -17,7 +17,8 @@ impl Groups {
     }
 
     fn view(&self, bucket: BucketId, site: &Site) -> GroupView {
-        let group = self.groups.get(&bucket);
+        let id = GroupId::of(bucket);
+        let group = self.groups.get(&id);
         let member = group.and_then(|group| group.member.as_ref());
         let service = member.and_then(|member| member.service.as_ref());
         let own = member
@@ -26,8 +27,8 @@ impl Groups {
         let voters = own.or(group.map(|group| group.census.voters())).unwrap_or_default();
         GroupView {
             bucket,
-            is_founded: site.routing.ring().cluster().descriptor(bucket).is_some(),
-            replicas: part_of(bucket, site)
+            is_founded: site.routing.ring().cluster().descriptor(id).is_some(),
+            replicas: part_of(id, site)
                 .map(|part| part.next_replicas().to_vec())
                 .unwrap_or_default(),
             leader: group.and_then(|group| serving_leader(group, site)),

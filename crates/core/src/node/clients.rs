@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Node;
-use crate::base::id::{BucketId, NodeId};
+use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
 use crate::base::time::{Now, Time};
 use crate::cluster::Member;
@@ -91,7 +91,7 @@ impl Node {
         let status = Status {
             address: Arc::clone(&clients.presence.status().address),
             is_ready: waits_for.is_none(),
-            leads: group.and_then(|bucket| self.consistent.term_led_in(bucket)),
+            leads: group.and_then(|bucket| self.consistent.term_led_in(GroupId::of(bucket))),
         };
         clients.presence.set_status(status, &mut self.site);
         clients.presence.go_on(&mut self.site);
@@ -118,7 +118,7 @@ impl Node {
         let catalog = &self.site.catalog;
         let buckets = catalog.databases().values().filter_map(|name| catalog.named(name));
         let consistent = buckets.filter(|bucket| bucket.mode == Mode::Consistent);
-        let is_unused = |id: &BucketId| self.ring().cluster().descriptor(*id).is_none();
+        let is_unused = |id: &BucketId| self.ring().cluster().descriptor(GroupId::of(*id)).is_none();
         consistent.map(|bucket| bucket.id).min_by_key(is_unused)
     }
 
@@ -140,7 +140,9 @@ impl Node {
 
     fn replicas_of_group(&self, bucket: BucketId) -> &[NodeId] {
         let cluster = self.ring().cluster();
-        let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
+        let part = cluster
+            .place_of_group(GroupId::of(bucket))
+            .and_then(|place| cluster.part(place));
         part.map_or(&[], |part| &part.replicas)
     }
 

@@ -6,7 +6,7 @@ use super::Node;
 use crate::available::anti_entropy::schedule::AntiEntropyProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::tombstone_gc::GcProgress;
-use crate::base::id::{ActorEpoch, BucketId, NodeId};
+use crate::base::id::{ActorEpoch, BucketId, GroupId, NodeId};
 use crate::base::time::{Time, Wall};
 use crate::cluster::group_view::GroupView;
 use crate::cluster::ring::Ring;
@@ -293,7 +293,7 @@ impl Node {
         let cluster = self.ring().cluster();
         let lacking = self.groups().into_iter().find(|group| {
             let part = cluster
-                .place_of_group(group.bucket)
+                .place_of_group(GroupId::of(group.bucket))
                 .and_then(|place| cluster.part(place));
             let stays =
                 part.is_some_and(|part| part.replicas.contains(&self.id())) && group.replicas.contains(&self.id());
@@ -313,7 +313,7 @@ impl Node {
     /// # Errors
     /// Why it is not rescued.
     pub fn bucket_rescue(&self, bucket: BucketId) -> Result<consistent::Rescue, consistent::NoRescue> {
-        self.consistent.rescue(bucket, &self.site)
+        self.consistent.rescue(GroupId::of(bucket), &self.site)
     }
 
     /// Changes how many bytes of its log a consistent bucket keeps for members that lag.

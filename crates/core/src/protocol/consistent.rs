@@ -4,7 +4,7 @@ use bytes::Bytes;
 use torc_txn::{CallId, Job, Replies};
 
 use crate::base::cursor::{Cursor, Malformed};
-use crate::base::id::BucketId;
+use crate::base::id::GroupId;
 use crate::base::packed::{Packed, enums, structs};
 use crate::protocol::message::Urgency;
 use crate::raft::{self, MemberId, Position, Start};
@@ -12,8 +12,7 @@ use crate::raft::{self, MemberId, Position, Start};
 /// See the module.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ConsistentMessage {
-    /// About the group of a bucket.
-    Group(BucketId, Box<GroupMessage>),
+    Group(GroupId, Box<GroupMessage>),
     /// A channel, and a message for its subscribers.
     Published(Bytes, Bytes),
 }
@@ -163,7 +162,7 @@ structs! {
 }
 
 enums! {
-    ConsistentMessage { 1 Group { 0 bucket 1 message } 2 Published { 0 channel 1 message } }
+    ConsistentMessage { 1 Group { 0 group 1 message } 2 Published { 0 channel 1 message } }
     GroupMessage {
         1 Raft { 0 header 1 message }
         2 StatusRequest { is_needed is_needed }
@@ -230,7 +229,7 @@ mod tests {
             GroupMessage::Status(status),
             GroupMessage::Pulled(7, Some(page)),
         ] {
-            let message = ConsistentMessage::Group(BucketId(3), Box::new(message));
+            let message = ConsistentMessage::Group(GroupId(3), Box::new(message));
             let bytes = to_bytes(1, &message);
             assert_eq!(from_bytes(1, &bytes), Some(message));
             for at in 0..bytes.len() {

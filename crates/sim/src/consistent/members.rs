@@ -174,7 +174,7 @@ impl Members {
     /// Why the group is not at its full strength: the voters are the replicas, are whole, and know this entry as committed.
     pub fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
-        let part = cluster.part(cluster.place_of_group(BUCKET)?)?;
+        let part = cluster.part(cluster.place_of_group(LOG)?)?;
         // Its successor may vote already, but the operator can still call that off.
         if let Some(replica) = part.replicas.iter().find(|replica| cluster.was_removed(**replica)) {
             return Some(format!("{replica:?} was removed, and is still a replica"));

@@ -33,7 +33,7 @@ use crate::world::{Alarm, Happening, World};
 pub const SEEDS_FROM: u64 = 3_000_000_000;
 
 const BUCKET: BucketId = BucketId(1);
-const LOG: GroupId = GroupId(1);
+const LOG: GroupId = GroupId::of(BUCKET);
 const STREAM: u64 = 42;
 /// The group has so long to come to rest after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;

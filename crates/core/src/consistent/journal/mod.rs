@@ -17,7 +17,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
 use crate::consistent::budget::Share;
-use crate::consistent::{records, say};
+use crate::consistent::{bucket_of, records, say};
 use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
@@ -76,7 +76,7 @@ enum Awaited {
 /// See the module.
 #[derive(Debug)]
 pub struct Journal {
-    pub bucket: BucketId,
+    pub group: GroupId,
     /// The group descriptor under which the log is kept; 0 before there is one.
     pub era: u64,
     /// No boot with a lower number has used the member id.
@@ -120,21 +120,21 @@ pub struct Journal {
 
 impl Journal {
     /// An empty log with a new member id.
-    pub fn create(bucket: BucketId, era: u64, site: &mut Site) -> Self {
+    pub fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
         let head = Head {
             member_id: draw_member_id(site),
             ballot: Ballot::default(),
             committed: 0,
             start: Start::default(),
         };
-        let mut journal = Self::of(bucket, head, Vec::new(), site).expect("it has applied nothing");
+        let mut journal = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
         journal.era = era;
         journal.write(Awaited::MemberId, &[], site);
         journal
     }
 
     /// The log as the disk has it; `None` if it does not go on.
-    pub fn open(bucket: BucketId, log: &GroupLog, site: &mut Site) -> Option<Self> {
+    pub fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
         let (notes, head, entries) = read(log)?;
         let mut journal = Self {
             era: notes.era,
@@ -144,17 +144,17 @@ impl Journal {
             stored: notes.applied,
             is_member: true,
             clock: (notes.time_ms, site.now.time),
-            ..Self::of(bucket, head, entries, site)?
+            ..Self::of(group, head, entries, site)?
         };
         journal.raft.unload(notes.applied, journal.head.start.at.index);
         journal.tell_lack(site);
         Some(journal)
     }
 
-    fn of(bucket: BucketId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
+    fn of(group: GroupId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
         let raft = raft_of(&head, entries, site)?;
         Some(Self {
-            bucket,
+            group,
             era: 0,
             member_since_boot: site.incarnation,
             last: raft.last().index,
@@ -205,6 +205,11 @@ impl Journal {
         (self.is_member, self.shared) = (false, 0);
         self.tell_lack(site);
         self.write(Awaited::MemberId, more, site);
+    }
+
+    /// The bucket whose records the log changes.
+    pub fn bucket(&self) -> BucketId {
+        bucket_of(self.group)
     }
 
     pub fn member_id(&self) -> MemberId {
@@ -290,7 +295,7 @@ impl Journal {
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
                     let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
-                    say(&[to], self.bucket, message, site);
+                    say(&[to], self.group, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
                     self.clock = (site.now.wall.0, site.now.time)
@@ -333,7 +338,7 @@ impl Journal {
             return self.tell_lack(site);
         }
         self.clock = (time_ms.min(TIME_MS_MAX), site.now.time);
-        self.widen_lack(records::bounds(self.bucket), true);
+        self.widen_lack(records::bounds(self.bucket()), true);
         self.perform(effects, site);
     }
 
@@ -480,7 +485,7 @@ impl Journal {
             lack: self.lack.clone(),
         };
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
-            group: GroupId(self.bucket.0.into()),
+            group: self.group,
             head: packed::to_bytes(VERSION, &notes),
             snapshot: None,
             start: self.head.start.at.index,
@@ -520,7 +525,7 @@ impl Journal {
         changes.dedup_by_key(|change| change.0);
         let changes = changes
             .into_iter()
-            .map(|(name, value)| (records::key_of(self.bucket, name), value));
+            .map(|(name, value)| (records::key_of(self.bucket(), name), value));
         self.commits
             .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
         self.applied = upto;

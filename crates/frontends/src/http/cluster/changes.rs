@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{GroupId, NodeId};
 use torc_core::base::limits::{CAPACITY_MAX, CLUSTER_MEMBERS_MAX};
 use torc_core::cluster::{ChangeRequest, Cluster, Loss, Member, Preview, Survey};
 use torc_core::consistent::Rescue;
@@ -220,10 +220,10 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &Survey
 
 /// The warning for a consistent bucket that can't go on without these members.
 fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Option<String> {
-    cluster.descriptor(bucket.id)?;
+    cluster.descriptor(GroupId::of(bucket.id))?;
     let (name, replicas) = (
         &bucket.name,
-        &cluster.part(cluster.place_of_group(bucket.id)?)?.replicas,
+        &cluster.part(cluster.place_of_group(GroupId::of(bucket.id))?)?.replicas,
     );
     replicas.iter().find(|replica| removed.contains(replica))?;
     let stays = |replica: &&NodeId| !removed.contains(replica) && !cluster.was_removed(**replica);

@@ -1,7 +1,7 @@
 //! Orders about buckets and members, from the request to the cluster group's verdict.
 
 use serde_json::{Value, json};
-use torc_core::base::id::{BucketId, NodeId};
+use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{ChangeRequest, Cluster, Command, Member, Survey};
@@ -154,14 +154,16 @@ fn there_are_only_so_many_buckets() {
 #[test]
 fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
     let (mut cluster, bucket) = (four_nodes(), BucketId(3));
-    let part = cluster.place_of_group(bucket).and_then(|place| cluster.part(place));
+    let part = cluster
+        .place_of_group(GroupId::of(bucket))
+        .and_then(|place| cluster.part(place));
     let replicas = part.expect("its place").replicas.clone();
     let voters = replicas.iter().map(|&node| MemberId { node, number: 1 }).collect();
     cluster
         .apply(
             2,
             Command::Found {
-                bucket,
+                group: GroupId::of(bucket),
                 after: 0,
                 voters,
             },

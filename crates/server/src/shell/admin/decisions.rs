@@ -144,8 +144,9 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         ),
         Command::SetDatabases { databases, .. } if databases.is_empty() => {}
         Command::SetDatabases { databases, .. } => tracing::info!(entry, ?databases, "Redis databases are set"),
-        Command::Found { bucket, after, voters } => {
-            let bucket = ring.catalog().bucket(*bucket).map(|bucket| &*bucket.name);
+        Command::Found { group, after, voters } => {
+            let bucket = group.bucket().and_then(|bucket| ring.catalog().bucket(bucket));
+            let bucket = bucket.map(|bucket| &*bucket.name);
             let voters = Vec::from_iter(voters.iter().map(|member_id| name(&member_id.node)));
             let voters = voters.join(", ");
             match after {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::base::features;
-use torc_core::base::id::BucketId;
+use torc_core::base::id::{BucketId, GroupId};
 use torc_core::base::time::Wall;
 use torc_core::cluster::ring::Ring;
 use torc_core::consistent::Budget;
@@ -69,7 +69,7 @@ impl Host for TalkHost<'_> {
     }
 
     fn is_founded(&self, bucket: BucketId) -> bool {
-        self.ring.cluster().descriptor(bucket).is_some()
+        self.ring.cluster().descriptor(GroupId::of(bucket)).is_some()
     }
 
     fn has_short_cursors(&self) -> bool {
