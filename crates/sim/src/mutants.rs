@@ -150,7 +150,7 @@ fn judge(mutant: Mutant, seed: u64) -> Option<Violation> {
         return scenarios::play(scenario, seed).err();
     }
     match mutant {
-        Mutant::DeadOnOneSource | Mutant::PauseIsSilence => village_rules::check(seed).err(),
+        Mutant::DeadOnOneSource | Mutant::PauseIsSilence => rules::check(seed).err(),
         Mutant::ClockFollowsClients => claims::check(seed).err(),
         Mutant::ServesWhileChanging => run(QUEUED_SEEDS.start + seed, 0).violation,
         Mutant::GcEarly => run(OVERTAKEN_SEEDS.start + seed, 0).violation,
