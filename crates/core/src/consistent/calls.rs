@@ -63,6 +63,8 @@ pub struct Calls {
     free: Vec<u32>,
     /// The lanes of requests that may wait for an element.
     blocking: BTreeMap<RequestId, u32>,
+    /// Such requests that have ended, until the index of all groups has forgotten them.
+    pub unblocked: Vec<RequestId>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
     /// Who has got the other calls.
@@ -79,6 +81,11 @@ impl Calls {
 
     pub fn len(&self) -> usize {
         self.lanes.len() - self.free.len()
+    }
+
+    /// True if this request may wait for an element, and has no outcome yet.
+    pub fn is_blocking(&self, request: RequestId) -> bool {
+        self.blocking.contains_key(&request)
     }
 
     /// A client asks.
@@ -250,8 +257,10 @@ impl Calls {
         let Some(pending) = self.lanes[lane as usize].take() else {
             return;
         };
-        if let Origin::Client(request) = pending.origin {
-            self.blocking.remove(&request);
+        if let Origin::Client(request) = pending.origin
+            && self.blocking.remove(&request).is_some()
+        {
+            self.unblocked.push(request);
         }
         self.free.push(lane);
         finish(pending.origin, outcome, site);

@@ -16,7 +16,7 @@ use crate::consistent::clearing::Clearing;
 use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
-use crate::consistent::{Settings, bucket_of, part_of, publish, say};
+use crate::consistent::{Settings, bucket_of, index, part_of, publish, say};
 use crate::model::outcome::Answered;
 use crate::model::storage::{GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
@@ -50,6 +50,8 @@ pub struct BucketGroup {
     leaderless_since: Time,
     /// What it held after the last event.
     pub held: Held,
+    /// What the index of all groups knows of this one.
+    pub indexed: index::Entry,
     /// It stands in the node's line for room in the backlog.
     pub is_starved: bool,
     pub look_at: Time,
@@ -77,6 +79,7 @@ impl BucketGroup {
             majority: Answered::default(),
             leaderless_since: Time::NEVER,
             held: Held::default(),
+            indexed: index::Entry::ABSENT,
             is_starved: false,
             look_at: site.now.time,
             due: site.now.time,

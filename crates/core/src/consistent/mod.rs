@@ -12,6 +12,7 @@ mod calls;
 mod census;
 mod clearing;
 mod group;
+mod index;
 mod journal;
 mod loader;
 mod member;
@@ -37,6 +38,7 @@ use crate::cluster::{self, Part};
 use crate::consistent::balance::Balance;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::group::BucketGroup;
+use crate::consistent::index::Index;
 use crate::consistent::member::GroupMember;
 use crate::model::bucket::Mode;
 use crate::model::command::Call;
@@ -72,6 +74,7 @@ pub struct Groups {
     /// For the cluster group.
     pub proposals: Vec<cluster::Command>,
     groups: BTreeMap<GroupId, BucketGroup>,
+    index: Index,
     /// What they all hold.
     held: Held,
     /// How many logs the node had at the end of its last turn.
@@ -146,7 +149,6 @@ pub fn applied_in(log: &GroupLog) -> u64 {
 impl Groups {
     /// With the logs that the disk has.
     pub fn open(logs: &[GroupLog], languages: Languages, site: &mut Site) -> Self {
-        let open = |log: &GroupLog| (log.group, BucketGroup::new(log.group, Some(log), site));
         let mut groups = Self {
             settings: Settings {
                 languages,
@@ -155,7 +157,8 @@ impl Groups {
                 is_discarding: false,
             },
             proposals: Vec::new(),
-            groups: of_buckets(logs).map(open).collect(),
+            groups: BTreeMap::new(),
+            index: Index::default(),
             held: Held::default(),
             logs: 0,
             starved: VecDeque::new(),
@@ -163,12 +166,20 @@ impl Groups {
             balance: Balance::default(),
             due: Time::NEVER,
         };
+        of_buckets(logs).for_each(|log| groups.add(log.group, Some(log), site));
         groups.follow_ring(site);
         groups
     }
 
+    fn add(&mut self, id: GroupId, log: Option<&GroupLog>, site: &mut Site) {
+        let before = site.last_token();
+        self.groups.insert(id, BucketGroup::new(id, log, site));
+        self.index.note_tokens(id, before, site.last_token());
+    }
+
     /// Lets something happen to a group, and does what follows from it.
     fn with<T>(&mut self, id: GroupId, site: &mut Site, event: impl FnOnce(&mut BucketGroup, &mut Site) -> T) -> T {
+        let before = site.last_token();
         let group = self
             .groups
             .entry(id)
@@ -192,6 +203,8 @@ impl Groups {
         }
         self.proposals.extend(group.proposal.take());
         self.due = self.due.min(group.due);
+        self.index.note_tokens(id, before, site.last_token());
+        self.index.follow(id, group);
         result
     }
 
@@ -225,6 +238,7 @@ impl Groups {
         self.held.bytes()
     }
 
+    /// For what concerns every group, and is rare: a new ring, a lost connection, an operator.
     fn with_each(&mut self, site: &mut Site, event: impl Fn(&mut BucketGroup, &mut Site)) {
         for id in self.groups.keys().copied().collect::<Vec<_>>() {
             self.with(id, site, &event);
@@ -252,9 +266,7 @@ impl Groups {
             Some(bucket) if bucket.mode == Mode::Consistent => {
                 let bytes_max = self.job_limits(site).job_bytes;
                 if call.job.as_bytes().len() <= bytes_max {
-                    return self.with(GroupId::of(call.bucket), site, |group, site| {
-                        group.calls.begin(origin, call, deadline, site)
-                    });
+                    return self.begin(origin, call, deadline, site);
                 }
                 // The leader might take it for a broken message.
                 Cause::BadRequest(format!(
@@ -270,9 +282,22 @@ impl Groups {
         calls::refuse(origin, cause, site);
     }
 
+    fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        let (id, may_block) = (GroupId::of(call.bucket), call.wait_ms > 0);
+        self.with(id, site, |group, site| group.calls.begin(origin, call, deadline, site));
+        if may_block
+            && let Origin::Client(request) = origin
+            && self.groups[&id].calls.is_blocking(request)
+        {
+            self.index.blocking.insert(request, id);
+        }
+    }
+
     /// The client of a blocking request has gone.
     pub fn abandon(&mut self, request: RequestId, site: &mut Site) {
-        self.with_each(site, |group, site| group.abandon(request, site));
+        if let Some(&id) = self.index.blocking.get(&request) {
+            self.with(id, site, |group, site| group.abandon(request, site));
+        }
     }
 
     /// Another node says something.
@@ -287,14 +312,15 @@ impl Groups {
     }
 
     /// The store has answered; gives the answer back if it was not asked here.
-    pub fn on_stored(&mut self, token: Token, mut reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
-        for (&id, group) in &mut self.groups {
-            let Some(unclaimed) = group.on_stored(token, reply, site) else {
-                return self.with(id, site, |_, _| None);
-            };
-            reply = unclaimed;
-        }
-        Some(reply)
+    pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
+        let id = self.index.tokens.remove(&token);
+        let Some((id, group)) = id.and_then(|id| Some((id, self.groups.get_mut(&id)?))) else {
+            return Some(reply);
+        };
+        let before = site.last_token();
+        let unclaimed = group.on_stored(token, reply, site);
+        self.index.note_tokens(id, before, site.last_token());
+        unclaimed.or_else(|| self.with(id, site, |_, _| None))
     }
 
     /// When `end_turn` is due.
@@ -309,25 +335,26 @@ impl Groups {
         for (id, node) in self.balance.next_step(&self.groups, site) {
             self.with(id, site, |group, site| group.pass_to(node, site));
         }
-        let due = self.groups.iter().filter(|(_, group)| group.due <= site.now.time);
-        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in self.index.due_at(site.now.time) {
             self.with(id, site, BucketGroup::end_turn);
         }
-        self.due = self.groups.values().map(|group| group.due).min().unwrap_or(Time::NEVER);
-        self.logs = self.groups.values().filter(|group| group.member.is_some()).count() as u64;
+        (self.due, self.logs) = (self.index.next_due(), self.index.logs());
     }
 
     /// The node acts on a new ring.
     pub fn follow_ring(&mut self, site: &mut Site) {
         for id in site.routing.ring().cluster().founded().collect::<Vec<_>>() {
-            self.groups
-                .entry(id)
-                .or_insert_with(|| BucketGroup::new(id, None, site));
+            if !self.groups.contains_key(&id) {
+                self.add(id, None, site);
+            }
         }
         self.with_each(site, BucketGroup::follow_ring);
         self.balance.follow_ring(site.id, site.routing.ring().cluster());
-        self.groups
-            .retain(|id, group| !group.is_clear() || site.catalog.bucket(bucket_of(*id)).is_some());
+        let is_gone =
+            |id: &GroupId, group: &mut BucketGroup| group.is_clear() && site.catalog.bucket(bucket_of(*id)).is_none();
+        for (id, group) in self.groups.extract_if(.., is_gone) {
+            self.index.update(id, group.indexed, index::Entry::ABSENT);
+        }
     }
 
     /// True if no group at this place holds up this node's next step there.
@@ -418,6 +445,6 @@ impl Groups {
     /// Calls of this node's clients that have no answer yet.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.groups.values().map(|group| group.calls.len()).sum()
+        self.index.calls()
     }
 }

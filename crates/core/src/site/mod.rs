@@ -492,6 +492,12 @@ impl Site {
         token
     }
 
+    /// The token of the last thing that the store was asked for. Tokens count up by one.
+    #[must_use]
+    pub fn last_token(&self) -> Token {
+        Token(self.next_token)
+    }
+
     /// Ends an operation with its outcome.
     pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
         self.local.push_back(Local::Finished(origin, outcome));

@@ -1,0 +1,117 @@
+//! Finds the group that an event concerns, so that no event has to ask every group.
+
+use std::collections::BTreeSet;
+
+use crate::base::id::{GroupId, RequestId, Token};
+use crate::base::map::FastMap;
+use crate::base::time::Time;
+use crate::consistent::group::BucketGroup;
+
+/// What the index knows of one group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Entry {
+    /// When its next turn is to end.
+    pub due: Time,
+    pub has_log: bool,
+    /// Calls of this node's clients that have no answer yet.
+    pub calls: usize,
+}
+
+impl Entry {
+    /// Of a group that the index does not know.
+    pub const ABSENT: Self = Self {
+        due: Time::NEVER,
+        has_log: false,
+        calls: 0,
+    };
+}
+
+#[derive(Debug, Default)]
+pub struct Index {
+    /// Who waits for which answer of the store.
+    pub tokens: FastMap<Token, GroupId>,
+    /// Where each request is that may wait for an element.
+    pub blocking: FastMap<RequestId, GroupId>,
+    schedule: BTreeSet<(Time, GroupId)>,
+    logs: u64,
+    calls: usize,
+}
+
+impl Index {
+    /// A group has asked the store for all that has the tokens after `before`, up to `last`.
+    pub fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
+        self.tokens
+            .extend((before.0 + 1..=last.0).map(|token| (Token(token), group)));
+    }
+
+    /// Takes note of what an event has made of a group.
+    pub fn follow(&mut self, id: GroupId, group: &mut BucketGroup) {
+        let new = Entry {
+            due: group.due,
+            has_log: group.member.is_some(),
+            calls: group.calls.len(),
+        };
+        self.update(id, std::mem::replace(&mut group.indexed, new), new);
+        for request in group.calls.unblocked.drain(..) {
+            self.blocking.remove(&request);
+        }
+    }
+
+    /// Replaces what is known of a group.
+    pub fn update(&mut self, group: GroupId, old: Entry, new: Entry) {
+        if old.due != new.due {
+            self.schedule.remove(&(old.due, group));
+            if new.due != Time::NEVER {
+                self.schedule.insert((new.due, group));
+            }
+        }
+        self.logs = self.logs + u64::from(new.has_log) - u64::from(old.has_log);
+        self.calls = self.calls + new.calls - old.calls;
+    }
+
+    /// The groups whose turn is to end, by id.
+    pub fn due_at(&self, now: Time) -> Vec<GroupId> {
+        let due = self.schedule.iter().take_while(|(due, _)| *due <= now);
+        let mut groups: Vec<GroupId> = due.map(|(_, group)| *group).collect();
+        groups.sort_unstable();
+        groups
+    }
+
+    pub fn next_due(&self) -> Time {
+        self.schedule.first().map_or(Time::NEVER, |(due, _)| *due)
+    }
+
+    /// How many groups have a log at this node.
+    pub fn logs(&self) -> u64 {
+        self.logs
+    }
+
+    /// The calls of all groups together.
+    pub fn calls(&self) -> usize {
+        self.calls
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_entry_of_each_group_counts() {
+        let entry = |due, calls| Entry {
+            due: Time(due),
+            has_log: true,
+            calls,
+        };
+        let mut index = Index::default();
+        index.update(GroupId(1), Entry::ABSENT, entry(5, 2));
+        index.update(GroupId(2), Entry::ABSENT, entry(20, 1));
+        index.update(GroupId(3), Entry::ABSENT, entry(40, 0));
+        index.update(GroupId(1), entry(5, 2), entry(30, 4));
+        assert_eq!(index.due_at(Time(19)), []);
+        assert_eq!(index.due_at(Time(30)), [GroupId(1), GroupId(2)]);
+        assert_eq!((index.next_due(), index.logs(), index.calls()), (Time(20), 3, 5));
+        index.update(GroupId(2), entry(20, 1), Entry::ABSENT);
+        assert_eq!((index.next_due(), index.logs(), index.calls()), (Time(30), 2, 4));
+    }
+}
