@@ -28,6 +28,8 @@ pub struct Moment {
     pub is_full: bool,
     /// A job that finds nothing may wait.
     pub may_wait: bool,
+    /// A key whose ttl has ended stays. For a reader that can't log its deletion.
+    pub keeps_expired: bool,
 }
 
 /// What the database needs next.

@@ -191,3 +191,7 @@ pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 /// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
 /// by now. Clocks that run at different speeds are given some seconds.
 pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;
+
+/// A follower answers stale reads only if it has what a leader called committed at most so long ago, in milliseconds.
+/// That outlasts an election, so they go on while a dead leader is replaced.
+pub const STALE_MS_MAX: u64 = 3_000;

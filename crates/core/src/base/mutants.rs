@@ -294,11 +294,19 @@ pub enum Mutant {
     LastChangeUnnoticed,
     /// A primary that is gone is named until its successor is steady.
     DeadPrimaryNamed,
+    /// A follower applies entries while a stale read runs.
+    StaleReadMeetsCommit,
+    /// A follower answers stale reads although it lacks records.
+    StaleWhileLacking,
+    /// A stale read hides a key whose ttl has ended, before its deletion is logged.
+    StaleReadExpires,
+    /// A follower answers stale reads however long ago it has heard a leader.
+    StaleForEver,
 }
 
 impl Mutant {
     /// All of them, for the runner.
-    pub const ALL: [Self; 93] = [
+    pub const ALL: [Self; 94] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -392,6 +400,7 @@ impl Mutant {
         Self::LostChangeSkipped,
         Self::LastChangeUnnoticed,
         Self::DeadPrimaryNamed,
+        Self::StaleForEver,
     ];
 
     /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.
@@ -441,6 +450,9 @@ impl Mutant {
         Self::ClearingForgotten,
         Self::MovesWithoutGroup,
         Self::FoundedTwice,
+        Self::StaleReadMeetsCommit,
+        Self::StaleWhileLacking,
+        Self::StaleReadExpires,
     ];
 }
 

@@ -4,7 +4,7 @@
 //! or stays silent. The group stores the last answer of each lane, so a job runs once however often it is asked for. A
 //! call that has never left this node ends as not applied; any other that gets no answer ends as unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use torc_txn::{CallId, Job};
 
@@ -51,6 +51,17 @@ struct Pending {
     is_given_up: bool,
     /// When it is sent again; `None` if it is to be sent now.
     again_at: Option<Time>,
+    route: Route,
+}
+
+/// Who runs a call.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Route {
+    Leader,
+    /// A stale read that this node could not run so far.
+    Anyone,
+    /// A stale read that this node runs. It is not sent.
+    Local,
 }
 
 /// See the module.
@@ -67,6 +78,8 @@ pub struct Calls {
     pub unblocked: Vec<RequestId>,
     /// Lanes whose calls may have to be sent.
     unsent: Vec<u32>,
+    /// The stale reads that this node is to run, in order. Some may have ended.
+    local: VecDeque<CallId>,
     /// Who has got the other calls.
     sent_to: Option<Leader>,
 }
@@ -88,8 +101,8 @@ impl Calls {
         self.blocking.contains_key(&request)
     }
 
-    /// A client asks.
-    pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+    /// A client asks. `serves_stale` says whether this node can run a stale read now.
+    pub fn begin(&mut self, origin: Origin, call: Call, deadline: Time, serves_stale: bool, site: &mut Site) {
         let is_full = match call.wait_ms {
             0 => self.len() - self.blocking.len() >= CALLS_MAX,
             _ => self.blocking.len() >= WAITERS_MAX,
@@ -105,6 +118,7 @@ impl Calls {
         if let (Origin::Client(request), 1..) = (origin, call.wait_ms) {
             self.blocking.insert(request, lane);
         }
+        let is_stale = call.options.stale && call.wait_ms == 0 && !call.job.may_write();
         let now = site.now.time;
         self.lanes[lane as usize] = Some(Pending {
             origin,
@@ -117,8 +131,69 @@ impl Calls {
             attempts: 0,
             is_given_up: false,
             again_at: None,
+            route: if is_stale { Route::Anyone } else { Route::Leader },
         });
         self.renew(lane, now);
+        if is_stale && serves_stale {
+            self.unsent.pop();
+            self.keep_local(lane);
+        }
+    }
+
+    fn keep_local(&mut self, lane: u32) {
+        if let Some(pending) = self.lanes[lane as usize]
+            .as_mut()
+            .filter(|pending| pending.route == Route::Anyone)
+        {
+            pending.route = Route::Local;
+            let (caller, number) = (self.caller, pending.number);
+            self.local.push_back(CallId { caller, lane, number });
+        }
+    }
+
+    /// This node can run the stale reads that wait for a leader.
+    pub fn take_back_stale(&mut self) {
+        (0..self.lanes.len() as u32).for_each(|lane| self.keep_local(lane));
+    }
+
+    /// False if no stale read waits for this node.
+    pub fn has_local(&self) -> bool {
+        !self.local.is_empty()
+    }
+
+    /// The next stale read for this node.
+    pub fn next_local(&mut self) -> Option<(CallId, Job)> {
+        loop {
+            let call = self.local.pop_front()?;
+            if let Some(pending) = self.pending(call) {
+                return Some((call, pending.job.clone()));
+            }
+        }
+    }
+
+    /// This node has failed at a stale read, and does not try it again.
+    pub fn send_to_leader(&mut self, call: CallId) {
+        self.reroute(call, Route::Leader);
+    }
+
+    /// This node can run no stale reads for now.
+    pub fn send_local_to_leader(&mut self) {
+        while let Some(call) = self.local.pop_front() {
+            self.reroute(call, Route::Anyone);
+        }
+    }
+
+    fn reroute(&mut self, call: CallId, route: Route) {
+        if let Some(pending) = self.pending(call) {
+            (pending.route, pending.again_at) = (route, None);
+            self.unsent.push(call.lane);
+        }
+    }
+
+    fn pending(&mut self, call: CallId) -> Option<&mut Pending> {
+        self.lanes[call.lane as usize]
+            .as_mut()
+            .filter(|pending| pending.number == call.number)
     }
 
     /// Makes a new call of the job in a lane.
@@ -147,7 +222,9 @@ impl Calls {
             self.unsent = (0..self.lanes.len() as u32).collect();
         }
         for lane in self.unsent.drain(..) {
-            let is_due = |pending: &&mut Pending| pending.again_at.is_none() && now < pending.deadline();
+            let is_due = |pending: &&mut Pending| {
+                pending.again_at.is_none() && pending.route != Route::Local && now < pending.deadline()
+            };
             let Some(pending) = self.lanes[lane as usize].as_mut().filter(is_due) else {
                 continue;
             };
@@ -213,6 +290,9 @@ impl Calls {
                     (Certainty::Unknown, _) => Cause::Deadline { needed, answered: 0, n },
                 };
                 self.fail(lane, cause, site);
+                continue;
+            }
+            if pending.route == Route::Local {
                 continue;
             }
             is_late |= pending.again_at.take_if(|at| *at <= now).is_some();

@@ -17,12 +17,14 @@ use crate::consistent::journal::Journal;
 use crate::consistent::member::GroupMember;
 use crate::consistent::service::Service;
 use crate::consistent::{Settings, bucket_of, index, part_of, publish, say};
+use crate::model::command::Call;
 use crate::model::outcome::Answered;
 use crate::model::storage::{GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::protocol::effect::Effect;
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
+use crate::site::local::Origin;
 
 /// How often a node looks after a group for which calls wait, in milliseconds.
 const LOOK_MS: u64 = 50;
@@ -165,12 +167,32 @@ impl BucketGroup {
         self.member.as_mut()?.service.as_mut()
     }
 
+    fn serves_stale_reads(&self, now: Time) -> bool {
+        self.member
+            .as_ref()
+            .is_some_and(|member| member.stale_reader.serves(&member.journal, now))
+    }
+
+    /// A client asks.
+    pub fn call(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
+        let serves_stale = call.options.stale && self.serves_stale_reads(site.now.time);
+        self.calls.begin(origin, call, deadline, serves_stale, site);
+    }
+
     /// Does what follows from the last event.
     pub fn go_on(&mut self, settings: &Settings, site: &mut Site) {
         let now = site.now.time;
         if site.out_of_service {
             // It could keep no promise. To the others it is down until it is restarted.
             (self.member, self.clearing) = (None, None);
+        }
+        match &mut self.member {
+            Some(GroupMember {
+                stale_reader, journal, ..
+            }) => {
+                stale_reader.run(&mut self.calls, journal, &settings.languages, self.majority.n, site);
+            }
+            None => self.calls.send_local_to_leader(),
         }
         let leader = self.leader(site);
         if let Some(member) = &mut self.member {
@@ -211,6 +233,7 @@ impl BucketGroup {
                 service.end_turn(&mut member.journal, site);
             }
             member.journal.go_on(site);
+            member.stale_reader.end_turn();
         }
     }
 
@@ -274,6 +297,9 @@ impl BucketGroup {
         let replicas = part_of(self.id, site).into_iter().flat_map(|part| &part.replicas);
         let answered = replicas.filter(|replica| site.is_reachable(**replica)).count() as u8;
         let is_hopeless = answered < self.majority.answered && now >= self.leaderless_since.plus_ms(HOPELESS_MS);
+        if self.serves_stale_reads(now) {
+            self.calls.take_back_stale();
+        }
         let is_late = self.calls.look(
             Answered {
                 answered,

@@ -16,6 +16,7 @@ use crate::consistent::journal::Journal;
 use crate::consistent::loader::Loader;
 use crate::consistent::service::Service;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
+use crate::consistent::stale_reads::StaleReader;
 use crate::consistent::succession::Succession;
 use crate::consistent::{Settings, part_of, say};
 use crate::gossip::liveness::Liveness;
@@ -36,6 +37,7 @@ pub struct GroupMember {
     pub transfer: SnapshotTransfer,
     pub service: Option<Service>,
     pub succession: Succession,
+    pub stale_reader: StaleReader,
     loader: Loader,
     /// The member ids of other nodes, as they have named them.
     member_ids: BTreeMap<NodeId, MemberId>,
@@ -49,6 +51,7 @@ impl GroupMember {
     pub fn new(mut journal: Journal) -> Self {
         Self {
             transfer: SnapshotTransfer::new(&mut journal),
+            stale_reader: StaleReader::new(&mut journal),
             election: (journal.raft.term(), Time(0)),
             journal,
             service: None,
@@ -169,6 +172,7 @@ impl GroupMember {
                 .queue
                 .drop_calls_of(|node| node != site.id && site.peers.heard_at(node).plus_ms(SILENT_MS) <= now);
             service.queue.drop_late(now);
+            self.stale_reader.on_commit(self.journal.raft.committed(), now);
         }
         self.choose_members(site);
         let is_cut_off = |node| !site.is_reachable(node) && site.peers.liveness(node) == Liveness::Alive;
@@ -219,10 +223,15 @@ impl GroupMember {
             return;
         }
         self.succession.on_group_message(from, header.is_fit, site.now.time);
+        let (sender, term, mut commit) = (message.from, message.term, None);
         if let raft::Rpc::Append(append) = &message.rpc {
             self.is_behind &= append.is_start;
+            commit = Some(append.commit);
         }
         journal.on_raft(header, message, site);
+        if let Some(index) = commit.filter(|_| journal.raft.leader() == Some(sender) && journal.raft.term() == term) {
+            self.stale_reader.on_commit(index, site.now.time);
+        }
     }
 
     /// What this member knows, for a node that asks.
@@ -284,6 +293,9 @@ impl GroupMember {
         if let Some(service) = self.service.as_mut().filter(|service| service.awaits(token)) {
             service.on_stored(reply, site);
             None
+        } else if self.stale_reader.awaits(token) {
+            self.stale_reader.on_stored(reply, site);
+            None
         } else if self.loader.awaits(token) {
             self.loader.on_stored(reply, &mut self.journal, site);
             None
@@ -312,7 +324,8 @@ impl GroupMember {
         let service = self.service.as_ref();
         let due = service
             .map_or(Time::NEVER, |service| service.due(&self.journal, now))
-            .min(self.journal.due());
+            .min(self.journal.due())
+            .min(self.stale_reader.due(now));
         if settings.is_discarding || !self.journal.is_member() {
             due
         } else {

@@ -21,6 +21,7 @@ mod queue;
 pub mod records;
 mod service;
 mod snapshot_transfer;
+mod stale_reads;
 mod succession;
 mod view;
 
@@ -284,7 +285,7 @@ impl Groups {
 
     fn begin(&mut self, origin: Origin, call: Call, deadline: Time, site: &mut Site) {
         let (id, may_block) = (GroupId::of(call.bucket), call.wait_ms > 0);
-        self.with(id, site, |group, site| group.calls.begin(origin, call, deadline, site));
+        self.with(id, site, |group, site| group.call(origin, call, deadline, site));
         if may_block
             && let Origin::Client(request) = origin
             && self.groups[&id].calls.is_blocking(request)

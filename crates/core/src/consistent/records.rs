@@ -93,6 +93,12 @@ pub fn scan(bucket: BucketId, (start, end): (Bytes, Bytes), records_max: u32, si
     })
 }
 
+/// Asks the store for the page that a job wants.
+pub fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut Site) -> Token {
+    let bounds = [&range.start, &range.end].map(|name| key_of(bucket, name).to_bytes());
+    scan(bucket, bounds.into(), range.records_max, site)
+}
+
 /// The page in the store's answer to a scan. A damaged file calls for a scrub.
 pub fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     if reply == StoreReply::Failed(StoreError::Damaged) {
@@ -109,8 +115,8 @@ pub fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     Some(page)
 }
 
-/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable. Only a
-/// leader reads records, so those of all others are cold.
+/// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable. Mostly
+/// the leader reads records, so those of all others are cold.
 pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_cold: bool, site: &mut Site) -> Token {
     let record = |data| {
         Arc::new(Record::Lww(LwwRecord {

@@ -26,7 +26,7 @@ use crate::site::Site;
 /// So many rounds may be under way. Meanwhile the next one gathers.
 const ROUNDS_MAX: usize = 2;
 /// Steps of jobs in one turn of the node: a millisecond's work, or two.
-const TURN_STEPS: usize = 1_000;
+pub const TURN_STEPS: usize = 1_000;
 /// While a job waits for the disk, the first records of so many later jobs are loaded.
 const LOOK_AHEAD: usize = 64;
 /// A job that has run for so long is not begun anew at another leader for the sake of balance, in milliseconds.
@@ -222,22 +222,9 @@ impl Service {
         if task.is_none() && !self.is_untidy {
             return None;
         }
-        let bucket = site.catalog.bucket(self.bucket)?;
-        let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
         let moment = Moment {
-            time_ms: if active(Mutant::ByCalendar) {
-                site.now.wall.0
-            } else {
-                journal.time_ms(now)
-            },
-            wall_ms: site.agreed_wall().0,
-            seed: site.random.next_u64(),
-            revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
-            value_bytes_max: bucket.value_bytes_max,
-            limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
-            default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
-            is_full: site.health.space != DiskSpace::Enough,
             may_wait: task.as_ref().is_some_and(|task| now < task.wait_ends),
+            ..moment(journal, site)?
         };
         match &task {
             Some(task) if active(Mutant::LeaderForgetsAnswers) => {
@@ -261,11 +248,7 @@ impl Service {
 
     fn scan(&mut self, range: Range, site: &mut Site) -> State {
         self.steps_left = self.steps_left.saturating_sub(range.records_max as usize);
-        let bounds = [&range.start, &range.end].map(|name| records::key_of(self.bucket, name).to_bytes());
-        State::Scanning(
-            records::scan(self.bucket, bounds.into(), range.records_max, site),
-            range,
-        )
+        State::Scanning(records::scan_names(self.bucket, &range, site), range)
     }
 
     /// True if the job that runs waits for this answer of the store.
@@ -409,4 +392,26 @@ impl Service {
             Time::NEVER
         }
     }
+}
+
+/// The circumstances of a job that begins now; `None` if the bucket is gone.
+pub fn moment(journal: &Journal, site: &mut Site) -> Option<Moment> {
+    let bucket = site.catalog.bucket(journal.bucket())?;
+    let descriptor = site.routing.ring().cluster().descriptor(journal.group)?;
+    Some(Moment {
+        time_ms: if active(Mutant::ByCalendar) {
+            site.now.wall.0
+        } else {
+            journal.time_ms(site.now.time)
+        },
+        wall_ms: site.agreed_wall().0,
+        seed: site.random.next_u64(),
+        revision_min: u64::from(descriptor.rescues) << RESCUE_SHIFT,
+        value_bytes_max: bucket.value_bytes_max,
+        limits: journal.share.budget.job_limits(site.routing.ring().cluster()),
+        default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
+        is_full: site.health.space != DiskSpace::Enough,
+        may_wait: false,
+        keeps_expired: false,
+    })
 }

@@ -37,6 +37,8 @@ pub struct Options {
     pub write: Option<QuorumSize>,
     /// Replicas only; reads write back before they answer.
     pub strict: bool,
+    /// A follower of a consistent bucket may answer a read from its own records. Available buckets ignore it.
+    pub stale: bool,
     /// Milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
 }

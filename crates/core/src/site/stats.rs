@@ -7,6 +7,8 @@ pub struct Stats {
     pub requests: u64,
     /// Requests turned away because too many were in flight.
     pub busy: u64,
+    /// Jobs that this node has answered from its own records as a follower.
+    pub stale_reads: u64,
     /// Reads given up because there was no room for long answers.
     pub without_room: u64,
     /// Writes of other replicas and repairs that were refused, because too much waited for the store.

@@ -428,6 +428,7 @@ pub const ALL: Options = Options {
     read: None,
     write: Some(QuorumSize::Count(3)),
     strict: false,
+    stale: false,
     timeout_ms: None,
 };
 

@@ -14,6 +14,7 @@ const W_ALL: Options = Options {
     read: None,
     write: Some(QuorumSize::All),
     strict: true,
+    stale: false,
     timeout_ms: None,
 };
 

@@ -2,6 +2,7 @@
 
 mod leaders;
 mod memory;
+mod stale_reads;
 mod weather;
 
 use torc_core::base::id::{BucketId, NodeId, RequestId};

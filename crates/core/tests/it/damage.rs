@@ -17,6 +17,7 @@ const R_ALL: Options = Options {
     read: Some(QuorumSize::All),
     write: None,
     strict: false,
+    stale: false,
     timeout_ms: None,
 };
 

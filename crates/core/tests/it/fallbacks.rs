@@ -17,6 +17,7 @@ const TWO: Options = Options {
     read: None,
     write: Some(QuorumSize::Count(2)),
     strict: false,
+    stale: false,
     timeout_ms: None,
 };
 

@@ -13,6 +13,7 @@ const ALL: Options = Options {
     read: None,
     write: Some(QuorumSize::All),
     strict: true,
+    stale: false,
     timeout_ms: None,
 };
 

@@ -17,6 +17,7 @@ const STRICT: Options = Options {
     read: None,
     write: None,
     strict: true,
+    stale: false,
     timeout_ms: None,
 };
 

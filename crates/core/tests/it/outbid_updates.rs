@@ -20,6 +20,7 @@ const ONE_AND_ALL: Options = Options {
     read: Some(QuorumSize::One),
     write: Some(QuorumSize::All),
     strict: true,
+    stale: false,
     timeout_ms: None,
 };
 

@@ -26,6 +26,8 @@ pub enum Parameter {
     W,
     /// `strict`.
     Strict,
+    /// `stale`: a follower of a consistent bucket may answer.
+    Stale,
     /// `consistency`.
     Consistency,
     /// `ttl`, in seconds.
@@ -64,6 +66,7 @@ impl Parameter {
             Self::R => "r",
             Self::W => "w",
             Self::Strict => "strict",
+            Self::Stale => "stale",
             Self::Consistency => "consistency",
             Self::Ttl => "ttl",
             Self::TimeoutMs => "timeout_ms",
@@ -89,6 +92,7 @@ impl Parameter {
             | Self::R
             | Self::W
             | Self::Strict
+            | Self::Stale
             | Self::Consistency
             | Self::Ttl
             | Self::TimeoutMs
@@ -107,7 +111,7 @@ impl Parameter {
             Self::Sort | Self::Prefix | Self::StartSort => "percent-encoded bytes".into(),
             Self::Key => "percent-encoded bytes, 1 to 2,048 of them".into(),
             Self::R | Self::W => "1 to 9, or one, quorum, all, local_one, local_quorum, each_quorum".into(),
-            Self::Strict | Self::Blind => "true or false".into(),
+            Self::Strict | Self::Stale | Self::Blind => "true or false".into(),
             Self::Consistency => "eventual, quorum or strong".into(),
             Self::Ttl => format!("whole seconds, 1 to {TTL_SECONDS_MAX}"),
             Self::TimeoutMs => format!("milliseconds, 1 to {TIMEOUT_MS_MAX}"),
@@ -144,6 +148,8 @@ pub struct Query {
     pub w: Option<QuorumSize>,
     /// `strict`.
     pub strict: Option<bool>,
+    /// `stale`.
+    pub stale: bool,
     /// `consistency`.
     pub consistency: Option<Consistency>,
     /// `ttl`.
@@ -194,6 +200,7 @@ impl Query {
                 return Err(Problem::bad_request(text));
             }
             seen |= bit;
+            let value = value.or((parameter == Parameter::Stale).then_some("true"));
             query.set(parameter, value.ok_or_else(|| malformed(parameter, ""))?)?;
         }
         for parameter in allowed {
@@ -218,6 +225,7 @@ impl Query {
             read: self.r,
             write: self.w,
             strict: self.strict == Some(true),
+            stale: self.stale,
             timeout_ms: self.timeout_ms,
         };
         if let Some(consistency) = self.consistency {
@@ -239,6 +247,11 @@ impl Query {
                     options.strict = true;
                 }
             }
+        }
+        if options.stale && options.strict {
+            return Err(Problem::bad_request(
+                "the query parameter 'stale' contradicts 'strict=true' and 'consistency=strong'; give one of them",
+            ));
         }
         Ok(options)
     }
@@ -271,6 +284,7 @@ impl Query {
             Parameter::R => self.r = Some(QuorumSize::parse(value).ok_or_else(bad)?),
             Parameter::W => self.w = Some(QuorumSize::parse(value).ok_or_else(bad)?),
             Parameter::Strict => self.strict = Some(boolean(value).ok_or_else(bad)?),
+            Parameter::Stale => self.stale = boolean(value).ok_or_else(bad)?,
             Parameter::Blind => self.blind = boolean(value).ok_or_else(bad)?,
             Parameter::Consistency => {
                 self.consistency = Some(match value {

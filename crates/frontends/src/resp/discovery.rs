@@ -82,6 +82,11 @@ impl Discovery {
         self.nodes.first().filter(|_| self.has_primary)
     }
 
+    /// True if Cluster clients are sent to this node for their writes.
+    pub(super) fn is_cluster_primary(&self) -> bool {
+        self.is_cluster && self.primary().is_some_and(|primary| primary.is_own)
+    }
+
     pub(super) fn replicas(&self) -> &[RedisNode] {
         &self.nodes[usize::from(self.has_primary)..]
     }

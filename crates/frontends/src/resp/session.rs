@@ -36,6 +36,8 @@ pub struct Session {
     pub protocol: Protocol,
     /// TORC.QUORUM.
     pub options: Options,
+    /// READONLY: followers may answer its reads.
+    pub reads_stale: bool,
     /// Nodes that hold the last acknowledged write.
     pub last_written_at: u8,
     /// Between MULTI and EXEC.
@@ -148,6 +150,7 @@ impl Session {
                 timeout_ms: Some(TIMEOUT_MS_REDIS),
                 ..Options::default()
             },
+            reads_stale: false,
             last_written_at: 0,
             transaction: None,
             watches: Watches::default(),

@@ -83,6 +83,11 @@ impl CommandSpec {
         !self.has(DATA) && self.keys == NONE
     }
 
+    /// True if it writes, or may: a script, a message for subscribers.
+    pub fn may_write(&self) -> bool {
+        self.has(WRITE) || self.has(flags::MAY_WRITE.into())
+    }
+
     /// True if all the flags are set.
     pub fn has(&self, flags: u16) -> bool {
         self.flags & flags == flags
@@ -148,9 +153,9 @@ static OWN: &[CommandSpec] = &[
     spec("role", 1, FAST, NONE, "server", sentinel::role, "Master, at every node"),
     spec("sentinel", -2, 0, NONE, "sentinel", sentinel::sentinel, "Which node to use, and which others there are"),
     spec("cluster", -1, 0, NONE, "cluster", cluster::cluster, "With redis_cluster: SLOTS SHARDS NODES INFO KEYSLOT MYID"),
-    spec("asking", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
-    spec("readonly", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
-    spec("readwrite", 1, FAST, NONE, "cluster", cluster::allow, "With redis_cluster: OK"),
+    spec("asking", 1, FAST, NONE, "cluster", cluster::asking, "With redis_cluster: OK"),
+    spec("readonly", 1, FAST, NONE, "cluster", cluster::readonly, "Let followers answer reads"),
+    spec("readwrite", 1, FAST, NONE, "cluster", cluster::readwrite, "Undo READONLY"),
     spec("auth", -2, FAST, NONE, "connection", client::auth, "As a Redis without a password"),
     spec("client", -2, 0, NONE, "connection", client::client, "About connections: ID INFO LIST GETNAME SETNAME SETINFO"),
     spec("echo", 2, FAST, NONE, "connection", server::echo, "Its word"),

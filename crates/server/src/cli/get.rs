@@ -25,6 +25,9 @@ pub struct GetArgs {
     /// The same by what it promises
     #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
+    /// In a consistent bucket, let a follower answer alone, up to 3 s behind its leader
+    #[arg(long, conflicts_with = "strict")]
+    pub stale: bool,
     #[command(flatten)]
     pub sureness: Sureness,
 }
@@ -37,6 +40,7 @@ pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
         sort,
         ("r", args.r.clone()),
         ("consistency", args.consistency.clone()),
+        ("stale", args.stale.then(|| "true".to_owned())),
         strict,
         timeout,
     ];

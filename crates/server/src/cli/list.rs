@@ -34,6 +34,9 @@ pub struct ListArgs {
     /// The same by what it promises
     #[arg(long, conflicts_with = "r", value_parser = values::CONSISTENCIES)]
     pub consistency: Option<String>,
+    /// In a consistent bucket, let a follower answer alone, up to 3 s behind its leader
+    #[arg(long, conflicts_with = "strict")]
+    pub stale: bool,
     #[command(flatten)]
     pub sureness: Sureness,
 }
@@ -53,6 +56,7 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
             ("limit", Some(left.min(PAGE_ITEMS).to_string())),
             ("r", args.r.clone()),
             ("consistency", args.consistency.clone()),
+            ("stale", args.stale.then(|| "true".to_owned())),
             strict,
             timeout,
         ];

@@ -269,3 +269,35 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     assert!(matches!(new.call("TTL k"), Reply::Integer(500..=600)));
     assert_eq!(cluster[0].get("/v1/kv/copy/k").header("content-type"), Some("text/x"));
 }
+
+#[test]
+fn a_follower_answers_stale_reads_by_itself_while_its_records_are_recent() {
+    let mut cluster = start(3);
+    run(&cluster, 0, "put strong counter 7");
+    let [leader, follower, other] = roles(&cluster);
+    let stale = format!("{COUNTER}?stale");
+    let answered = |cluster: &Cluster| cluster[follower].get("/metrics").metric("torc_stale_reads_total");
+    let mut client = redis(&cluster[follower], "strong");
+    assert_eq!(client.call("GET counter"), Reply::bulk("7"));
+    assert_eq!(answered(&cluster), 0.0, "nobody has asked for a stale read");
+
+    assert_eq!(client.call("READONLY"), Reply::ok());
+    // On a busy machine the follower may lag, and leave a read to the leader.
+    eventually("the follower answers all four itself", SOON, || {
+        let before = answered(&cluster);
+        let list = cluster[follower].get("/v1/keys/strong?stale=true").expect(200).text();
+        let got = torc_with(&cluster, follower, &["get", "strong", "counter", "--stale"], b"");
+        let shown = [client.call("GET counter").text(), cluster[follower].get(&stale).text()];
+        list.contains("counter")
+            && got.stdout.starts_with(b"7")
+            && shown == ["7", "7"]
+            && answered(&cluster) == before + 4.0
+    });
+    cluster[follower].get(&format!("{stale}&strict=true")).expect(400);
+
+    cluster[leader].kill();
+    cluster[other].kill();
+    eventually("its records are too old", SOON, || {
+        cluster[follower].get(&format!("{stale}&timeout_ms=200")).status == 503
+    });
+}

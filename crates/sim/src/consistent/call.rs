@@ -27,6 +27,8 @@ pub struct Watch {
 #[derive(Clone, Debug)]
 pub enum Shape {
     Read,
+    /// A read that a follower may answer.
+    Stale,
     /// A read that also asks for the revision, for a transaction to come.
     Watch,
     Pipeline,
@@ -60,7 +62,7 @@ pub struct Call {
 
 impl Call {
     pub fn is_read(&self) -> bool {
-        matches!(self.shape, Shape::Read | Shape::Watch)
+        matches!(self.shape, Shape::Read | Shape::Stale | Shape::Watch)
     }
 
     pub fn job(&self) -> Job {
@@ -69,10 +71,10 @@ impl Call {
                 JobBuilder::transaction(&[(Bytes::from(watch.key.clone()), watch.revision)])
             }
             Shape::Transaction(None) => JobBuilder::transaction(&[]),
-            Shape::Read | Shape::Watch | Shape::Pipeline | Shape::Pop(_) => JobBuilder::pipeline(),
+            Shape::Read | Shape::Stale | Shape::Watch | Shape::Pipeline | Shape::Pop(_) => JobBuilder::pipeline(),
         };
         match self.shape {
-            Shape::Read | Shape::Watch => job.push(["LLEN", JOURNAL]),
+            Shape::Read | Shape::Stale | Shape::Watch => job.push(["LLEN", JOURNAL]),
             Shape::Pipeline | Shape::Transaction(_) => job.push(["RPUSH", JOURNAL, &self.number.to_string()]),
             Shape::Pop(ms) => job.push([
                 "BLMOVE",

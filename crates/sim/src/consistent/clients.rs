@@ -40,6 +40,7 @@ pub struct Clients {
     clients: Vec<Client>,
     rng: Rng,
     reads: u64,
+    stale_reads: u64,
     last_value: i64,
 }
 
@@ -53,6 +54,7 @@ impl Clients {
             clients: vec![Client::default(); count],
             rng: Rng::new(world.setup.seed, STREAM),
             reads: plan.reads,
+            stale_reads: plan.stale_reads,
             last_value: 0,
             only_reads_at: None,
         }
@@ -93,6 +95,7 @@ impl Clients {
         };
         let options = Options {
             timeout_ms: Some(TIMEOUT_MS),
+            stale: matches!(call.shape, Shape::Stale),
             ..Options::default()
         };
         let request = world.request(
@@ -144,14 +147,20 @@ impl Clients {
         let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
             _ if self.only_reads_at == Some(host) => Shape::Read,
             (Some(watch), _) => Shape::Transaction(Some(watch)),
-            _ if self.rng.percent(self.reads) => Shape::Read,
+            _ if self.rng.percent(self.reads) => {
+                if self.stale_reads > 0 && self.rng.percent(self.stale_reads) {
+                    Shape::Stale
+                } else {
+                    Shape::Read
+                }
+            }
             (_, 0..10) => Shape::Watch,
             (_, 10) => return (Shape::Pop(12_000), Vec::new()),
             (_, 10..25) => return (Shape::Pop(self.rng.pick(&[10, 250, 1_500])), Vec::new()),
             (_, 45..) if !may_be_full => Shape::Pipeline,
             _ => Shape::Transaction(None),
         };
-        let is_read = matches!(shape, Shape::Read | Shape::Watch);
+        let is_read = matches!(shape, Shape::Read | Shape::Stale | Shape::Watch);
         let orders = (0..self.rng.between(1, 4))
             .map(|_| self.draw_order(client, is_read, world))
             .collect();

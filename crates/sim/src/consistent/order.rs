@@ -12,6 +12,8 @@ pub struct Turn<'a> {
     /// The call that began the turn, and what it added to the journal. The first turn has none.
     pub write: Option<(&'a Call, i64)>,
     pub reads: Vec<&'a Call>,
+    /// They may have begun after the turn had ended.
+    pub stale_reads: Vec<&'a Call>,
 }
 
 impl<'a> Turn<'a> {
@@ -49,11 +51,14 @@ pub fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'a>>, Vi
         }
         turns.push(Turn {
             write: Some((call, item)),
-            reads: Vec::new(),
+            ..Turn::default()
         });
     }
     for call in calls {
         let is_kept = match call.fate {
+            Fate::Ran(place, _) if matches!(call.shape, Shape::Stale) => {
+                turns.get_mut(place).map(|turn| turn.stale_reads.push(call)).is_some()
+            }
             Fate::Ran(place, _) if call.is_read() => turns.get_mut(place).map(|turn| turn.reads.push(call)).is_some(),
             Fate::Ran(place, _) => journal.get(place - 1) == Some(&(call.number as i64)),
             Fate::Popped(_) => ran.contains(&call.number),

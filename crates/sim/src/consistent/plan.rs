@@ -11,6 +11,7 @@ use crate::setup::{FaultKind, Setup, draw_network};
 
 const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
+const STALE_STREAM: u64 = 4_041;
 
 /// What only these runs have.
 #[derive(Clone, Debug)]
@@ -27,6 +28,8 @@ pub struct GroupPlan {
     pub first_call_us: u64,
     /// Calls that only read, in percent.
     pub reads: u64,
+    /// Of those, the ones that ask to be stale.
+    pub stale_reads: u64,
 }
 
 impl Setup {
@@ -71,6 +74,7 @@ impl Setup {
             has_losses,
             first_call_us: rng.pick(&[0, 0, 1_000_000, 3_000_000]),
             reads: rng.pick(&[20, 40, 80]),
+            stale_reads: Rng::new(self.seed, STALE_STREAM).pick(&[0, 0, 0, 70]),
         });
         if has_losses && rng.percent(10) {
             self.lose_disk_after_disk(rng);

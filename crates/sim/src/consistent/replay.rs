@@ -38,6 +38,7 @@ pub fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
             replay.write(call, item, place, begun_us[place])?;
             earliest_us = earliest_us.max(call.began_us);
         }
+        replay.read_stale(&turn.stale_reads)?;
         replay.read(&turn.reads)?;
         if replay.states(QUEUE, 0).contains(&Key::default()) {
             empty_pops.retain(|pop| pop.ended_us < earliest_us || pop.began_us > begun_us[place + 1]);
@@ -86,6 +87,17 @@ impl Replay {
                 && std::mem::replace(&mut self.token, token) >= token
             {
                 return Violation::new("locks", format!("token {token} is not above the last one: {call}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// A stale read shows one moment of its turn, and may show a key that others have seen expire.
+    fn read_stale(&self, reads: &[&Call]) -> Result<(), Violation> {
+        for call in reads {
+            let Fate::Ran(_, answers) = &call.fate else { continue };
+            for (order, answer) in call.orders.iter().zip(answers) {
+                self.after(call, order, Some(answer), call.ended_us)?;
             }
         }
         Ok(())

@@ -1,10 +1,10 @@
-//! An answer rests on a majority, and shows only what is committed when it is given.
+//! An answer rests on a majority unless it may be stale, and shows only what is committed when it is given.
 //! Clients would notice a breach only if the leader fell just then.
 
 use torc_redis::{Memory, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::call::{Call, Fate, JOURNAL};
+use crate::consistent::call::{Call, Fate, JOURNAL, Shape};
 use crate::consistent::members::Members;
 use crate::setup::Setup;
 
@@ -13,7 +13,8 @@ pub fn check(call: &Call, members: &mut Members, setup: &Setup) -> Result<(), Vi
     if matches!(call.fate, Fate::Unknown | Fate::NotApplied) {
         return Ok(());
     }
-    if setup.keeps_three_voters() && call.ended_us - call.began_us < 2 * setup.network.delay_us.0 {
+    let needs_majority = setup.keeps_three_voters() && !matches!(call.shape, Shape::Stale);
+    if needs_majority && call.ended_us - call.began_us < 2 * setup.network.delay_us.0 {
         return Violation::new(
             "acknowledged",
             format!("no other voter can have been asked so quickly: {call}"),

@@ -7,6 +7,7 @@ mod members;
 mod redis_port;
 mod set;
 mod slow_disks;
+mod stale_reads;
 
 use std::panic::catch_unwind;
 
@@ -73,6 +74,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         redis_port::presence_changes_on_a_bad_network,
     ),
     (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
+    (Mutant::StaleForEver, stale_reads::a_follower_is_cut_off),
 ];
 
 /// The scenario that fails with this bug, if there is one.

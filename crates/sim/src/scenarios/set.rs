@@ -233,6 +233,7 @@ impl Set {
             read: Some(size),
             write: Some(size),
             strict: self.is_strict,
+            stale: false,
             timeout_ms: Some(TIMEOUT_MS_MAX),
         };
         (Target { bucket, key, sort }, options)

@@ -373,6 +373,7 @@ impl Clients {
                 read: own,
                 write: None,
                 strict,
+                stale: false,
                 timeout_ms: Some(timeout_ms as u32),
             };
             let target = history.keys[key].target.clone();
@@ -485,6 +486,7 @@ impl Clients {
             read: None,
             write: Some(put.size),
             strict: put.strict,
+            stale: false,
             timeout_ms: Some(timeout_ms as u32),
         }
     }

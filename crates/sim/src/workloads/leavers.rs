@@ -266,6 +266,7 @@ fn command_of(id: PutId, history: &History) -> Command {
             read: None,
             write: Some(put.size),
             strict: put.strict,
+            stale: false,
             timeout_ms: Some(TIMEOUT_MS as u32),
         },
     })

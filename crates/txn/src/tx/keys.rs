@@ -31,7 +31,7 @@ impl Tx {
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
         let head = Head::decode(record).ok_or(Error::Damaged)?;
         let mut state = self.state();
-        if head.is_expired(state.moment.time_ms) {
+        if head.is_expired(state.moment.time_ms) && !state.moment.keeps_expired {
             state.expire(Bytes::copy_from_slice(key), Traces::of(&head));
             return Ok(None);
         }

@@ -85,6 +85,8 @@ pub struct Journal {
     pub lack: Option<Lack>,
     /// No entry is applied: a page of a copy is under way.
     pub is_paused: bool,
+    /// No further commit is announced: a stale read runs, or is about to.
+    pub is_read: bool,
     /// The disk is fast and has room, and the node is not about to stop.
     pub is_fit: bool,
     /// No voter is alive and out of reach. Under this member as leader, that one's clients would not be served.
@@ -161,6 +163,7 @@ impl Journal {
             raft,
             lack: None,
             is_paused: false,
+            is_read: false,
             is_fit: false,
             reaches_all: true,
             share: Share::default(),
@@ -407,8 +410,27 @@ impl Journal {
         }
     }
 
+    fn is_held_back(&self) -> bool {
+        self.is_paused || (self.is_read && !active(Mutant::StaleReadMeetsCommit))
+    }
+
+    /// Keeps the records as they are until `end_read`; false while a commit that was announced is not stored yet.
+    pub fn begin_read(&mut self, site: &mut Site) -> bool {
+        self.is_read = true;
+        self.apply_announced(site);
+        self.stored == self.head.committed
+    }
+
+    /// Entries that have waited long enough get their commit before the next read, so reads can't starve them.
+    pub fn end_read(&mut self, site: &mut Site) {
+        self.is_read = false;
+        if self.is_member && site.now.time >= self.write_at() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
     fn write_at(&self) -> Time {
-        let since = if self.is_paused {
+        let since = if self.is_held_back() {
             Time::NEVER
         } else {
             self.unannounced_since
@@ -454,7 +476,7 @@ impl Journal {
     /// Somebody waits for committed entries to be in the records.
     pub fn apply_now(&mut self, site: &mut Site) {
         self.apply_announced(site);
-        if self.applied < self.raft.committed() && !self.is_paused {
+        if self.applied < self.raft.committed() && !self.is_held_back() {
             self.write(Awaited::Nothing, &[], site);
         }
     }
@@ -465,7 +487,7 @@ impl Journal {
         self.last += entries.len() as u64;
         let is_save = matches!(awaited, Awaited::Save(_));
         let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
-        let upto = if is_gathering || self.is_paused {
+        let upto = if is_gathering || self.is_held_back() {
             self.applied
         } else {
             self.next_to_apply()

@@ -185,6 +185,7 @@ fn about(parameter: Parameter) -> String {
         Parameter::Sort => "The sort key; empty if absent.",
         Parameter::R => "Answers to await.",
         Parameter::W => "Replicas that must hold the write.",
+        Parameter::Stale => "In a consistent bucket a follower may answer alone, up to 3 s behind its leader.",
         Parameter::Strict => "Only replicas count; a strict read writes back before it answers.",
         Parameter::Consistency => {
             "eventual: r is one; quorum: r is a quorum; strong: a strict quorum. Not together with r."

@@ -26,7 +26,7 @@ pub(crate) fn of_parameter(parameter: Parameter) -> Value {
             "type": "string",
             "pattern": "^([1-9]|one|quorum|all|local_one|local_quorum|each_quorum)$",
         }),
-        Parameter::Strict | Parameter::Blind => json!({ "type": "boolean" }),
+        Parameter::Strict | Parameter::Stale | Parameter::Blind => json!({ "type": "boolean" }),
         Parameter::Consistency => json!({ "type": "string", "enum": ["eventual", "quorum", "strong"] }),
         Parameter::Ttl => {
             json!({ "type": "integer", "minimum": 1, "maximum": torc_core::base::limits::TTL_SECONDS_MAX })

@@ -66,6 +66,7 @@ fn deadlines_and_w_reach_the_core() {
             read: None,
             write: Some(QuorumSize::All),
             strict: true,
+            stale: false,
             timeout_ms: Some(7),
         };
         assert_eq!(got, expected);

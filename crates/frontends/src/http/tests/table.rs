@@ -45,7 +45,7 @@ fn good(parameter: Parameter) -> &'static str {
     match parameter {
         Parameter::Sort | Parameter::Prefix | Parameter::StartSort | Parameter::Owner | Parameter::Key => "%00a",
         Parameter::R | Parameter::W => "one",
-        Parameter::Strict | Parameter::Blind => "true",
+        Parameter::Strict | Parameter::Stale | Parameter::Blind => "true",
         Parameter::Consistency => "quorum",
         Parameter::Ttl | Parameter::TimeoutMs | Parameter::TtlMs | Parameter::Token | Parameter::Limit => "7",
         Parameter::StartCursor => "",
@@ -60,7 +60,7 @@ fn bad(parameter: Parameter) -> &'static [&'static str] {
         Parameter::TtlMs | Parameter::Token => &["", "0", "-1", "9223372036854775808"],
         Parameter::Owner | Parameter::Key => &["", "%"],
         Parameter::R | Parameter::W => &["", "0", "10", "Quorum", "two", "-1", "+1"],
-        Parameter::Strict | Parameter::Blind => &["", "yes", "TRUE", "2"],
+        Parameter::Strict | Parameter::Stale | Parameter::Blind => &["", "yes", "TRUE", "2"],
         Parameter::Consistency => &["", "linearizable", "Strong"],
         Parameter::Ttl => &["", "0", "-1", "1.5", "315360001", "+1", "18446744073709551616"],
         Parameter::TimeoutMs => &["", "0", "60001", "1s"],

@@ -28,6 +28,8 @@ pub struct Run {
     pub room_min: usize,
     /// What becomes of the replies.
     pub purpose: Purpose,
+    /// A follower may run it.
+    pub is_stale: bool,
 }
 
 /// What becomes of a job's replies.
@@ -54,6 +56,7 @@ impl Run {
             since: None,
             room_min: 0,
             purpose,
+            is_stale: false,
         }
     }
 
@@ -98,6 +101,7 @@ impl Run {
             },
             options: Options {
                 timeout_ms: Some(if left_ms < LEFT_MS_MIN { 0 } else { left_ms as u32 }),
+                stale: self.is_stale,
                 ..Options::default()
             },
         }

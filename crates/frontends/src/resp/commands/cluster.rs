@@ -24,8 +24,25 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
     )))
 }
 
-/// `READONLY`, `READWRITE`, `ASKING`: any node takes any command.
-pub fn allow(call: &mut Call<'_>) -> Result<Plan, Refused> {
+/// `READONLY`: followers may answer the connection's reads, until it writes or watches a key.
+///
+/// Some Cluster clients send it on every connection unasked, since it changes nothing at a primary of Redis. So it
+/// changes nothing at the node that they take for the primary, and ends when the connection is used at such a node.
+pub fn readonly(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    call.session.reads_stale = !call.host.discovery().is_cluster_primary();
+    call.reply.ok();
+    Ok(Plan::Replied)
+}
+
+/// `READWRITE`
+pub fn readwrite(call: &mut Call<'_>) -> Result<Plan, Refused> {
+    call.session.reads_stale = false;
+    call.reply.ok();
+    Ok(Plan::Replied)
+}
+
+/// `ASKING`: any node takes any command.
+pub fn asking(call: &mut Call<'_>) -> Result<Plan, Refused> {
     discovery(call)?;
     call.reply.ok();
     Ok(Plan::Replied)

@@ -26,6 +26,7 @@ pub fn multi(call: &mut Call<'_>) -> Result<Plan, Refused> {
         return Err(Refused::of("ERR MULTI calls can not be nested"));
     }
     call.session.transaction = Some(Transaction::default());
+    call.session.reads_stale = false;
     call.reply.ok();
     Ok(Plan::Replied)
 }
@@ -154,6 +155,8 @@ pub fn watch(call: &mut Call<'_>) -> Result<Plan, Refused> {
             "ERR a connection may watch {WATCHED_BYTES_MAX} bytes of keys, all in one bucket; send UNWATCH"
         )));
     }
+    // EXEC would pass although a stale read had missed a write from before the WATCH.
+    call.session.reads_stale = false;
     let mut words: Vec<&[u8]> = call.args.words().collect();
     words[0] = b"torc.watch";
     Ok(Plan::Job(Run::new(

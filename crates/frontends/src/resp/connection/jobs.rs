@@ -37,6 +37,7 @@ pub(super) struct Gathered {
     bucket: BucketId,
     builder: JobBuilder,
     came_at: Wall,
+    is_stale: bool,
 }
 
 impl Connection {
@@ -99,6 +100,11 @@ impl Connection {
         if bytes > JobLimits::SMALL.job_bytes && bytes > host.job_limits().job_bytes {
             return self.refuse(&Refused::job_too_large("command", host.job_limits()));
         }
+        if self.session.reads_stale && (spec.may_write() || host.discovery().is_cluster_primary()) {
+            // The job that gathers reads may get more, and those must not be stale.
+            self.seal();
+            self.session.reads_stale = false;
+        }
         if spec.has(BLOCKING)
             && let Some(run) = Run::blocking(bucket, args)
         {
@@ -114,6 +120,7 @@ impl Connection {
             bucket,
             builder: JobBuilder::pipeline(),
             came_at: host.now(),
+            is_stale: self.session.reads_stale,
         });
         next.builder.push(args.words());
     }
@@ -128,6 +135,7 @@ impl Connection {
             let purpose = Purpose::Pipeline(next.builder.commands());
             self.push_job(Run {
                 came_at: Some(next.came_at),
+                is_stale: next.is_stale,
                 ..Run::new(next.bucket, next.builder.finish(), purpose)
             });
         }
@@ -236,6 +244,7 @@ impl Connection {
                 let left = due - replies.len();
                 return (left > 0).then(|| Run {
                     room_min: ROOMS[0],
+                    is_stale: run.is_stale,
                     ..Run::new(run.bucket, run.job.after(replies.len()), Purpose::Pipeline(left))
                 });
             }

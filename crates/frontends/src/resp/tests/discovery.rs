@@ -10,7 +10,7 @@ use super::node::Client;
 use crate::resp::{Channels, Connection, Discovery};
 
 /// As n1 sees three nodes, of which n3 is not ready.
-fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
+pub(super) fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
     let endpoint = |(address, id): (&str, u32)| Endpoint {
         id: NodeId(id),
         address: address.into(),
@@ -26,7 +26,7 @@ fn discovery(primary: Option<u32>, addresses: [&str; 3]) -> Discovery {
     discovery
 }
 
-const ADDRESSES: [&str; 3] = ["a:7000", "[::2]:7010", "c:7020"];
+pub(super) const ADDRESSES: [&str; 3] = ["a:7000", "[::2]:7010", "c:7020"];
 
 fn client_of(discovery: Discovery) -> Client {
     let mut client = Client::new();
@@ -116,7 +116,7 @@ fn a_node_that_reaches_no_ready_one_sends_clients_on() {
 #[test]
 fn without_the_setting_a_node_is_no_cluster() {
     let mut client = Client::new();
-    for command in ["CLUSTER SLOTS", "CLUSTER", "READONLY"] {
+    for command in ["CLUSTER SLOTS", "CLUSTER", "ASKING"] {
         assert!(client.ask(command).contains(" is not supported: "), "{command}");
     }
     assert!(client.ask("INFO").contains("cluster_enabled:0"));

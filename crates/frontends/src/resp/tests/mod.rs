@@ -8,6 +8,7 @@ mod node;
 mod order;
 mod parts;
 mod protocol;
+mod readonly;
 mod redis;
 mod room;
 mod torc;

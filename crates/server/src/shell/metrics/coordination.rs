@@ -40,6 +40,11 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             "Updates that shared the read and the sync of another of the same key",
             stats.updates_carried,
         ),
+        (
+            "torc_stale_reads",
+            "Stale reads of consistent buckets that this node has answered as a follower",
+            stats.stale_reads,
+        ),
         ("torc_forwards", "Commands sent to a replica", stats.forwards),
         (
             "torc_merges_refused",

@@ -72,6 +72,7 @@ fn options() -> impl Strategy<Value = Options> {
         read,
         write,
         strict,
+        stale: false,
         timeout_ms,
     })
 }
