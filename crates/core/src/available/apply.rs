@@ -1,5 +1,4 @@
-//! What a write does to one record, as a pure step from the current record to the next. Stamping happens here and nowhere
-//! else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
+//! Applying a write to one record: a pure step from the current record to the next. Writes are stamped here and nowhere else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
 
 use std::sync::Arc;
 
@@ -76,7 +75,7 @@ fn folded(
     }
 }
 
-/// What was merged, with a context that is too long pruned.
+/// The merge's result, with an overlong context pruned.
 fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
     let Changed::New { record, stamped } = changed else {
         return changed;
@@ -95,7 +94,7 @@ fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site
         let is_held = |dot: Dot| merged.siblings.iter().any(|sibling| sibling.0 == dot);
         let replaced = before.siblings.iter().filter(|sibling| !is_held(sibling.0));
         fresh.extend(replaced.map(|sibling| sibling.0.actor));
-        // What has no moment yet grew no later than now, but it may be the newest of all.
+        // An entry without a growth time grew no later than now, but may be the newest of all.
         merged.note_growth(&merged.seen.clone(), site.now.wall);
         let dropped = merged.prune(&site.context_limits, &fresh);
         site.note_long_context(key, entries, dropped);
@@ -155,7 +154,7 @@ fn merged(current: Option<&Arc<Record>>, incoming: &Arc<Record>, base: Option<&A
     }
 }
 
-/// Stamps a put on the current record, or on what is kept of it for a replica.
+/// Stamps a put on the current record, or on the hint for a replica.
 pub fn stamped(
     key: &RecordKey,
     put: PutToStamp,
@@ -203,8 +202,7 @@ fn put_sibling(
     let PutKind::Siblings { context, siblings_max } = put.kind else {
         unreachable!("checked by the caller")
     };
-    // A client that had its put read first has sent nothing and was shown nothing of what that found: its answer names the
-    // put alone, and so does the answer to a repeat of it, whatever came since.
+    // The client of a read-first put sent no context and saw nothing of what the read found. Its answer names only the put, and so does the answer to a retry, whatever came since.
     let (context, sent) = match (context, put.base.as_deref()) {
         (Some(context), _) => (context, None),
         (None, _) if active(Mutant::UnreadReplaced) => (record.seen.clone(), Some(Context::new())),
@@ -216,14 +214,14 @@ fn put_sibling(
     {
         let sent = sent.unwrap_or(context);
         let answer = match earlier {
-            // Whichever stamping was answered: a replica that holds one of them may not know of the others.
+            // Cover every dot that the request got: a replica that holds one of them may not know of the others.
             Earlier::Answered(mark) => record
                 .marks
                 .stampings_of(mark.dot)
                 .dots
                 .into_iter()
                 .fold(sent, with_dot),
-            // Nobody needs its name any more.
+            // Its dot is no longer needed.
             Earlier::Replaced => sent,
             Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
         };
@@ -262,7 +260,7 @@ fn put_sibling(
         if entries > limits.timed_from || !record.growth.is_empty() {
             let at = written_at.wall();
             record.note_growth(&before, at);
-            // Until other replicas hear of this put they hold what it replaces: what says so must not be the next to go.
+            // Other replicas hold the replaced siblings until they hear of this put, so the entries that cover those must not be pruned next.
             replaced.iter().for_each(|&actor| record.growth.note(actor, at));
         }
         if entries > limits.entries_max {
@@ -288,8 +286,7 @@ fn put_sibling(
     }
 }
 
-/// Whatever a node stores, it must be able to send: the record to its peers, and the context to a client who sends it back. Merges
-/// may have brought a record beyond these limits. A put that does not add to the excess is taken.
+/// A node must be able to send whatever it stores: the record to its peers, and the context to a client who sends it back. Merges may already have exceeded these limits, so a put that does not add to the excess is accepted.
 fn check_growth(
     record: &SiblingsRecord,
     context: &Context,
@@ -336,7 +333,7 @@ fn put_lww(
                 hlc: mark.order,
                 dot: mark.dot,
             },
-            // What replaced it stands above it.
+            // The write that replaced it has a greater timestamp.
             Earlier::Replaced => record.timestamp,
             Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
         };
@@ -377,8 +374,7 @@ fn put_lww(
     }
 }
 
-/// A request that was answered before. Where only the other replicas know of it, this one takes it over from them: it must
-/// not count as a holder of what it does not hold.
+/// Answers a retried request. If only other replicas know of it, this one merges their record first: it must not count towards the quorum for a write that it does not hold.
 fn repeated(start: Option<Arc<Record>>, current: Option<&Arc<Record>>, stamped: Stamped) -> Changed {
     match start {
         Some(record) if current != Some(&record) => Changed::New { record, stamped },

@@ -1,5 +1,4 @@
-//! Leftovers: what lies on this node's disk and must not be used, because others have forgotten it since, or have it now. It is
-//! removed page by page, beside all that goes on; a place is clear once a look at all of it finds nothing.
+//! Cleanup of obsolete records: those on this node's disk that other replicas have since collected, or whose partition has moved away. They are removed page by page in the background, and a place is clear once a full scan finds nothing.
 //!
 //! ```text
 //! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear
@@ -19,11 +18,11 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::site::Site;
 
-/// Records of a page.
+/// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 250;
-/// Payload bytes of a page.
+/// Most payload bytes in a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
-/// How soon to look whether a page is removed, in milliseconds. Clients have the node's thread meanwhile.
+/// How soon to check whether a page is removed, in milliseconds. The node serves clients meanwhile.
 const AGAIN_MS: u64 = 4;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
@@ -31,7 +30,7 @@ const RETRY_MS: u64 = 1_000;
 /// How much of a place must go.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Extent {
-    /// All records, but for what cleared the partition: that rises only, and without it what it covers would show.
+    /// All records except the partition's clear, which only rises, and without which cleared records would show.
     Records,
     /// All there is: this node is no replica any more.
     Everything,
@@ -40,7 +39,7 @@ pub enum Extent {
 #[derive(Debug, Default)]
 pub struct Cleanup {
     left: BTreeMap<Place, Extent>,
-    /// Where the first of them is to be read on; `None`: from its beginning.
+    /// Where the scan of the first place continues; `None`: at its beginning.
     next: Option<Bytes>,
     has_found_some: bool,
     /// A record of the page that is being removed.
@@ -50,7 +49,7 @@ pub struct Cleanup {
 }
 
 impl Cleanup {
-    /// What is held of a place must go.
+    /// Schedules the cleanup of a place.
     pub fn add(&mut self, place: Place, extent: Extent) {
         let known = self.left.entry(place).or_insert(extent);
         *known = extent.max(*known);
@@ -65,7 +64,6 @@ impl Cleanup {
         !self.left.contains_key(&place)
     }
 
-    /// When something is due.
     #[must_use]
     pub fn due(&self) -> Time {
         let is_waiting = self.reading.is_some() || self.left.is_empty();
@@ -105,7 +103,7 @@ impl Cleanup {
         self.reading = Some((place, site.ask_store(scan)));
     }
 
-    /// A store effect is answered; gives it back if it was not asked for here.
+    /// Handles a store reply, or returns it if it is not for cleanup.
     pub fn on_stored(
         &mut self,
         token: Token,
@@ -173,7 +171,7 @@ mod tests {
     use crate::model::causality::{LwwRecord, Record};
     use crate::site::tests::alone;
 
-    /// It was asked for again in the same step, and in every other while the store could not read it.
+    /// An unreadable page must not be retried in the same step, nor in every later one.
     #[test]
     fn a_page_that_can_not_be_read_is_asked_for_again_after_a_while() {
         let mut site = alone();

@@ -1,4 +1,4 @@
-//! Whether this node may coordinate a write, and which other node would do it better.
+//! Coordinator selection: whether this node may coordinate a write, and whether another replica would do it better.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -12,15 +12,14 @@ use crate::site::local::Origin;
 /// What may keep a command waiting at a node that could run it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Drawback {
-    /// Nothing that is known.
+    /// No known drawback.
     Nothing,
-    /// It says that its syncs are slow.
+    /// It reports slow syncs.
     Slow,
-    /// It says nothing.
+    /// It has stopped answering.
     Silent,
 }
 
-/// See [`Drawback`].
 #[must_use]
 pub fn drawback_of(node: NodeId, site: &Site) -> Drawback {
     let is_slow = if node == site.id {
@@ -42,8 +41,7 @@ pub fn can_stamp_promptly(command: &Command, site: &Site) -> bool {
     !site.health.slow && is_able_to_stamp(command, site)
 }
 
-/// The same at one of these replicas of the key. A node whose syncs are slow stamps if no other replica is known to be better:
-/// a write is refused only if too few can take it.
+/// True if this node, one of these replicas, may stamp the command. A node with slow syncs stamps if no other replica is known to be better: a write is refused only if too few can take it.
 #[must_use]
 pub fn can_stamp(command: &Command, replicas: &[Replica], site: &Site) -> bool {
     is_able_to_stamp(command, site) && is_fast_enough(replicas, site)
@@ -69,8 +67,8 @@ pub fn is_merely_slow(command: &Command, site: &Site) -> bool {
 /// True if this node may stamp what the command writes, be its syncs slow or not.
 #[must_use]
 pub fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
-    let has_room = site.health.space.takes(Space::of_write(command.frees_space()));
-    has_room
+    let has_space = site.health.space.takes(Space::of_write(command.frees_space()));
+    has_space
         && !site.out_of_service
         && !site.is_unsettled
         && site.is_clock_sound()
@@ -104,7 +102,7 @@ pub fn is_unreadable_here(command: &Command, site: &Site) -> bool {
     }
 }
 
-/// A command of which nothing was done here goes to another replica. False if none is known to be better.
+/// Hands a command that has had no effect here to another replica. False if none is known to be better.
 pub fn hand_over(origin: Origin, command: Command, deadline: Time, site: &mut Site) -> bool {
     let is_better_elsewhere = !site.is_clock_sound() || is_unreadable_here(&command, site);
     if is_better_elsewhere {

@@ -1,5 +1,4 @@
-//! The operations that this node coordinates, by id. An id names a slot and a generation that starts at a random number
-//! at every boot, so that a late answer to an earlier boot's operation finds nobody (delays can outlast a reboot).
+//! The table of operations that this node coordinates. An id names a slot and a generation, which starts at a random number at every boot, so that a late reply to an earlier boot's operation matches nothing (delays can outlast a reboot).
 
 use crate::available::coordinator::Operation;
 use crate::base::id::OpId;
@@ -31,7 +30,7 @@ impl Operations {
         }
     }
 
-    /// Reserves an id; `None` if there are as many operations, or as many as ids tell apart.
+    /// Reserves an id; `None` if there are `operations_max` operations already, or as many as ids can tell apart.
     pub fn reserve(&mut self, operations_max: usize) -> Option<OpId> {
         if self.len() >= operations_max.min(PARTS_MAX) {
             return None;
@@ -83,7 +82,6 @@ impl Operations {
         self.slots.iter().filter_map(|slot| slot.1.as_ref())
     }
 
-    /// How many there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.slots.len() - self.free.len()
@@ -98,14 +96,14 @@ mod tests {
     use crate::base::time::Hlc;
     use crate::site::local::Origin;
 
-    /// The parts of large batches were more than the slots that an id could name: one was handed the answers of another.
+    /// The items of large batches can outnumber the slots that an id can name; none may get another's answers.
     #[test]
     fn an_id_names_one_operation_however_many_there_are() {
         let mut operations = Operations::new(&mut Random::new(1));
         let numbers = 0..(1_u64 << 20) + 2;
         let ids: Vec<OpId> = numbers
             .map(|number| {
-                let id = operations.reserve(usize::MAX).expect("there is room");
+                let id = operations.reserve(usize::MAX).expect("an id is free");
                 let (request, stamped) = (RequestId(number), Hlc::ZERO);
                 operations.insert(
                     id,

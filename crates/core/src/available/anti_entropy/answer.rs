@@ -1,5 +1,4 @@
-//! The side that is asked: says which digests differ from its own, and gives what it holds otherwise. It keeps nothing
-//! between two questions but the page that it is reading.
+//! The responder's side of an anti-entropy exchange: reports which digests differ from its own, and sends the records that differ. It keeps no state between requests except the page being read.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +12,11 @@ use crate::protocol::message::Message;
 use crate::site::Site;
 use crate::site::merkle::trees::TreeId;
 
-/// Records of one page of a listing, at either side: hashing and comparing more at once is felt by clients.
+/// Most records in a page of a listing, on either side: clients would notice if more were hashed and compared at once.
 pub(super) const LISTED_RECORDS_MAX: u32 = 128;
 /// Payload bytes of one such page.
 pub(super) const LISTED_BYTES_MAX: usize = 256 << 10;
-/// Pages read for peers at one time; further questions are dropped, and asked again.
+/// Most pages read for peers at a time; further requests are dropped, and retried.
 const ANSWERS_MAX: usize = 16;
 
 /// A page being read for a peer.
@@ -34,7 +33,7 @@ pub(super) struct Answers {
 }
 
 impl Answers {
-    /// Which of these differ from ours? Gives the numbers of those that are equal.
+    /// Tells the peer which of its digests differ from ours. Returns the numbers of those that are equal.
     pub(super) fn on_digests(
         from: NodeId,
         op: OpId,
@@ -56,7 +55,7 @@ impl Answers {
         equal
     }
 
-    /// What of ours differs from these?
+    /// Starts a read to find which of our records differ from the peer's list.
     pub(super) fn on_keys(
         &mut self,
         node: NodeId,
@@ -119,7 +118,7 @@ impl Answers {
                 records.push((key, record));
             }
         }
-        // A damaged record is repaired by asking all replicas, not by what one of them holds.
+        // A damaged record is repaired from all replicas, never from just one.
         for key in &page.damaged {
             theirs.remove(key);
         }

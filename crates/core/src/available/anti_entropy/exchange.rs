@@ -1,5 +1,4 @@
-//! One comparison with one peer, from the side that asks: roots, a pause for what is in flight, roots again; then blocks,
-//! leaves and the records of leaves that differ, neighbours together. Records are only ever merged, and only where they change something.
+//! The initiator's side of a Merkle tree exchange with one peer. Compares roots (twice, so that writes in flight can land), then blocks, leaves, and the records of differing leaves. Records are only ever merged, and only if that changes something.
 //!
 //! ```text
 //! roots ──differ──▶ pause ──▶ roots ──differ──▶ blocks ──▶ leaves ──▶ list own leaf ──▶ keys ──▶ records: merge, send
@@ -29,17 +28,15 @@ use crate::site::merkle::trees::TreeId;
 
 /// How long after roots were found to differ they are compared again, in milliseconds: writes in flight arrive meanwhile.
 const PAUSE_MS: u64 = 500;
-/// An answer that stays out this long ends the comparison, in milliseconds.
+/// The exchange ends if an answer takes this long, in milliseconds.
 const ANSWER_MS: u64 = 5_000;
-/// After a listing, nothing is asked for this many times as long as it took: comparing many records leaves most of both
-/// nodes' time to clients, and ever more of it the slower they are.
+/// After a listing, the exchange pauses this many times as long as it took. That leaves most of both nodes' time to clients, and more the slower the nodes are.
 const REST_FACTOR: u64 = 5;
-/// But not for longer, in milliseconds: over a long way most of that time is spent travelling.
+/// The longest such pause, in milliseconds: on a long link most of the time is network latency.
 const REST_MS_MAX: u64 = 50;
-/// Leaves that differ are listed together if so many leaves or fewer between them don't, however full these are.
+/// Differing leaves are listed together if at most this many equal leaves lie between them, however full those are.
 const GAP_LEAVES: usize = 3;
-/// Where leaves are empty as a rule, they are listed together if about so many records or fewer lie between them: naming those
-/// costs less than a question more.
+/// Where most leaves are empty, differing ones are listed together if about this many records or fewer lie between them: listing those costs less than another round trip.
 const GAP_RECORDS: usize = 16;
 /// Most leaves listed together.
 const RUN_MAX: usize = 64;
@@ -75,12 +72,12 @@ struct KeysAsked {
 pub(super) struct Exchange {
     pub(super) peer: NodeId,
     pub(super) group: TreeSet,
-    /// Of this comparison's questions and writes, the one before the first and the last.
+    /// The id just before this exchange's first request or write, and its last id.
     first_op: OpId,
     op: OpId,
     awaited: Awaited,
     pub(super) deadline: Time,
-    /// Nothing is asked before.
+    /// No request is sent before this time.
     pub(super) due: Time,
     roots_left: Option<(Vec<PartitionId>, bool)>,
     partitions_left: VecDeque<PartitionId>,
@@ -116,7 +113,7 @@ impl Exchange {
         }
     }
 
-    /// True while an answer is out.
+    /// True while an answer is outstanding.
     pub(super) fn is_waiting(&self) -> bool {
         !matches!(self.awaited, Awaited::Nothing)
     }
@@ -126,7 +123,7 @@ impl Exchange {
         matches!(&self.awaited, Awaited::OwnPage(asked, _) if *asked == token)
     }
 
-    /// Asks the next question; false if nothing is left to ask.
+    /// Sends the next request; false if there is none left.
     pub(super) fn go_on(&mut self, site: &mut Site) -> bool {
         loop {
             if let Some(listing) = &mut self.listing {
@@ -167,7 +164,7 @@ impl Exchange {
             let Some((partitions, _)) = &self.roots_left else {
                 return false;
             };
-            // What is to be counted again meanwhile is not asked about, and so not answered.
+            // Trees that are being rebuilt meanwhile are not asked about, and so not answered.
             let group = self.group;
             let partitions: Vec<PartitionId> = partitions
                 .iter()
@@ -195,7 +192,7 @@ impl Exchange {
         self.due = Time(self.due.max(site.now.time).0.saturating_add(pause_us));
     }
 
-    /// False if none of these is counted here.
+    /// False if none of these trees is built here.
     fn ask_digests(&mut self, level: Level, numbers: Vec<u16>, site: &mut Site) -> bool {
         let group = self.group;
         let mut digests = Vec::with_capacity(numbers.len());
@@ -229,7 +226,7 @@ impl Exchange {
         true
     }
 
-    /// Every question has a number of its own: a late or repeated answer to another one is dropped.
+    /// Every request has its own id, so that late or duplicate answers to earlier ones are dropped.
     fn next_op(&mut self) -> OpId {
         self.op.0 = self.op.0.wrapping_add(1);
         self.op
@@ -352,8 +349,7 @@ impl Exchange {
         site.send(&[self.peer], Message::AntiEntropy(message));
     }
 
-    /// What comes behind the page that ends at `next`. Equal leaves are listed where they cost no page: what is left of one
-    /// is not, which may be a hash of a million fields.
+    /// Queues the rest of the range, after the page that ends at `next`. Equal leaves are listed only if that costs no extra page, so the remainder of one is skipped: it may be a hash of a million fields.
     fn list_later(&mut self, range: &Range, next: Bytes, site: &Site) {
         let Some(listing) = &mut self.listing else { return };
         let place = (listing.partition, range.bucket);
@@ -367,7 +363,7 @@ impl Exchange {
         }
     }
 
-    /// The peer gives what it holds otherwise. Contradictions are told by the caller: their keys are given back.
+    /// Handles the peer's differing records. Returns the keys of contradictory ones, for the caller to report.
     pub(super) fn on_records(&mut self, op: OpId, message: Answered, site: &mut Site) {
         if op != self.op || !matches!(self.awaited, Awaited::Records(..)) {
             return;
@@ -420,8 +416,7 @@ impl Exchange {
         self.repair(here, there, session, site);
     }
 
-    /// Nobody waits for these writes; they carry an operation all the same, since what one replica holds must not replace a
-    /// damaged record. Writes of operations are numbered from 1: the answers to number 0 concern nobody.
+    /// Nobody waits for these writes, but they carry an operation id, since one replica's state must not replace a damaged record. Operations number their writes from 1, so the answers to number 0 are ignored.
     fn repair(
         &mut self,
         here: Vec<(RecordKey, Arc<Record>)>,
@@ -471,8 +466,7 @@ pub(super) struct Answered {
     pub(super) failed: bool,
 }
 
-/// Leaves that differ, as a peer says, together with their neighbours; those that don't exist are dropped. At most `gap`
-/// equal leaves lie between two of a run.
+/// Groups the leaves that a peer reports as differing into runs, dropping those that don't exist. At most `gap` equal leaves lie between two neighbours in a run.
 fn runs_of(mut leaves: Vec<u16>, gap: usize) -> Vec<Run> {
     leaves.retain(|&leaf| leaf < LEAVES);
     leaves.sort_unstable();

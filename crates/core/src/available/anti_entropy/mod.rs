@@ -1,5 +1,4 @@
-//! Anti-entropy: every two replicas of a partition compare their trees for ever and send one another what differs, so that
-//! copies become equal without anybody reading them. See `docs/internals/anti-entropy.md`.
+//! Anti-entropy: every pair of replicas of a partition continually compares Merkle trees and exchanges the records that differ, so that replicas converge even on keys that nobody reads. See `docs/internals/anti-entropy.md`.
 
 mod answer;
 mod exchange;

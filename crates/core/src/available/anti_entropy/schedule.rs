@@ -1,5 +1,4 @@
-//! When this node counts its trees and with whom it compares them: ranges known to differ first, then every peer and every
-//! partition in turn, for ever, within a bound of bytes a second that an operator can change (`Work::AntiEntropy`).
+//! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges known to differ go first, then every peer and partition in turn, under a rate limit that operators can change (`Work::AntiEntropy`).
 //!
 //! ```text
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
@@ -22,22 +21,21 @@ use crate::site::merkle::trees::TreeId;
 
 /// A round begins at most this often, in milliseconds.
 const ROUND_MS: u64 = 5_000;
-/// A peer that has come up is compared with this soon, in milliseconds: what waits for it is delivered first.
+/// The delay before an exchange with a peer that has come up, in milliseconds: its hints are delivered first.
 const UP_MS: u64 = 1_000;
 /// Partitions whose roots go into one message.
 const ROOTS_MAX: usize = 512;
-/// How long after a store that could not read it is asked again, in milliseconds.
+/// The delay before a failed read of the store is retried, in milliseconds.
 const RETRY_MS: u64 = 5_000;
-/// A run gives up when so many passes in a row got no further than one before: with a peer that never counts its trees (it is
-/// paused), with copies that contradict each other, or under writes that go on and on.
+/// A run gives up after this many passes in a row without progress: against a paused peer that never builds its trees, with contradictory replicas, or under continuous writes.
 const VAIN_PASSES_MAX: u8 = 12;
-/// Anti-entropy draws its numbers from a generator of its own, so that what it does moves no other choice.
+/// Anti-entropy has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x656e_7472_6f70_7921;
 
-/// What an operator may know of anti-entropy.
+/// Anti-entropy's progress, for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AntiEntropyProgress {
-    /// Trees that are counted.
+    /// Trees that are built.
     pub trees_counted: usize,
     /// All trees of this node.
     pub trees: usize,
@@ -53,7 +51,7 @@ pub struct AntiEntropy {
     counting: Option<Token>,
     count_due: Time,
     round_at: Time,
-    /// What operators ask for: every partition is compared with every peer, and counted first if it must be.
+    /// Operators' runs: every partition is compared with every peer, after its tree is built if need be.
     runs: Runs,
     /// Rounds since a peer came up: says whose turn it is to compare what.
     rounds: u16,
@@ -61,16 +59,15 @@ pub struct AntiEntropy {
     exchange: Option<Exchange>,
     answers: Answers,
     dirty: BTreeSet<(TreeId, NodeId)>,
-    /// What the pass at hand has not found equal so far: one for each partition, group and peer that it took on.
+    /// What the current pass has not found equal yet: one for each partition, group and peer that it took on.
     open: usize,
-    /// The fewest that were left open by a pass of the run.
+    /// The lowest `open` that a pass of this run ended with.
     open_min: usize,
-    /// Passes of the run since that.
+    /// Passes since that minimum.
     vain_passes: u8,
 }
 
 impl AntiEntropy {
-    /// Nothing is known yet.
     #[must_use]
     pub fn new(seed: u64, now: Time) -> Self {
         Self {
@@ -90,8 +87,7 @@ impl AntiEntropy {
         }
     }
 
-    /// A partition of a bucket is known to differ from a peer's copy: it is compared before others. One that this node only stamped
-    /// or keeps something for is compared by its replicas.
+    /// Marks a partition of a bucket as differing from a peer's, to be compared first. If this node only coordinated the write or holds a hint, the comparison is left to the replicas.
     pub fn mark_dirty(&mut self, partition: PartitionId, bucket: BucketId, peer: NodeId, site: &Site) {
         if let Some(group) = site.trees.group(bucket)
             && site.routing.is_replica(site.id, (partition, bucket))
@@ -100,7 +96,6 @@ impl AntiEntropy {
         }
     }
 
-    /// Where anti-entropy is.
     #[must_use]
     pub fn progress(&self, site: &Site) -> AntiEntropyProgress {
         let (trees_counted, trees) = site.trees.progress();
@@ -112,13 +107,12 @@ impl AntiEntropy {
         }
     }
 
-    /// A run that was asked for is not over.
+    /// True while an operator's run is in progress.
     #[must_use]
     pub fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
-    /// When something is due.
     #[must_use]
     pub fn due(&self, site: &Site) -> Time {
         let count = if self.counting.is_none() && site.trees.is_counting() {
@@ -170,7 +164,7 @@ impl AntiEntropy {
         let Some((range, group)) = site.trees.next_page() else {
             return;
         };
-        // A target counts a partition as gently as it copies it. Other counts go at full pace, or the one after a crash would take days.
+        // A move's target builds a partition's tree as gently as it copies. Other builds go at full speed, or the one after a crash would take days.
         let touched = site.routing.partitions().touched(&range);
         let change = touched.and_then(|(first, _)| site.routing.part((first, range.bucket))?.change);
         let is_target = change.is_some_and(|change| change.target == Some(site.id));
@@ -229,7 +223,7 @@ impl AntiEntropy {
         }
     }
 
-    /// The comparison at hand is over, or is broken off.
+    /// Ends the current exchange, complete or not.
     fn end(&mut self, site: &mut Site) {
         let Some(exchange) = self.exchange.take() else { return };
         site.stats.entropy_exchanges += 1;
@@ -255,7 +249,7 @@ impl AntiEntropy {
         self.round_at = site.now.time.plus_ms(ROUND_MS);
     }
 
-    /// What a run is to compare it must have found equal, also what it has repaired: some of that may not have arrived.
+    /// A run must find everything equal, including what it has repaired: some repairs may not have arrived.
     fn needs_another_pass(&mut self, site: &Site) -> bool {
         let (counted, trees) = site.trees.progress();
         if counted < trees {
@@ -270,7 +264,7 @@ impl AntiEntropy {
         self.open > 0 && self.vain_passes < VAIN_PASSES_MAX
     }
 
-    /// What this node shares with peers that can be asked: dirty ranges first, then half of the rest.
+    /// Plans the partitions shared with reachable peers: dirty ranges first, then half of the rest.
     fn plan(&mut self, site: &mut Site) {
         self.runs.begin_pass();
         self.open = 0;
@@ -296,7 +290,6 @@ impl AntiEntropy {
         }
     }
 
-    /// A peer says something.
     pub fn on_message(&mut self, from: NodeId, message: AntiEntropyMessage, site: &mut Site) {
         let exchange = self.exchange.as_mut().filter(|exchange| exchange.peer == from);
         match message {
@@ -308,7 +301,7 @@ impl AntiEntropy {
             } => {
                 let equal = Answers::on_digests(from, op, group, level, &digests, site);
                 if level == Level::Roots {
-                    // The peer has repaired what this node knew to differ, which itself may be paused.
+                    // The peer has repaired a range that was dirty here; anti-entropy may be paused on this node.
                     for partition in equal.into_iter().map(PartitionId) {
                         self.dirty.remove(&(TreeId { partition, group }, from));
                     }
@@ -345,8 +338,7 @@ impl AntiEntropy {
         }
     }
 
-    /// A peer did not take what it was sent, or refuses to answer: whatever is sent next would be for nothing, too. The
-    /// partition stays known to differ.
+    /// A peer refused a write or a request, so going on would be futile. The partition stays dirty.
     pub fn on_refused(&mut self, from: NodeId, op: OpId, site: &mut Site) {
         let exchange = self.exchange.as_ref().filter(|exchange| exchange.peer == from);
         if exchange.is_some_and(|exchange| exchange.is_own(op)) {
@@ -354,7 +346,7 @@ impl AntiEntropy {
         }
     }
 
-    /// A store effect is answered; gives it back if it was not asked for here.
+    /// Handles a store reply, or returns it if it is not for anti-entropy.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let is_exchange = self
             .exchange
@@ -418,9 +410,7 @@ impl AntiEntropy {
     }
 }
 
-/// True if it is the turn of the replica with the lower id, or of the other one, to begin a comparison of a partition: it repairs
-/// both, so two at a time would find and send everything twice. Turns change with every round, so that a node that begins
-/// none (they are paused there) is compared all the same.
+/// True if it is this side's turn to start the exchange for a partition. One exchange repairs both replicas, so two at once would send everything twice. Turns alternate each round, so that a paused node is still compared.
 fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
     partition.0.wrapping_add(rounds).is_multiple_of(2) == is_lower
 }

@@ -1,6 +1,4 @@
-//! Several commands at once: items on one key run in order, each after the one before has its outcome; items on
-//! different keys overlap, a few at a time, so that whoever else asks this node or its peers has a turn between them. No
-//! atomicity is promised and none implied.
+//! Batches: several commands in one request, with no atomicity. Items on one key run in order, each after the previous one has its outcome. Items on different keys overlap, a few at a time, so that other requests to this node and its peers get a turn between them.
 
 use std::collections::VecDeque;
 
@@ -19,10 +17,9 @@ use crate::site::event::Event;
 use crate::site::local::Origin;
 use crate::site::memory_budget::Share;
 
-/// Items that run at a time: enough for a disk to sync many at once, and about a millisecond's work for each node that takes part.
-/// Whatever others ask meanwhile waits behind them, at each node that it passes.
+/// Most items that run at a time: enough for a disk to sync many at once, and about a millisecond of work for each node involved. Other requests queue behind them at every node they pass.
 const ITEMS_MAX: usize = 32;
-/// Partitions that are cleared at one time: the first clear of each reads its records, at every replica.
+/// Most partitions cleared at a time: the first clear of a partition reads its records at every replica.
 const CLEARS_MAX: usize = 8;
 
 /// A batch in flight.
@@ -32,16 +29,16 @@ pub struct Batching {
     waiting: Vec<Option<Command>>,
     /// For each item, the next one on the same key.
     next_on_key: Vec<Option<usize>>,
-    /// First items on their keys that wait for room.
+    /// Items that are first on their key and have not started yet.
     later: VecDeque<usize>,
     outcomes: Vec<Option<Outcome>>,
-    /// For each item: it may have written, so its outcome is never dropped to make room.
+    /// For each item, whether it may have written. If so, its outcome is never dropped to free memory.
     may_write: Vec<bool>,
     left: usize,
-    /// What reads have found, and the room that it takes.
+    /// The bytes that reads have found, which count against the memory budget.
     found_bytes: usize,
     share: Option<Share>,
-    /// Why no more is read.
+    /// Why further reads are refused.
     no_more_reads: Option<Cause>,
     is_clear: bool,
 }
@@ -84,7 +81,7 @@ impl Batching {
         Self::run(meta, puts.collect(), true, site)
     }
 
-    /// An item is done, or time is up.
+    /// Handles a finished item or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_late = matches!(event, Event::Deadline);
         if let Event::Child(index, outcome) = event
@@ -163,12 +160,12 @@ impl Batching {
         }
     }
 
-    /// What was read is kept until all is done.
+    /// Holds an item's result in memory until the whole batch is done.
     fn keep(&mut self, outcome: Outcome, site: &Site) -> Outcome {
         let bytes = outcome.found_bytes();
-        let has_no_room = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSpace);
-        if has_no_room || (bytes > 0 && self.no_more_reads == Some(Cause::NoSpace)) {
-            return self.give_room_back();
+        let is_over_budget = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::NoSpace);
+        if is_over_budget || (bytes > 0 && self.no_more_reads == Some(Cause::NoSpace)) {
+            return self.release_memory();
         }
         if bytes == 0 {
             return outcome;
@@ -188,9 +185,8 @@ impl Batching {
         outcome
     }
 
-    /// One read has found no room: the others of this batch give theirs back. If all batches kept what they have and waited for
-    /// more, none would ever be done.
-    fn give_room_back(&mut self) -> Outcome {
+    /// One read did not fit the memory budget, so the other reads of this batch release their shares. If every batch kept its share and waited for more, they would deadlock.
+    fn release_memory(&mut self) -> Outcome {
         let refused = || Outcome::Failed(Failure::refused(Cause::NoSpace));
         self.no_more_reads = Some(Cause::NoSpace);
         self.share = None;
@@ -204,7 +200,7 @@ impl Batching {
         refused()
     }
 
-    /// What has not begun by the deadline is not begun any more.
+    /// Items that have not started by the deadline never start.
     fn give_up_waiting(&mut self) {
         self.later.clear();
         let (needed, answered, n) = (1, 0, 1);
@@ -229,8 +225,7 @@ impl Batching {
     }
 }
 
-/// A bucket is cleared once every partition is; the first failure speaks for all. It was not applied only if it was applied
-/// nowhere: one partition that is empty, or may be, makes it unknown.
+/// A bucket is cleared once every partition is; otherwise the first failure is reported. The clear is "not applied" only if it was applied nowhere: one partition that was or may have been cleared makes it unknown.
 fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
     let mut least: Option<Answered> = None;
     let mut failed: Option<Failure> = None;
@@ -248,7 +243,7 @@ fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
                 let fewer = least.is_none_or(|known| written.answered.answered < known.answered);
                 least = if fewer { Some(written.answered) } else { least };
             }
-            // Of a peer that ran something else than a put, if anything: who knows what.
+            // A peer ran something other than a put, or nothing: the effect is unknown.
             Outcome::Found(_)
             | Outcome::View(..)
             | Outcome::Updated(..)
@@ -276,7 +271,7 @@ fn clear_outcome(outcomes: Vec<Outcome>) -> Outcome {
 mod tests {
     use super::*;
 
-    /// One partition had been cleared, another had refused: the client was told that nothing had happened.
+    /// If one partition was cleared and another refused, the client must not be told that nothing happened.
     #[test]
     fn a_clear_that_some_partition_took_is_not_called_not_applied() {
         let refused = || Outcome::Failed(Failure::refused(Cause::NoSuchBucket));
@@ -293,7 +288,7 @@ mod tests {
         assert_eq!(certainty(vec![written, refused()]), Certainty::Unknown);
     }
 
-    /// It panicked at what a peer had sent.
+    /// An unexpected outcome from a peer must not cause a panic.
     #[test]
     fn a_partition_answered_with_something_else_is_not_known_to_be_cleared() {
         let strange = Outcome::Updated(crate::model::keyspace::UpdateReply::Done, Answered::default());

@@ -1,5 +1,4 @@
-//! Replicas that have refused a write because too much waits for their disk, or for the connection to them. While the write has no
-//! quorum they are asked again, after pauses that double: most often they have room a sync later.
+//! Retry with exponential backoff for replicas that refused a write because their disk or connection is backlogged. They are retried while the write has no quorum: most often they can take it one sync later.
 
 use smallvec::SmallVec;
 
@@ -8,16 +7,16 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::site::Site;
 
-/// The first pause, in milliseconds: some syncs of a sound disk.
+/// The first pause, in milliseconds: a few syncs of a healthy disk.
 const PAUSE_MS: u64 = 20;
-/// After so many refusals the pause grows no more, and a fallback is better than the replica.
+/// After this many refusals the pause stops growing, and a fallback is preferred to the replica.
 const REFUSALS_MAX: u32 = 5;
 
 #[derive(Debug)]
 struct BusyReplica {
     node: NodeId,
     refusals: u32,
-    /// When it is asked again; never, while it is being asked.
+    /// When to retry; never while a request is in flight.
     due: Time,
 }
 
@@ -25,7 +24,7 @@ struct BusyReplica {
 pub struct BusyReplicas(Vec<BusyReplica>);
 
 impl BusyReplicas {
-    /// A replica has refused: the operation is to look again.
+    /// Records a refusal and schedules a wake-up of the operation.
     pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         let known = self.0.iter().position(|replica| replica.node == node);
         let before = known.map_or(0, |at| self.0.remove(at).refusals);
@@ -35,7 +34,7 @@ impl BusyReplicas {
         site.looks.insert(due, meta.id);
     }
 
-    /// True if a replica that refuses once more is not busy for a moment only.
+    /// True if one more refusal would show that the replica is busy for more than a moment.
     #[must_use]
     pub fn stays_busy(&self, node: NodeId) -> bool {
         self.0
@@ -43,7 +42,7 @@ impl BusyReplicas {
             .any(|replica| replica.node == node && replica.refusals + 1 == REFUSALS_MAX)
     }
 
-    /// Those to ask again now.
+    /// The replicas to retry now.
     pub fn take_due(&mut self, now: Time) -> SmallVec<[NodeId; 3]> {
         let mut due = SmallVec::new();
         for replica in self.0.iter_mut().filter(|replica| replica.due <= now) {

@@ -1,5 +1,4 @@
-//! Updates of a key that wait while another begins go along with it: one quorum read, each applied to what the one before left,
-//! one commit, one spread. So a key that many update pays one sync for all of them
+//! Coalesced updates: updates queued on a key join the one that holds its lock (the leader). They share one quorum read, one commit and one replication round, and each is applied to the result of the one before. A hot key thus pays one sync for all of them
 //! ([why that is safe](../../../../docs/decisions/0010-waiting-updates-share-a-sync.md)).
 
 use bytes::Bytes;
@@ -13,17 +12,17 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 
-/// Most updates that go along: the first is answered no sooner than the last.
+/// Most updates in one group: the first is answered no sooner than the last.
 const COALESCED_MAX: usize = 256;
 /// Most bytes that they write, with [`FIELD_BYTES`] for each field.
 const WEIGHT_MAX: usize = 64 << 10;
 /// Most bytes of a string that all of them together copy in one step.
 const COPIED_BYTES_MAX: usize = 4 << 20;
 const FIELD_BYTES: usize = 32;
-/// How much longer than the one that it goes with an update may want to wait: it shares its deadline.
+/// By how much an update's deadline may exceed that of the leader, whose deadline it then shares.
 const PATIENCE_MS: u64 = 1_000;
 
-/// What becomes of an update whose reply is known, when the commit that carries it ends.
+/// The reply computed for an update, held until the shared commit ends.
 #[derive(Debug)]
 pub struct CoalescedFate {
     /// What to answer, or why it is refused.
@@ -59,41 +58,39 @@ impl CoalescedFate {
         }
     }
 
-    /// The attempt is made again: what it wrote stands at some replicas.
+    /// Prepares a retry: what the last attempt wrote remains at some replicas.
     pub fn try_again(&mut self) {
         self.is_tried |= self.reply.is_ok();
     }
 }
 
-/// One that goes along.
+/// An update that has joined a leader.
 #[derive(Debug)]
 pub struct CoalescedUpdate {
     waiting: WaitingUpdate,
-    /// What is answered to it.
     pub share: CoalescedFate,
 }
 
 impl CoalescedUpdate {
-    /// What it does.
     #[must_use]
     pub fn update(&self) -> &Update {
         &self.waiting.command.update
     }
 }
 
-/// Those that go along with one update, in their order.
+/// The updates that have joined one leader, in order.
 #[derive(Debug, Default)]
 pub struct CoalescedUpdates {
-    /// What they want to know is being read; they are still in the queue.
+    /// Included in the leader's read, but still in the lock's queue.
     chosen: Vec<WaitingUpdate>,
-    /// Their answers come from here.
+    /// Taken into the leader's commit; they are answered from here.
     aboard: Vec<CoalescedUpdate>,
-    /// In company it did not work.
+    /// Coalescing failed, so the leader goes on alone.
     is_alone: bool,
 }
 
 impl CoalescedUpdates {
-    /// Chooses those of the first that wait for `leader`'s key that may go along with it.
+    /// Chooses, from the front of the queue for `leader`'s key, the updates that may join it.
     pub fn choose(&mut self, leader: &UpdateKey, deadline: Time, site: &Site, group: &Bytes) {
         if self.is_alone || !self.aboard.is_empty() {
             return;
@@ -107,13 +104,13 @@ impl CoalescedUpdates {
         self.chosen = chosen.cloned().collect();
     }
 
-    /// True if others are read for, or go along.
+    /// True if the read or the commit includes other updates.
     #[must_use]
     pub fn is_company(&self) -> bool {
         !self.chosen.is_empty() || !self.aboard.is_empty()
     }
 
-    /// What to read for all.
+    /// Extends `want` to what all the updates need.
     #[must_use]
     pub fn want(&self, mut want: Want) -> Want {
         let aboard = self.aboard.iter().map(CoalescedUpdate::update);
@@ -123,14 +120,13 @@ impl CoalescedUpdates {
         want
     }
 
-    /// What was asked for all could not be read: that may be for one of them. True if there is somebody to leave behind.
+    /// Drops the chosen updates after the shared read has failed, since one of them may be the cause. True if there were any.
     pub fn leave_behind(&mut self) -> bool {
         self.is_alone = true;
         !std::mem::take(&mut self.chosen).is_empty()
     }
 
-    /// Takes along those that still wait. From now on they share what becomes of this commit. Each of them may copy the
-    /// string, of so many bytes, once more: of a long one few go along.
+    /// Takes in the chosen updates that still wait; from now on they share the fate of this commit. Each may copy the string of `string_bytes` once more, so few join when it is long.
     pub fn board(&mut self, group: &Bytes, string_bytes: usize, site: &mut Site) -> &mut [CoalescedUpdate] {
         let coalesced_max = COPIED_BYTES_MAX / string_bytes.max(1);
         for waiting in std::mem::take(&mut self.chosen).into_iter().take(coalesced_max) {
@@ -149,12 +145,11 @@ impl CoalescedUpdates {
         self.aboard.iter().any(|update| update.share.is_tried)
     }
 
-    /// The attempt is made again.
     pub fn try_again(&mut self) {
         self.aboard.iter_mut().for_each(|update| update.share.try_again());
     }
 
-    /// Tells each what became of it. One that was refused because of an earlier one's write fails with it.
+    /// Gives each update its outcome. One that was refused because of an earlier one's write fails if that write fails.
     pub fn tell(&mut self, fate: &Result<Answered, Failure>, site: &mut Site) {
         for mut update in std::mem::take(&mut self.aboard) {
             if let (Err(failure), Err(cause)) = (fate, &mut update.share.reply) {
@@ -165,14 +160,14 @@ impl CoalescedUpdates {
         }
     }
 
-    /// Nothing was done for any, for this node can't stamp: each looks for another replica.
+    /// This node can't stamp and has done nothing: each update looks for another replica.
     pub fn set_down(&mut self, site: &mut Site) {
         for update in std::mem::take(&mut self.aboard) {
             site.notify(update.waiting.op, Event::Carried(None));
         }
     }
 
-    /// Nothing was done for any: those whose time is not up wait again. True if there was anybody.
+    /// Nothing was done: updates whose deadline has not passed wait in the queue again. True if there were any.
     pub fn put_back(&mut self, group: &Bytes, site: &mut Site) -> bool {
         let had_any = self.leave_behind() || !self.aboard.is_empty();
         self.aboard.clear();
@@ -180,7 +175,7 @@ impl CoalescedUpdates {
         had_any
     }
 
-    /// A planted bug: they are answered before what carries them is durable anywhere.
+    /// A planted bug: the updates are answered before their commit is durable anywhere.
     pub fn tell_too_early(&mut self, site: &mut Site) {
         if active(Mutant::CoalescedAnsweredEarly) {
             self.tell(&Ok(Answered::default()), site);
@@ -188,10 +183,10 @@ impl CoalescedUpdates {
     }
 }
 
-/// True if `waiting` may go along: it may share the read, wants to be as sure, and is about as patient.
+/// True if `waiting` may join the leader: it can share the read, asks for the same quorums, and has a similar deadline.
 fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Site) -> bool {
     let own = site.routing.own_dc();
-    // What was asked here and what was forwarded by a node of the same data centre differ in words.
+    // A local request and one forwarded within the data centre name the same quorum differently.
     let quorums = |command: &UpdateKey| {
         let bucket = site.bucket(command.target.bucket)?;
         let Options {

@@ -1,6 +1,4 @@
-//! What an update has written in attempts that were outbid. Some of it stands: at replicas that had nothing greater, or in other records
-//! of the same key. Computed anew on top of that, the update would take its own writes for somebody else's: HSET would find
-//! its fields there, APPEND append twice. So it is computed on what it had found in their place.
+//! Retries of an update that was outbid (a replica held a greater timestamp). Part of an earlier attempt may survive, at replicas that had nothing greater or in other records of the key. Recomputed on top of that, the update would take its own writes for another client's: HSET would find its fields present, APPEND would append twice. So its own writes are replaced by what it had read before them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,12 +14,12 @@ pub struct Earlier {
     stamped: Vec<(Timestamp, Timestamp)>,
     /// What the last attempt was computed on.
     found: Gathered,
-    /// The records that the last attempt spread.
+    /// The records that the last attempt replicated.
     pub records: Vec<(RecordKey, Arc<Record>)>,
 }
 
 impl Earlier {
-    /// An attempt of this node, which read and spread these, was outbid.
+    /// Records an outbid attempt of this node, with what it read and replicated.
     pub fn add(
         &mut self,
         stamped: Option<(Timestamp, Timestamp)>,
@@ -35,7 +33,7 @@ impl Earlier {
         self.records = spread.to_vec();
     }
 
-    /// What was gathered now, with what was there before wherever it shows what this update wrote.
+    /// `gathered`, with this update's own writes replaced by what was there before them.
     #[must_use]
     pub fn taken_back<'a>(&self, gathered: &'a Gathered) -> Cow<'a, Gathered> {
         if self.stamped.is_empty() {
@@ -49,7 +47,7 @@ impl Earlier {
         Cow::Owned(before)
     }
 
-    /// One record, likewise: register by register.
+    /// Undoes this update's writes in one record, register by register.
     fn before(&self, shown: &Arc<LwwRecord>, found: Option<&LwwRecord>) -> Arc<LwwRecord> {
         let owns = (
             self.has_stamped(shown.timestamp),
@@ -74,7 +72,7 @@ impl Earlier {
         Arc::new(before)
     }
 
-    /// By the counter: above a clock that is far ahead a node may stamp two records with one reading.
+    /// Compares counters: above a clock that is far ahead, a node may stamp two records with the same reading.
     fn has_stamped(&self, timestamp: Timestamp) -> bool {
         let is_between = |(first, last): &(Timestamp, Timestamp)| (first.dot..=last.dot).contains(&timestamp.dot);
         self.stamped.iter().any(is_between)

@@ -1,11 +1,8 @@
-//! A command that a replica runs for this node. It is tried at another replica only if the first surely did not run it, or if
-//! its client request id lets the next replica ask whether it did. A put that no replica can stamp is stamped by a node that stands
-//! in for one. Whoever stamps counts local quorums in this node's data centre. The client's connection and deadline stay here.
+//! Request forwarding: a replica coordinates a command for this node, which keeps the client's connection and deadline. The command is retried at another replica only if the first surely did not run it, or if a client request id makes the retry idempotent. Local quorums refer to this node's data centre, whoever coordinates.
 //! ```text
 //! replicas that are up ──none would──▶ this node, a slow replica ──it is none──▶ fallbacks ──none would──▶ refused
 //! ```
-//! A replica that falls silent is given up within half a second ([`crate::site::silence`]): what it had may have been run, and
-//! the next commands go elsewhere.
+//! A replica that falls silent is given up within half a second ([`crate::site::silence`]): it may have run what it was sent, and later commands go elsewhere.
 
 use std::collections::VecDeque;
 
@@ -38,12 +35,12 @@ pub struct Forwarding {
     /// Who may stamp it when no replica would, best first; this node may be one of them.
     fallbacks: VecDeque<NodeId>,
     asks_fallback: bool,
-    /// For whom it waits; `None` before it was sent to anybody.
+    /// The node whose answer is awaited; `None` before the first send.
     wait: Option<Wait>,
     n: u8,
-    /// Of the key's partition, when the replicas were looked up.
+    /// The epoch of the key's partition when the replicas were looked up.
     epoch: Epoch,
-    /// The replica knows another ring than this node: it is planned anew then.
+    /// Set if the replica is on another ring than this node; the command is then planned anew.
     other_ring: OtherRing,
     /// Answers that the write waits for.
     needed: u8,
@@ -51,7 +48,7 @@ pub struct Forwarding {
     may_have_run: bool,
     /// This node is a replica itself, and merely slow.
     may_run_here: bool,
-    /// Of replicas.
+    /// Why replicas have refused.
     refusals: SmallVec<[Refusal; 3]>,
 }
 
@@ -62,8 +59,7 @@ impl Forwarding {
         fix_quorums(&mut command, site);
         let others = replicas.iter().filter(|replica| replica.node != site.id);
         let mut candidates: Vec<&Replica> = others.filter(|replica| site.peers.is_up(replica.node)).collect();
-        // Those that would keep it waiting come last, in their order. Updates of a key take turns at its primary replica, wherever
-        // they were asked for: near replicas come first for puts alone.
+        // Slow and silent replicas come last, in their order. Updates of a key are serialized at its primary replica, whichever node received them, so only puts prefer near replicas.
         let (own, is_put) = (site.routing.own_dc(), matches!(command, Command::Put(_)));
         candidates.sort_by_key(|replica| (drawback_of(replica.node, site), is_put && replica.dc != own));
         let candidates = candidates.into_iter().map(|replica| replica.node).collect();
@@ -101,7 +97,6 @@ impl Forwarding {
         (op.send_next(site) == Progress::Continue).then_some(op)
     }
 
-    /// An outcome, a refusal, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let Some(wait) = &mut self.wait else {
             return Progress::Continue;
@@ -118,11 +113,11 @@ impl Forwarding {
                 self.fail_silent(site)
             }
             Event::Forwarded(from, Outcome::Failed(failure)) if from == at && self.may_have_run => {
-                // This replica speaks for itself: what became of it at the one before nobody can tell.
+                // This replica speaks only for itself: the outcome at the previous one is unknown.
                 let certainty = Certainty::Unknown;
                 self.end(Failure { certainty, ..failure }, site)
             }
-            // It has no room to keep it: the next one may.
+            // It has no space for the write; the next node may.
             Event::Forwarded(from, Outcome::Failed(failure))
                 if from == at && self.asks_fallback && is_for_others(&failure) && !self.fallbacks.is_empty() =>
             {
@@ -133,9 +128,9 @@ impl Forwarding {
                 site.finish(self.meta.origin, outcome);
                 Progress::Done
             }
-            // A new boot of the replica speaks, or a repeat came late: an earlier copy may have run.
+            // The replica has restarted, or a duplicate came late: an earlier delivery may have run.
             Event::Refused(from, _, Refusal::StaleSession) if from == at => self.on_lost(site),
-            // It did nothing, and somebody else may be first by now.
+            // It did nothing, and another node may be the primary replica by now.
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
                 wait.end(site);
                 if let Some(cause) = never_comes(from, site) {
@@ -178,7 +173,7 @@ impl Forwarding {
         }
     }
 
-    /// As soon as this node or the replica knows a change, or after a while.
+    /// Plans again once this node or the replica learns of a ring change, or after a while.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
         let epoch = plan_of(&self.command, site).map_or(self.epoch, |plan| plan.replicas.epoch);
         if epoch == self.epoch && self.other_ring.take_due(site).is_empty() {
@@ -188,7 +183,7 @@ impl Forwarding {
         Progress::Done
     }
 
-    /// Nobody can tell whether the replica ran it.
+    /// Handles a lost forward: whether the replica ran it is unknown.
     fn on_lost(&mut self, site: &mut Site) -> Progress {
         self.may_have_run = true;
         if self.can_retry() {
@@ -250,7 +245,7 @@ impl Forwarding {
         Progress::Done
     }
 
-    /// Replicas that are overloaded or full say no for all: others that took their writes would be overloaded or filled next.
+    /// No fallback is used if replicas are overloaded or full: the nodes that took their writes would be next.
     fn may_be_fallback(&self) -> bool {
         let are_all_full = self.is_full() && self.refusals.len() >= usize::from(self.n);
         !self.refusals.contains(&Refusal::Busy) && !are_all_full
@@ -265,7 +260,7 @@ impl Forwarding {
         matches!(&self.command, Command::Put(put) if is_idempotent(put.request.as_ref()))
     }
 
-    /// Every replica said no, and said that it did nothing.
+    /// Fails the command after every replica has refused it without effect.
     fn fail_refused(&mut self, site: &mut Site) -> Progress {
         let cause = if self.is_full() {
             Cause::DiskFull
@@ -329,7 +324,7 @@ fn is_answer_to(command: &Command, outcome: &Outcome) -> bool {
     }
 }
 
-/// True if nothing was done for want of something that another node may have.
+/// True if nothing was done for lack of a resource that another node may have.
 fn is_for_others(failure: &Failure) -> bool {
     failure.certainty == Certainty::NotApplied
         && matches!(
@@ -346,7 +341,7 @@ fn needed(command: &Command, plan: &CheckedTarget, site: &Site) -> u8 {
     need.map_or(1, |need| need.count())
 }
 
-/// What is local is so to this node, wherever the command runs.
+/// Pins local quorums to this node's data centre, wherever the command runs.
 fn fix_quorums(command: &mut Command, site: &Site) {
     if active(Mutant::LocalQuorumElsewhere) {
         return;

@@ -1,5 +1,4 @@
-//! What a reader is shown of a record: visible versions, the context, and how many tombstones stand behind it. Expiry is
-//! applied here, after merging, and changes nothing that is stored.
+//! Read results: the visible versions of a record, its context, and the number of hidden tombstones. Expiry is applied here, after merging, and changes nothing that is stored.
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, LwwRecord, Payload, Record, Value};
@@ -10,7 +9,6 @@ use crate::model::outcome::{Answered, Found, Sibling};
 pub enum Shown<'a> {
     /// Nothing: no record, a tombstone, or one that has expired or was cleared.
     Nothing,
-    /// This value.
     Value(&'a Value),
     /// The head of a hash.
     HashHead,

@@ -1,4 +1,4 @@
-//! A get: ask all replicas, answer when r of them count, then repair the replicas that were behind.
+//! Quorum reads: ask all replicas, answer once r have counted, then run read repair on the stale ones.
 
 use crate::available::coordinator::found::found;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
@@ -10,7 +10,6 @@ use crate::model::read::ReadWant;
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// A get in flight.
 #[derive(Debug)]
 pub struct Getting {
     meta: Meta,
@@ -42,7 +41,6 @@ impl Getting {
         (get.advance(state, site) == Progress::Continue).then_some(get)
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         let state = self.round.on(event, site);
@@ -56,7 +54,7 @@ impl Getting {
         if !self.replied {
             match state {
                 RoundState::Pending => return Progress::Continue,
-                // The other replicas are still heard: what kept the read from an answer may be what they can repair.
+                // Keep listening to the other replicas: read repair may fix what made the read fail.
                 RoundState::Failed(cause) => {
                     self.replied = true;
                     site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause)));

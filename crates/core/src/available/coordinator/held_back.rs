@@ -1,4 +1,4 @@
-//! Slow replicas that a read does not ask while the others are enough.
+//! Hedged reads: slow replicas are asked only if the others take long or are too few.
 
 use smallvec::SmallVec;
 

@@ -1,7 +1,4 @@
-//! A whole record from elsewhere, merged at w replicas: its dots, context and expiry stay as they are, and importing it again
-//! changes nothing. Only what was deleted or cleared since is stamped anew, in last-writer-wins buckets: a backup brings back
-//! what it holds. What it says is a client's claim: no clock in it may be ahead, and beside what is there already it may not
-//! make more of a key than a put could.
+//! Import: merges a whole exported record at w replicas. Its dots, context and expiry are kept, so importing is idempotent. In last-writer-wins buckets, what was deleted or cleared since is stamped anew, so that a backup restores what it holds. The record is untrusted input: none of its clocks may be in the future, and merged with the existing record it may not exceed the limits of a put.
 
 use std::sync::Arc;
 
@@ -26,10 +23,9 @@ use crate::model::storage::Space;
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// The number of the only write of an import: none of a client's put, which may prune a context.
+/// The attempt number of an import's only write. It differs from those of client puts, which may prune a context.
 const ATTEMPT: u16 = u16::MAX;
 
-/// An import in flight.
 #[derive(Debug)]
 pub struct Importing {
     meta: Meta,
@@ -82,7 +78,6 @@ impl Importing {
         (import.on_read(state, site) == Progress::Continue).then_some(import)
     }
 
-    /// Answers, acknowledgements, losses, the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match &mut self.stage {
             Stage::Reading(round) => {
@@ -114,7 +109,7 @@ impl Importing {
         if let Some(held) = held
             && let mut both = Record::clone(&self.record)
             && both.merge(held).is_ok()
-            && let Err(failure) = has_room(&self.plan.bucket, &both, Some(held))
+            && let Err(failure) = check_limits(&self.plan.bucket, &both, Some(held))
         {
             return self.finish(Outcome::Failed(failure), site);
         }
@@ -154,7 +149,7 @@ impl Importing {
     }
 
     fn spread_again(&mut self, site: &mut Site) -> Progress {
-        // A number of a read: it is none of a client's put.
+        // Use a read's attempt number, so that this is not taken for a client's put.
         let attempt = site.next_attempt();
         if let Stage::Spreading(spread) = &mut self.stage {
             *spread = spread.again(attempt, site);
@@ -170,7 +165,7 @@ impl Importing {
     }
 }
 
-/// Up to when the key was deleted, if that hides what is brought and nothing newer stands there.
+/// The clock of the key's deletion, if that hides the imported record and nothing newer is there.
 fn deleted_at(
     brought: &LwwRecord,
     held: Option<&LwwRecord>,
@@ -204,7 +199,7 @@ fn spread(meta: Meta, plan: &CheckedTarget, size: QuorumSize, record: &Arc<Recor
     let records = vec![(plan.key.clone(), Arc::clone(record))];
     let stamped_by = StampedBy::Replica { strict: true };
     let mut spread = Spread::start(meta, ATTEMPT, &plan.replicas, size, stamped_by, space, records, site);
-    // A replica that holds something newer keeps it: that is what a merge is.
+    // A replica that holds something newer keeps it, as in any merge.
     spread.yield_to_winner();
     spread.ask_own(site);
     spread
@@ -227,7 +222,7 @@ fn fits(bucket: &Bucket, record: &Record, now: Wall) -> Result<(), Failure> {
         (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
         (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
     }
-    has_room(bucket, record, None)?;
+    check_limits(bucket, record, None)?;
     let ahead_ms = latest(record).0.saturating_sub(now.0);
     if ahead_ms > CLOCK_AHEAD_MS_MAX {
         let (ahead, most) = (ahead_ms / 1_000, CLOCK_AHEAD_MS_MAX / 1_000);
@@ -254,8 +249,8 @@ fn latest(record: &Record) -> Wall {
     }
 }
 
-/// A record makes no more of its key than puts may, unless as much is there already.
-fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
+/// Checks that the merged record is within the limits of a put, unless the existing one exceeds them as much.
+fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(), Failure> {
     let too_much = |what: String| {
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
         Err(Failure::refused(Cause::BadRequest(text)))
@@ -277,7 +272,7 @@ fn has_room(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Result<(
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
-    // More than a put may: replicas that stamped at the same time have added theirs up, and the backup must still come back.
+    // More than a put may leave: concurrent puts at different replicas add up, and their backup must still be restorable.
     let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));

@@ -1,4 +1,4 @@
-//! What each replica holds for one key, silent ones included: for operators, and for doubting the rest.
+//! Inspection: reports what each replica holds for one key, and which replicas are silent. For operators and debugging.
 
 use std::sync::Arc;
 
@@ -14,7 +14,6 @@ use crate::protocol::message::{Attempt, ReadAnswer};
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// An inspection in flight.
 #[derive(Debug)]
 pub struct Inspecting {
     meta: Meta,
@@ -53,7 +52,7 @@ impl Inspecting {
         Some(op)
     }
 
-    /// An answer, a loss, or the deadline: whoever is silent then is shown as silent.
+    /// Replicas that have not answered by the deadline are reported as silent.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match event {
             Event::Read(from, _, answer) => self.note(from, Some(answer)),

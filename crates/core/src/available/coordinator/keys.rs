@@ -1,6 +1,4 @@
-//! A page of a bucket's keys in ring order: partitions with the same replicas are read as one range, r replicas at a time,
-//! merged, then filtered. Ranges are cut where the primary replica's answer ends. A page ends when it is full or when enough was
-//! read for it, wherever that is, and says where the next one begins.
+//! Key scans: one page of a bucket's keys in ring order. Partitions with the same replicas are read as one range from r replicas, merged, then filtered. A range is cut where the shortest counted answer ends. A page ends when it is full or when enough was read for it, and says where the next one begins.
 
 use std::sync::Arc;
 
@@ -30,14 +28,14 @@ use crate::protocol::message::Refusal;
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// Ranges read for one page before it is answered as it is, empty or not: it may lead over records that are all gone.
+/// Most ranges read for one page. Then it is returned even if empty, since it may span only deleted records.
 const ROUNDS_PER_PAGE_MAX: u32 = 16;
-/// Least records of the first of them.
+/// The least number of records that the first range asks for.
 const FIRST_RECORDS_MIN: u32 = 64;
 
 const NO_CURSOR: &str = "the cursor is not one that a page of this bucket gave; start without it";
 
-/// True if a field of a Redis hash is to be seen, given the key's head.
+/// True if a field of a Redis hash is visible, given the key's head.
 #[must_use]
 pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> bool {
     let under_head = head.is_none_or(|head| {
@@ -47,7 +45,6 @@ pub fn field_is_visible(field: &LwwRecord, head: Option<&LwwRecord>, cleared_at:
     under_head && field.is_visible(wall, cleared_at)
 }
 
-/// A page in flight.
 #[derive(Debug)]
 pub struct Walking {
     meta: Meta,
@@ -57,14 +54,14 @@ pub struct Walking {
     rounds: u32,
     /// The first partition after the range being read; `None` at the end of the ring.
     window_end: Option<PartitionId>,
-    /// The partition key being looked at, its head, and whether it was given already.
+    /// The current partition key, its head, and whether it was already returned.
     group: Bytes,
     head: Option<Arc<Record>>,
     is_given: bool,
     items: Vec<KeyItem>,
     bytes: usize,
     last_hash: u64,
-    /// Nothing before this name is given. If it is inside a hash, the hash's head is read first, alone.
+    /// Nothing before this name is returned. If it is inside a hash, the hash's head is read first, alone.
     begin: Bytes,
     answered: Option<Answered>,
 }
@@ -88,7 +85,6 @@ impl Walking {
         }
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         if let Err(failure) = self.narrow(&event, site) {
             return self.fail(failure.cause, site);
@@ -97,8 +93,7 @@ impl Walking {
         self.advance(state, site)
     }
 
-    /// A round of several partitions can't follow the ring: they may have different replicas by now. Nor can it write back where their
-    /// epochs differ. So its first partition is read alone.
+    /// Narrows a round to its first partition. A round over several can't follow a ring change, after which they may have different replicas, nor write back where their epochs differ.
     fn narrow(&mut self, event: &Event, site: &mut Site) -> Result<(), Failure> {
         let (
             want @ ReadWant::Range {
@@ -143,7 +138,7 @@ impl Walking {
             Some(name) if name.is_field() => (name.with_sort_key(&[]).to_bytes(), 1),
             Some(_) | None => (begin.clone(), (limit + 1).clamp(FIRST_RECORDS_MIN, STEP_RECORDS_MAX)),
         };
-        // A page ends beyond where it began, whatever it found there: a walk would stand still.
+        // A page must end beyond its start, whatever it found, or the scan would make no progress.
         let last_hash = RecordKey::hash_from(bucket.id, &start).unwrap_or(u64::MAX);
         let expected = records_max * RECORD_BYTES_EXPECTED as u32;
         let (round, window_end) = window(
@@ -218,7 +213,7 @@ impl Walking {
         }
     }
 
-    /// Takes up a merged range; `Some` if the walk ends here.
+    /// Adds a merged range to the page; `Some` if the page ends here.
     fn add(&mut self, merged: &Merged, site: &mut Site) -> Option<Progress> {
         let wall = site.expiry_wall();
         for (name, record) in &merged.records {
@@ -296,7 +291,7 @@ impl Walking {
         });
     }
 
-    /// Of a key that was given once nothing more is read: a hash may have many fields.
+    /// Skips the rest of a key that was already returned: a hash may have many fields.
     fn past_given(&self, next: &Bytes) -> Bytes {
         let is_over = matches!(self.command.want, KeysWant::Keys(_)) && self.is_given && next.starts_with(&self.group);
         let after = if is_over { after_prefix(&self.group) } else { None };
@@ -331,7 +326,7 @@ impl Walking {
     }
 }
 
-/// The last place at or before a hash where a cursor of SCAN can stand.
+/// The last position at or before a hash that a SCAN cursor can express.
 fn cursor_place(hash: u64) -> u64 {
     hash >> CURSOR_DROPPED_BITS << CURSOR_DROPPED_BITS
 }
@@ -341,7 +336,7 @@ fn is_of_bucket(name: &[u8], bucket: &Bucket) -> bool {
     name.starts_with(&bucket.id.0.to_be_bytes()) && name.len() <= RecordKey::BYTES_MAX
 }
 
-/// Starts the read of so many records and bytes of the partitions from `start` on that have the same replicas.
+/// Starts a read, bounded in records and bytes, of the partitions from `start` on that have the same replicas.
 fn window(
     meta: Meta,
     bucket: &Bucket,
@@ -351,7 +346,7 @@ fn window(
     site: &mut Site,
 ) -> Result<(ReadRound, Option<PartitionId>), Failure> {
     validate::bucket(bucket.id, site)?;
-    // Where a page begins, a peer may say that answered the one before.
+    // `start` may come from the peer that answered the previous page.
     let hash = RecordKey::hash_from(bucket.id, &start);
     let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
     let first = site.routing.partitions().of_hash(hash);

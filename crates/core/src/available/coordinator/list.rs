@@ -1,4 +1,4 @@
-//! The sort keys of one key, page by page in byte order, merged over r replicas.
+//! Listings: the sort keys of one partition key, page by page in byte order, merged from r replicas.
 
 use std::sync::Arc;
 
@@ -23,7 +23,6 @@ use crate::model::storage::Range;
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// A listing in flight.
 #[derive(Debug)]
 pub struct Listing {
     meta: Meta,
@@ -58,7 +57,6 @@ impl Listing {
         }
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let state = self.round().on(event, site);
         self.advance(state, site)
@@ -218,7 +216,7 @@ fn sort_of(name: &Bytes) -> Bytes {
     RecordKey::from_bytes(name).map_or_else(Bytes::new, |key| key.sort_key_bytes())
 }
 
-/// The weakest quorum speaks for the whole page.
+/// A page reports the weakest quorum of its reads.
 pub(crate) fn weaker(known: Option<Answered>, new: Answered) -> Option<Answered> {
     match known {
         Some(known) if known.answered <= new.answered => Some(known),

@@ -1,4 +1,4 @@
-//! What a read does about answers that are longer than replicas may send unasked: it takes room for them first.
+//! Long read replies: before replicas may send more than the short limit, the read reserves memory for their replies.
 
 use crate::available::coordinator::Meta;
 use crate::base::limits::{ROOM_WAIT_MS, ROOM_WAIT_MS_MAX};
@@ -11,17 +11,16 @@ use crate::site::memory_budget::{Share, Turn};
 
 #[derive(Debug)]
 pub enum LongAnswers {
-    /// None are expected, or there is room for them.
+    /// None are expected, or memory is reserved for them.
     Welcome(Option<Share>),
-    /// Each replica has so many bytes to send, and there may be room for them until then. It looks by itself at the second time.
+    /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and the turn.
     Awaited(usize, Time, Time, Turn),
-    /// They have left none, or the answers are longer than a part may be.
+    /// The budget is exhausted, or the replies are longer than a part may be.
     GivenUp(Cause),
 }
 
 impl LongAnswers {
-    /// Many records make a long answer. Without room for it the replicas send a short one: of a range its beginning, of records
-    /// that are named how long they are.
+    /// Many records make a long reply. If the budget has no memory for it, replicas send a short one: the beginning of a range, or the length of the named records.
     #[must_use]
     pub fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
         let short = site.memory_budget.short_bytes_max;
@@ -37,7 +36,7 @@ impl LongAnswers {
         Self::Welcome(share)
     }
 
-    /// A replica has so many bytes to send. What was taken for less is given back.
+    /// A replica has `bytes` to send. A smaller reservation is released.
     pub fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
         let command = match meta.origin {
             Origin::Child(batch, _) => batch,
@@ -47,7 +46,7 @@ impl LongAnswers {
         *self = Self::Awaited(bytes, until, Time(0), site.memory_budget.wait((command, meta.id)));
     }
 
-    /// Takes room for what is awaited, so often as it comes: from each replica, and for the client. How much each replica may send then.
+    /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica may then send.
     pub fn find_room(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
         let Self::Awaited(bytes, until, look_at, turn) = self else {
             return None;
@@ -67,13 +66,13 @@ impl LongAnswers {
         found
     }
 
-    /// True if room was taken for them.
+    /// True if memory is reserved for them.
     #[must_use]
     pub fn have_room(&self) -> bool {
         matches!(self, Self::Welcome(Some(_)))
     }
 
-    /// True while they wait for room.
+    /// True while they wait for memory.
     #[must_use]
     pub fn are_awaited(&self) -> bool {
         matches!(self, Self::Awaited(..))

@@ -1,4 +1,4 @@
-//! What the replicas that answered a read hold together, and what clears the partitions that it is about.
+//! Merged read replies: the records of all replicas that answered, and the clears (FLUSHDB) of the partitions read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,23 +18,22 @@ use crate::site::Site;
 /// Records to send to a replica.
 pub type Records = Vec<(RecordKey, Arc<Record>)>;
 
-/// What the replicas hold together.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Merged {
-    /// Of the ring.
+    /// The ring's partitioning.
     pub partitions: Partitions,
     /// In key order; for a range, only what every counted answer covers.
     pub records: Records,
     /// For a range: complete below this name; `None` to its end.
     pub complete_up_to: Option<Bytes>,
-    /// For a partition's head: no record of its partition and bucket has a higher clock at those who count.
+    /// For a partition's head: the highest clock of any record of its partition and bucket at the counted replicas.
     pub highest: Hlc,
-    /// What the answers say clears the partitions that they touch, in order.
+    /// The clears of the partitions that the answers touch, in order.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
 }
 
 impl Merged {
-    /// What these answers say together. `bounds` says whose end of a range counts.
+    /// Merges the answers. `bounds` says whose end of a range counts.
     #[must_use]
     pub fn of(answers: &[(NodeId, ReadAnswer)], partitions: Partitions, bounds: impl Fn(NodeId) -> bool) -> Self {
         let mut merged = Self {
@@ -67,7 +66,6 @@ impl Merged {
         merged
     }
 
-    /// The record of this name.
     #[must_use]
     pub fn record(&self, key: &RecordKey) -> Option<&Arc<Record>> {
         self.records
@@ -86,7 +84,7 @@ impl Merged {
     }
 }
 
-/// What clears a place, among clears that are in order.
+/// The highest clear of a place; `clears` must be sorted.
 fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
     let up_to = &clears[..clears.partition_point(|clear| (clear.0, clear.1) <= place)];
     let of_place = up_to.last().filter(|clear| (clear.0, clear.1) == place);
@@ -103,7 +101,6 @@ pub struct ReadPlaces {
 }
 
 impl ReadPlaces {
-    /// Those of a read.
     #[must_use]
     pub fn of(want: &ReadWant, partitions: Partitions) -> Option<Self> {
         let (first, last, bucket) = match want {
@@ -124,7 +121,7 @@ impl ReadPlaces {
         })
     }
 
-    /// What clears them, as records to send.
+    /// The clears of these partitions, as records to send.
     #[must_use]
     pub fn clears(&self, answers: &[(NodeId, ReadAnswer)]) -> Records {
         let is_asked = |clear: &&(PartitionId, BucketId, Hlc)| {
@@ -182,7 +179,7 @@ fn merge_into(mine: &mut Arc<Record>, theirs: &Arc<Record>) {
     if Arc::ptr_eq(mine, theirs) || mine == theirs {
         return;
     }
-    // Kinds differ only if a replica is damaged beyond its checksums: keep the first, its own bucket's checks will speak.
+    // Kinds differ only after corruption that checksums missed: keep the first, and leave it to the bucket's own checks.
     let _ = Arc::make_mut(mine).merge(theirs);
 }
 

@@ -1,5 +1,4 @@
-//! The operations that a node runs for clients. Each is one file that reads top to bottom: what it starts with, what it
-//! does with each answer, how it ends.
+//! Request coordination: the operations that a node runs for clients. Each is a state machine in one file that reads top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::base::id::OpId;
 use crate::base::time::Time;
@@ -36,7 +35,7 @@ pub mod view;
 /// What every operation has.
 #[derive(Clone, Copy, Debug)]
 pub struct Meta {
-    /// Its name, in every message about it.
+    /// Its id, carried by every message about it.
     pub id: OpId,
     /// Who awaits its outcome.
     pub origin: Origin,
@@ -53,15 +52,14 @@ pub enum Progress {
     Done,
 }
 
-/// One operation in flight. All but the smallest are boxed, each by itself: they differ in size by far, and are handed around
-/// while they begin.
+/// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved around while they start.
 #[derive(Debug)]
 pub enum Operation {
-    /// See the file of each.
+    /// Quorum reads.
     Get(Box<get::Getting>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
-    /// Puts of what only this node holds.
+    /// Puts whose only replica is this node.
     PutAlone(put_alone::PutAlone),
     /// Redis read-modify-writes.
     Update(Box<update::Updating>),
@@ -73,13 +71,13 @@ pub enum Operation {
     Keys(Box<keys::Walking>),
     /// Several commands.
     Batch(Box<batch::Batching>),
-    /// A command that a replica runs.
+    /// A command forwarded to a replica.
     Forward(Box<forward::Forwarding>),
     /// What each replica holds.
     Inspect(Box<inspect::Inspecting>),
-    /// A whole record from elsewhere.
+    /// The import of an exported record.
     Import(Box<import::Importing>),
-    /// A damaged record of this node.
+    /// The repair of a damaged record of this node.
     Repair(Box<repair::Repair>),
 }
 

@@ -1,5 +1,4 @@
-//! Replicas that refused an operation because they know another change of the ring than this node: either has yet to learn of one, and
-//! they are asked again as soon as they name a newer ring, or after a while.
+//! Retries after a ring mismatch: a replica refused an operation because it or this node has yet to learn of a ring change. It is asked again as soon as it names a newer ring, or after a while.
 
 use smallvec::SmallVec;
 
@@ -12,13 +11,13 @@ use crate::site::Site;
 
 #[derive(Debug, Default)]
 pub struct OtherRing {
-    /// Each with the number of its ring at that time.
+    /// Each with its ring number when it refused.
     nodes: SmallVec<[(NodeId, u64); 3]>,
     until: Time,
 }
 
 impl OtherRing {
-    /// A replica refused: the operation is to look again.
+    /// Records a refusal and schedules a wake-up of the operation.
     pub fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         self.nodes.retain(|refuser| refuser.0 != node);
         self.nodes.push((node, site.peers.ring_number_of(node)));
@@ -32,7 +31,7 @@ impl OtherRing {
         self.nodes.is_empty()
     }
 
-    /// Those to ask again now.
+    /// The replicas to retry now.
     pub fn take_due(&mut self, site: &Site) -> SmallVec<[NodeId; 3]> {
         let is_due =
             |&(node, number): &(NodeId, u64)| self.until <= site.now.time || site.peers.ring_number_of(node) > number;
@@ -42,7 +41,7 @@ impl OtherRing {
     }
 }
 
-/// Why it is in vain to wait for the ring of a peer: a ring counts only once it is on this node's disk.
+/// Why waiting for a peer's ring is futile, if it is: a ring counts only once it is on this node's disk.
 pub fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
     let is_ahead = site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
     let why =

@@ -1,5 +1,4 @@
-//! A put or delete at a replica of its key (or a node that stands in for one): stamp the new version here, send the whole record
-//! to the other replicas while the local commit syncs, answer when w replicas hold it durably.
+//! Quorum writes: a put or delete, coordinated by a replica of its key or a fallback. Stamps the new version, sends the whole record to the other replicas while the local commit syncs, and answers once w replicas hold it durably.
 //!
 //! ```text
 //! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
@@ -34,23 +33,22 @@ use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
-/// Why a write fails that has waited in vain for room to be stamped. The disk needs more than a moment then.
+/// The failure of a write that waited too long for the disk's backlog. The disk then needs more than a moment.
 pub const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
 
-/// A put in flight.
 #[derive(Debug)]
 pub struct Putting {
     meta: Meta,
     plan: CheckedTarget,
     need: Need,
     command: command::Put,
-    /// This node is no replica of the key: it stamps in the place of this one.
+    /// Set if this node is no replica of the key, and stamps as the fallback for this one.
     fallback_for: Option<NodeId>,
     body: u64,
     expires_at: Option<Wall>,
     base: Option<Arc<Record>>,
     floor: Hlc,
-    /// Counts what was stamped: 1, and one more each time it was outbid.
+    /// 1, plus one for each time the put was outbid and stamped again.
     attempt: u16,
     stamped: Stamped,
     stage: Stage,
@@ -81,7 +79,6 @@ impl Putting {
         }
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match (&mut self.stage, event) {
             (Stage::Reading(round), event) => {
@@ -135,8 +132,7 @@ impl Putting {
             RunsAt::Fallback => replica_to_cover(&plan.replicas, site),
             RunsAt::Here | RunsAt::Anywhere => None,
         };
-        // Fixed here and in what another replica is handed: what is stamped there ends at the same moment, and a repeat of a
-        // request id is told by what was asked for.
+        // Fix the expiry here and in what is handed to another replica, so that it is the same wherever the put is stamped. A retry with the same request id is recognized by what was asked for.
         let expires_at = match &mut command.action {
             PutAction::Value(_, ttl) => {
                 *ttl = ttl.fixed(plan.bucket.ttl_seconds, site.agreed_wall());
@@ -167,8 +163,7 @@ impl Putting {
         })
     }
 
-    /// A client request id may have been answered by another replica; Redis SET on siblings replaces what a quorum holds; what
-    /// clears a partition must be above all that a quorum holds there.
+    /// True if a read must come first: another replica may have answered the client request id; a Redis SET on siblings replaces what a quorum holds; a partition's clear must be above all that a quorum holds there.
     fn reads_first(&self) -> bool {
         self.command.request.is_some() || self.is_read_first() || self.is_clear()
     }
@@ -191,12 +186,12 @@ impl Putting {
         let overlap = (n + 1).saturating_sub(w).max(1);
         let r = match self.plan.read_size(&self.command.options, site) {
             Ok(r) if self.command.request.is_none() => r,
-            // As many as meet any w replicas, or all that can be reached: a first put must not fail for want of a lookup.
+            // Enough to intersect any w replicas, or all that are reachable: a first attempt must not fail for lack of a lookup.
             Ok(r) => {
                 let replicas = self.plan.replicas.iter();
                 let reachable = replicas.filter(|replica| site.is_reachable(replica.node)).count() as u8;
                 let lookup = overlap.min(reachable);
-                // What it replaces it must find all the same.
+                // It must still find what it replaces.
                 if self.is_read_first() && r.need_or_all(&self.plan.replicas, site.routing.own_dc()).count() >= lookup {
                     r
                 } else {
@@ -206,7 +201,7 @@ impl Putting {
             Err(failure) => return self.finish(Outcome::Failed(failure), site),
         };
         let want = ReadWant::records(vec![self.plan.key.clone()]);
-        // A lookup alone needs no replicas: what it finds of a request it answers once that is spread again.
+        // A lookup alone needs no strict quorum: a request that it finds is answered only after being replicated again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
         let round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
         self.stage = Stage::Reading(Box::new(round));
@@ -224,7 +219,7 @@ impl Putting {
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
             return Progress::Done;
         }
-        // What was stamped before, and outbid, is this node's to bring to its end.
+        // This node must finish a put that it has already stamped and that was outbid.
         if site.routing.is_changing() {
             self.stage = Stage::Waiting;
             return Progress::Continue;
@@ -247,7 +242,7 @@ impl Putting {
         match state {
             RoundState::Pending => Progress::Continue,
             RoundState::Failed(cause) => self.fail(cause, site),
-            // No replica can say whether the request was answered before: whoever keeps something for them is waited for.
+            // No replica can say whether the request was answered before, so wait for the fallbacks that may hold hints.
             RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => Progress::Continue,
             RoundState::Ready => {
                 let merged = round.merged();
@@ -404,7 +399,7 @@ impl Putting {
         Space::of_write(self.command.action.frees_space())
     }
 
-    /// What the client has seen plus its own dot, and nothing of what it has not: its next put would replace that unread.
+    /// The client's context plus the new dot. It must cover nothing unseen, which the client's next put would replace unread.
     fn context(&self) -> ClientContext {
         match (&self.stamped, self.plan.bucket.conflict) {
             (Stamped::Nothing, Conflict::Siblings) => ClientContext::Dots(crate::model::causality::Context::new()),
@@ -412,7 +407,7 @@ impl Putting {
         }
     }
 
-    /// The whole record; the mutant sends the new version alone.
+    /// The whole record; the planted bug sends only the new version.
     fn as_sent(&self, record: Arc<Record>) -> Arc<Record> {
         if active(Mutant::OnlyNewVersionSent)
             && let (Record::Siblings(whole), Stamped::Dot(dot, _)) = (&*record, &self.stamped)
@@ -424,7 +419,7 @@ impl Putting {
         record
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
+    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Put(self.command.clone());
         let is_first = self.attempt == 1;
@@ -444,7 +439,7 @@ impl Putting {
     }
 
     fn fail(&mut self, cause: Cause, site: &mut Site) -> Progress {
-        // What was stamped before it was outbid is on its way.
+        // An earlier, outbid attempt is already being replicated.
         let certainty = if self.attempt > 1 {
             Certainty::Unknown
         } else {
@@ -459,7 +454,7 @@ impl Putting {
     }
 }
 
-/// The replica in whose place a fallback stamps: the first that is away, of this node's data centre if one is.
+/// The replica that a fallback stamps for: the first that is down, preferably in this node's data centre.
 fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
     let own = site.routing.own_dc();
     let mut away = replicas.iter().filter(|replica| !site.is_reachable(replica.node));
@@ -469,8 +464,7 @@ fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
         .map(|replica| replica.node)
 }
 
-/// True if a node that stands in for a replica may stamp the command. A read-modify-write needs the replicas that it reads, and
-/// `strict` counts replicas alone.
+/// True if a fallback may stamp the command. A read-modify-write needs the replicas that it reads, and `strict` counts only replicas.
 #[must_use]
 pub fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
@@ -537,7 +531,7 @@ pub fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
     }
 }
 
-/// What was stamped may stand somewhere, and was not brought to its end when the ring changed.
+/// The failure of a write that was interrupted by a ring change, and that some replica may hold.
 pub fn ring_changed() -> Cause {
     Cause::Unavailable("the key's replicas have changed while the write was under way".into())
 }

@@ -1,5 +1,4 @@
-//! A put of a last-writer-wins record whose one replica is this node, once it is stamped: it waits for the commit and for
-//! nobody else. It answers what [`super::put`] answers to the same.
+//! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its commit and nothing else. Its outcomes are the same as those of [`super::put`].
 
 use crate::available::coordinator::Progress;
 use crate::available::coordinator::put::check;
@@ -14,7 +13,7 @@ use crate::site::change::{PutKind, PutToStamp};
 use crate::site::event::Event;
 use crate::site::local::Origin;
 
-/// Who answers what has one replica: that replica.
+/// The quorum of a key with one replica.
 pub const ALONE: Answered = Answered {
     answered: 1,
     n: 1,
@@ -23,14 +22,13 @@ pub const ALONE: Answered = Answered {
 
 #[derive(Debug)]
 pub struct PutAlone {
-    /// Who waits.
     pub origin: Origin,
-    /// What was stamped.
+    /// The clock of the write's timestamp.
     pub stamped: Hlc,
 }
 
 impl PutAlone {
-    /// The commit's end, or the deadline.
+    /// Handles the end of the commit, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let (needed, answered, n) = (1, 0, 1);
         let unknown = |cause| {
@@ -60,7 +58,7 @@ impl PutAlone {
     }
 }
 
-/// What such a put stamps; `None` if it must look elsewhere first, or is at fault.
+/// What such a put stamps; `None` if it needs a read first, or is invalid.
 #[must_use]
 pub fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToStamp> {
     let floor = match &command.context {

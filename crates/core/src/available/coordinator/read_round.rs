@@ -1,11 +1,10 @@
-//! One question put to all replicas of a partition: counts who has answered, merges what they hold, writes back before a
-//! strict answer, and repairs the replicas that were behind once it is over. Gets, views, listings and updates all read so.
+//! Quorum read with read repair: counts and merges the replies of a partition's replicas, writes back before a strict answer, and finally repairs stale replicas. Gets, views, listings and updates all read this way.
 //!
 //! ```text
 //! ask all replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
 //! ```
 //!
-//! Slow replicas are asked only if the others take long. All are asked anew if the ring has changed, or once long answers have room.
+//! Slow replicas are asked only if others lag. A ring change, or memory found for long replies, restarts the round.
 
 use std::sync::Arc;
 
@@ -30,7 +29,6 @@ use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::event::Event;
 
-/// Where a round stands.
 #[derive(Clone, PartialEq, Debug)]
 pub enum RoundState {
     /// More answers are needed.
@@ -56,11 +54,10 @@ pub struct ReadRound {
     attempt: Attempt,
     want: ReadWant,
     partitions: Partitions,
-    /// What is asked about.
+    /// The partitions being read.
     places: Option<ReadPlaces>,
-    /// Who is asked.
     replicas: Replicas,
-    /// By name: it may ask for more or fewer when the replicas change.
+    /// Kept symbolic, since the count may change with the replicas.
     r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
@@ -72,16 +69,16 @@ pub struct ReadRound {
     /// The read fails if a replica has more to send. Its client then asks for less.
     pub bytes_max: usize,
     write_back: Option<Box<WriteBack>>,
-    /// What was not asked of slow replicas yet.
+    /// Slow replicas that have not been asked yet.
     held_back: Option<Box<HeldBack>>,
-    /// What it holds after the reply.
+    /// The memory that the round holds after the reply.
     charge: Option<Charge>,
 }
 
 /// Whose answers count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sources {
-    /// What is answered is written back first where too few replicas hold it.
+    /// The result is written back first if too few replicas hold it.
     pub strict: bool,
     /// Fallbacks are not asked.
     pub replicas_alone: bool,
@@ -110,7 +107,7 @@ impl ReadRound {
         Self::start_at(Sources::of(strict), meta, replicas, r, want, site)
     }
 
-    /// The same, from these sources.
+    /// Starts a round that counts these sources.
     #[must_use]
     pub fn start_at(
         sources: Sources,
@@ -146,11 +143,11 @@ impl ReadRound {
         round
     }
 
-    /// Asks the replicas of the tally, of whom nobody has answered.
+    /// Asks the replicas of the tally, none of which has answered yet.
     fn ask(&mut self, epoch: Epoch, site: &mut Site) {
         self.attempt.number = site.next_attempt();
         self.attempt.epoch = epoch;
-        // What is kept for others is in no listing.
+        // Hints appear in no listing.
         self.may_ask_fallbacks = !self.sources.replicas_alone && matches!(self.want, ReadWant::Records { .. });
         let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
         for replica in self.tally.replicas() {
@@ -168,15 +165,14 @@ impl ReadRound {
         }
     }
 
-    /// Puts the question anew if the ring has changed since it was planned here: what was answered before does not count. Else
-    /// it is the replicas that must learn of a change, or this node, and they are asked again.
+    /// Restarts the read if the local ring has changed since it was planned; earlier answers no longer count. Otherwise this node or the replicas have yet to learn of a change, and those that refused are asked again.
     fn go_on_with_ring(&mut self, site: &mut Site) {
         if self.other_ring.is_empty() {
             return;
         }
         let epoch = site.routing.epoch_of(&self.want);
         let due = self.other_ring.take_due(site);
-        // Who has refused to take what was written back has answered the question before.
+        // A replica that refused the write-back has already answered the read.
         if epoch != self.attempt.epoch || (!due.is_empty() && self.write_back.is_some()) {
             self.begin_anew(site);
             self.ask(epoch, site);
@@ -191,7 +187,7 @@ impl ReadRound {
         (&self.want, self.attempt.epoch)
     }
 
-    /// Nobody has answered.
+    /// Discards all answers.
     fn begin_anew(&mut self, site: &mut Site) {
         let replicas = site.routing.replicas_of_want(&self.want);
         self.other_ring = OtherRing::default();
@@ -204,8 +200,8 @@ impl ReadRound {
         self.attempt.number = site.next_attempt();
     }
 
-    /// Asks for long answers once there is room for them.
-    fn go_on_with_room(&mut self, site: &mut Site) {
+    /// Asks for long answers once the memory budget allows.
+    fn go_on_with_budget(&mut self, site: &mut Site) {
         let copies = usize::from(self.tally.n()) + 1;
         if let Some(bytes) = self.long_answers.find_room(copies, self.meta, site) {
             self.want.set_bytes_max(bytes);
@@ -214,7 +210,7 @@ impl ReadRound {
         }
     }
 
-    /// A replica can't answer: whoever may keep something for it is asked, once. It counts only if it does.
+    /// Asks the fallbacks, once, when a replica can't answer. A fallback counts only if it holds a hint.
     fn ask_fallbacks(&mut self, site: &mut Site) {
         let ReadWant::Records { keys, .. } = &self.want else {
             return;
@@ -227,14 +223,14 @@ impl ReadRound {
             return;
         }
         for fallback in &fallbacks {
-            // It may keep something for any of them: what it says counts where it stands.
+            // It may hold hints for any replica, so its answer counts in its own data centre.
             self.tally.add_fallback(*fallback, fallback.dc);
         }
         let ask: SmallVec<[NodeId; 3]> = fallbacks.iter().map(|fallback| fallback.node).collect();
         site.ask_reads(&ask, self.attempt, &self.want);
     }
 
-    /// Hands over an event and says where the round stands. Events that are none of its business change nothing.
+    /// Handles an event and returns the round's state. Unrelated events change nothing.
     pub fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
         match event {
             Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
@@ -244,7 +240,7 @@ impl ReadRound {
                 _ => self.on_refused(from, reason, site),
             },
             Event::PeerDown(node) => self.on_failed(node, site),
-            Event::Look if self.long_answers.are_awaited() => self.go_on_with_room(site),
+            Event::Look if self.long_answers.are_awaited() => self.go_on_with_budget(site),
             Event::Look => self.go_on_with_ring(site),
             // A write-back has its round's number: an operation of several rounds must not count a late answer.
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => {
@@ -263,7 +259,7 @@ impl ReadRound {
         self.state(site)
     }
 
-    /// Asks whom it held back, if the others take long, or have failed so that they are too few.
+    /// Asks the slow replicas if the others take long, or if too many of those have failed.
     fn call_if_needed(&mut self, site: &mut Site) {
         let Some(held_back) = &mut self.held_back else { return };
         let mut without = self.tally.clone();
@@ -308,8 +304,7 @@ impl ReadRound {
         }
     }
 
-    /// What the answer may show: what the replicas that answered hold together. Of a strict read, only what was known when
-    /// its write-back began: what came later is not known to be held widely enough to be shown.
+    /// The merged answers. A strict read shows only what was known when its write-back began: later answers may not be held by enough replicas.
     #[must_use]
     pub fn merged(&self) -> Merged {
         let shown = self.write_back.as_ref().map_or(self.answers.len(), |back| back.answers);
@@ -323,8 +318,7 @@ impl ReadRound {
         })
     }
 
-    /// True if nothing more is to be heard once the reply is given. What is long is not waited for, because it takes room. Nor is
-    /// anything while too many reads wait for slow replicas. What those lack is left to anti-entropy.
+    /// True if the round ends with its reply. Long answers are not waited for, since they take memory, nor are any while too many reads wait for slow replicas. Anti-entropy then repairs what those replicas lack.
     pub fn is_over(&mut self, site: &Site) -> bool {
         if self.is_complete() || (self.long_answers.have_room() && self.is_ready()) {
             return true;
@@ -364,7 +358,7 @@ impl ReadRound {
         }
     }
 
-    /// Sends the replicas that answered what they lack; nobody waits for it.
+    /// Read repair: sends the replicas that answered what they lack, without waiting for acknowledgements.
     pub fn repair(&self, site: &mut Site) {
         let merged = self.merge(&self.answers);
         let agree = self
@@ -426,7 +420,7 @@ impl ReadRound {
             && answers.any(|answer| !answer.damaged.contains(key))
     }
 
-    /// True if the answer may be given: what comes now is for repairs alone.
+    /// True if the reply may be given: further answers serve only read repair.
     fn is_ready(&self) -> bool {
         let is_held = |back: &WriteBack| back.holders.verdict() == Verdict::Reached;
         self.verdict() == Verdict::Reached && (!self.sources.strict || self.write_back.as_deref().is_some_and(is_held))
@@ -444,7 +438,7 @@ impl ReadRound {
             return;
         }
         if answer.withheld_bytes > 0 {
-            // What was answered without it stays. Whoever withholds what there is room for will not send it.
+            // A reply that was given without it stands. A replica that withholds what fits the limit will never send it.
             if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
@@ -455,7 +449,7 @@ impl ReadRound {
                 self.long_answers.want(answer.withheld_bytes, self.meta, site);
             }
             self.begin_anew(site);
-            return self.go_on_with_room(site);
+            return self.go_on_with_budget(site);
         }
         let rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
         let keeps_nothing = self.tally.is_fallback(from) && answer.records.is_empty();
@@ -507,7 +501,7 @@ impl ReadRound {
         }
     }
 
-    /// A tally of replicas that hold something: N−R+1 of them meet every later read, on both sides of a change.
+    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, on both sides of a ring change.
     fn holders(&self, local: DcId) -> Tally {
         let r = |side: &[Replica]| self.r.need_or_all(side, local).count();
         let need = |side: &[Replica]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
@@ -517,7 +511,7 @@ impl ReadRound {
         Tally::of_sides(&self.replicas, need)
     }
 
-    /// At least N−R+1 replicas must hold what a strict read returns, and what hides what it does not.
+    /// At least N−R+1 replicas must hold what a strict read returns, and whatever hides the rest.
     fn start_write_back(&mut self, site: &mut Site) {
         let merged = self.merged();
         let clears = self.clears();
@@ -564,8 +558,7 @@ impl ReadRound {
         }));
     }
 
-    /// It is refused as soon as too few can answer: those that still may are counted, as they are for a put that is refused
-    /// before anything is sent.
+    /// The read fails as soon as too few can answer. Replicas that still may are counted, as for a put that is refused before anything is sent.
     fn not_enough(&self) -> Cause {
         let (needed, answered, n) = self.counts();
         let waiting = match &self.write_back {
@@ -581,7 +574,7 @@ impl ReadRound {
         Cause::Deadline { needed, answered, n }
     }
 
-    /// What is short: answers, or holders of what was answered.
+    /// The counts of whichever quorum fell short: that of the read or that of the write-back.
     fn counts(&self) -> (u8, u8, u8) {
         match &self.write_back {
             Some(back) => (back.holders.needed(), back.holders.answered(), back.holders.n()),

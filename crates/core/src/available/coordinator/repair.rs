@@ -1,6 +1,4 @@
-//! Repairs one damaged record of this node: asks all replicas, and once every other one has answered sends this node what they
-//! hold together, which may be nothing. A replica that is silent may have acknowledged a version that the damaged record
-//! held too, so without it the record stays unknown, and the repair is tried again later.
+//! Repair of a corrupt local record: reads all replicas and, once every other one has answered, writes their merged state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also held, so without its answer the record stays unknown and the repair is retried later.
 
 use crate::available::coordinator::read_round::ReadRound;
 use crate::available::coordinator::{Meta, Progress};
@@ -11,7 +9,6 @@ use crate::site::Site;
 use crate::site::damage::Repaired;
 use crate::site::event::Event;
 
-/// A repair in flight.
 #[derive(Debug)]
 pub struct Repair {
     key: RecordKey,
@@ -31,7 +28,6 @@ impl Repair {
         Some(Self { key, round })
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         let _ = self.round.on(event, site);

@@ -1,4 +1,4 @@
-//! When a put is a repeat of another: it carries the same client request id, and asks for the same.
+//! Idempotent retries: a put repeats another if it carries the same client request id and asks for the same thing.
 
 use twox_hash::XxHash3_64;
 
@@ -7,8 +7,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::causality::ClientContext;
 use crate::model::command::{Put, PutAction, PutContext, Ttl};
 
-/// What a repeated request id must repeat: the action, the value, the context, and the expiry as it was asked for: a time
-/// to live that is counted from now ends later when it is asked for again, and is the same. The command's is fixed.
+/// Hashes what a retry must repeat: the action, the value, the context, and the expiry as requested. A relative time to live ends later on a retry but counts as the same. The command's expiry must already be fixed.
 #[must_use]
 pub fn body_hash(command: &Put) -> u64 {
     if command.request.is_none() {
@@ -35,7 +34,7 @@ pub fn body_hash(command: &Put) -> u64 {
     }
     match &command.context {
         PutContext::Seen(ClientContext::Dots(context)) => {
-            // Or an entry of the one part could be one of the other.
+            // The length keeps vector entries from being confused with single dots.
             bytes.extend_from_slice(&(context.vector().len() as u32).to_le_bytes());
             let singles = context.dots().iter().map(|dot| (dot.actor, dot.counter));
             for (actor, counter) in context.vector().iter().copied().chain(singles) {

@@ -1,6 +1,4 @@
-//! One record, or a few of one key, on their way to w replicas: the local commit and the other replicas in parallel, each
-//! counted only when it is durable there. For a replica that can't be reached another node keeps them, unless only replicas may
-//! count (`strict`). If the ring has changed since, replicas refuse them: then whoever spreads them plans anew.
+//! Write replication with a sloppy quorum: sends one record, or a few of one key, to the other replicas in parallel with the local commit, until w hold them durably. A fallback takes a hint for each unreachable replica, unless the write is `strict`. After a ring change replicas refuse the records, and the coordinator plans anew.
 
 use std::sync::Arc;
 
@@ -31,23 +29,21 @@ pub enum StampedBy {
         /// Replicas alone count.
         strict: bool,
     },
-    /// A node that keeps them for this replica.
+    /// A fallback for this replica.
     Fallback(NodeId),
 }
 
-/// Where a spread stands.
 #[derive(Clone, PartialEq, Debug)]
 pub enum SpreadState {
     /// More acknowledgements are needed.
     Pending,
     /// w replicas hold it.
     Reached,
-    /// A replica holds a greater timestamp, and whoever stamped that may not have known of this write: stamp above it, or a write that was
-    /// acknowledged before this one began would stand.
+    /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a write acknowledged before this one began would win.
     Outbid(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
-    /// It can't be reached; some replica may hold it.
+    /// The quorum can't be reached; some replica may hold the write.
     Failed(Failure),
 }
 
@@ -61,11 +57,11 @@ pub struct Spread {
     records: Vec<(RecordKey, Arc<Record>)>,
     tally: Tally,
     retries: SmallVec<[(NodeId, u8); 3]>,
-    /// Nodes that may yet stand in, best first.
+    /// Unused fallbacks, best first.
     fallbacks: SmallVec<[Replica; 3]>,
-    /// Who keeps the records, and for which replica.
+    /// The fallbacks in use, each with the replica that it covers.
     hired: SmallVec<[(NodeId, NodeId); 2]>,
-    /// Who has taken the records as the greatest: what these nodes stamp from then on has seen them.
+    /// Nodes at which these records won: whatever they stamp from then on has seen them.
     taken_by: SmallVec<[NodeId; 3]>,
     outbid: Option<Timestamp>,
     yields: bool,
@@ -75,13 +71,12 @@ pub struct Spread {
 }
 
 impl Spread {
-    /// What is spread.
     #[must_use]
     pub fn records(&self) -> &[(RecordKey, Arc<Record>)] {
         &self.records
     }
 
-    /// Sends the records to the other replicas. This node's own commit is under way: of its copy, or of what it keeps.
+    /// Sends the records to the other replicas. The local commit, of the record or of a hint, is already under way.
     #[must_use]
     pub fn start(
         meta: Meta,
@@ -151,11 +146,11 @@ impl Spread {
         spread
     }
 
-    /// Hands over an event and says where the spread stands.
+    /// Handles an event and returns the new state.
     pub fn on(&mut self, event: Event, site: &mut Site) -> SpreadState {
         match event {
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => self.on_wrote(from, &result, site),
-            // Of the operation's read, or of a write before this one: it says nothing of this one.
+            // It refers to the operation's read or to an earlier write, not to this one.
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, Refusal::StaleSession) => self.on_stale_session(from, site),
             Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
@@ -184,8 +179,7 @@ impl Spread {
         self.state()
     }
 
-    /// Sends the same records to the replicas of now, this node among them: nobody's earlier acknowledgement counts, for who gave it
-    /// may have left since and come back with nothing.
+    /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its sender may have left since and come back empty.
     #[must_use]
     pub fn again(&self, attempt: u16, site: &mut Site) -> Self {
         let replicas = self.records.first().map(|(key, _)| site.routing.replicas_of(key));
@@ -208,7 +202,7 @@ impl Spread {
         spread
     }
 
-    /// This node has no commit of them under way: if it is a replica, it merges them like any other.
+    /// With no local commit under way, this node merges the records like any other replica, if it is one.
     pub fn ask_own(&self, site: &mut Site) {
         if self.tally.has_replica(site.id) {
             site.ask_merge(&[site.id], Some(self.attempt), self.records.clone(), self.space);
@@ -220,14 +214,12 @@ impl Spread {
         place.is_some_and(|place| site.routing.epoch_at(place) != self.attempt.epoch)
     }
 
-    /// Lets the greater timestamp stand: a replica that holds it is waited for and counts like any other, for it holds something
-    /// that has replaced what was sent.
+    /// Accepts the greater timestamp: a replica that holds it counts like any other, since it holds something that has replaced this write.
     pub fn yield_to_winner(&mut self) -> SpreadState {
         self.yields = true;
         self.state()
     }
 
-    /// Where the spread stands.
     #[must_use]
     pub fn state(&self) -> SpreadState {
         if let Some(timestamp) = self.outbid
@@ -259,7 +251,7 @@ impl Spread {
         self.tally.waiting().any(|waiting| waiting == node)
     }
 
-    /// A node has no room for the records now. The others may be enough, so it is compared with first in any case.
+    /// A node is too backlogged to take the records. The quorum may be reached without it, so anti-entropy is told in any case.
     fn on_busy(&mut self, node: NodeId, site: &mut Site) {
         if !self.is_awaited(node) {
             return;
@@ -276,14 +268,14 @@ impl Spread {
         }
     }
 
-    /// A replica, or who stands in for it, takes nothing: the next node in line does.
+    /// A replica or its fallback can't take the write: the next fallback does.
     fn lose(&mut self, node: NodeId, site: &mut Site) {
         if !self.is_awaited(node) {
             return;
         }
         self.tally.fail(node);
-        let stood_in = self.hired.iter().find(|hired| hired.0 == node);
-        let replica = stood_in.map_or(node, |hired| hired.1);
+        let covering = self.hired.iter().find(|hired| hired.0 == node);
+        let replica = covering.map_or(node, |hired| hired.1);
         let replica = Replica {
             node: replica,
             dc: site.routing.dc_of(replica),
@@ -291,7 +283,7 @@ impl Spread {
         self.replace(&[replica], site);
     }
 
-    /// For replicas that take nothing, or whoever stood in for them, the next nodes in line do.
+    /// Assigns the next fallbacks to replicas that, themselves or through a fallback, can't take the write.
     fn replace(&mut self, lost: &[Replica], site: &mut Site) {
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
@@ -304,14 +296,14 @@ impl Spread {
         let Some((key, _)) = self.records.first() else { return };
         for replica in without {
             if pairs.iter().all(|pair| pair.1.node != replica.node) {
-                // Nobody keeps it for that replica: it is compared with first when it is back.
+                // No node holds a hint for that replica, so anti-entropy compares with it first when it is back.
                 let (partition, bucket) = site.routing.place_of(key);
                 site.dirty.push((partition, bucket, replica.node));
             }
         }
     }
 
-    /// True if a node that was not lost stands in for a replica.
+    /// True if a fallback that has not failed covers the replica.
     fn is_kept_for(&self, replica: NodeId) -> bool {
         let stands = |node: NodeId| self.tally.has_counted(node) || self.tally.waiting().any(|waiting| waiting == node);
         self.hired.iter().any(|hired| hired.1 == replica && stands(hired.0))
@@ -326,7 +318,7 @@ impl Spread {
             WriteResult::Done {
                 winner: Some(timestamp),
             } => {
-                // One that had seen this write has replaced it: to stamp again would undo that.
+                // A write that had seen this one has replaced it: stamping again would undo that.
                 let had_seen = self.taken_by.contains(&timestamp.dot.actor.node);
                 self.outbid = self.outbid.max(Some(*timestamp).filter(|_| !had_seen));
                 self.tally.count(from);

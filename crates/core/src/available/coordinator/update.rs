@@ -1,6 +1,4 @@
-//! A Redis read-modify-write at the first healthy replica of its key: take the key's lock, read at quorum, compute, commit
-//! head and fields in one batch here while the other replicas get the same, answer when w hold it durably.
-//! Those that wait for the lock by then and are of the same kind go along (`coalesced.rs`).
+//! Read-modify-write of a Redis key, at its first healthy replica: take the key's lock, read at quorum, compute, commit head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the same kind that wait for the lock are coalesced with it (`coalesced.rs`).
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -34,7 +32,6 @@ use crate::site::change::{Change, Changed, Registers};
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 
-/// An update in flight.
 #[derive(Debug)]
 pub struct Updating {
     meta: Meta,
@@ -47,7 +44,7 @@ pub struct Updating {
     share: CoalescedFate,
     coalesced: CoalescedUpdates,
     earlier: Earlier,
-    /// The first and the last timestamp that the attempt at hand has stamped with.
+    /// The first and last timestamps of the current attempt.
     stamped: Option<(Timestamp, Timestamp)>,
     floor: Hlc,
     attempt: u16,
@@ -58,7 +55,7 @@ pub struct Updating {
 #[derive(Debug)]
 enum Stage {
     Locking,
-    /// Another replica is about to become the first.
+    /// Another replica is about to become the primary.
     Held,
     Reading,
     Committing,
@@ -86,7 +83,6 @@ impl Updating {
         }
     }
 
-    /// An answer, a loss, the lock, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         match (&mut self.stage, event) {
             (Stage::Locking, Event::LockGranted) | (Stage::Held, Event::Look) => {
@@ -174,7 +170,7 @@ impl Updating {
         })
     }
 
-    /// Another update that held the lock took this one along; `None`: it could not, and did nothing.
+    /// The lock's holder coalesced this update with its own; `None`: it could not run it, and did nothing.
     fn on_carried(&mut self, outcome: Option<Outcome>, site: &mut Site) -> Progress {
         if let Some(outcome) = outcome {
             site.finish(self.meta.origin, outcome);
@@ -195,7 +191,7 @@ impl Updating {
         site.routing.epoch_at(site.routing.place_of(&self.plan.key)) != self.plan.replicas.epoch
     }
 
-    /// The ring has changed, and another replica may run the key's updates by now: nobody goes on with what it has read before.
+    /// The ring has changed and another replica may run the key's updates by now, so earlier reads are discarded.
     fn plan_anew(&mut self, site: &mut Site) -> Progress {
         if self.share.is_tried || self.coalesced.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
@@ -219,7 +215,7 @@ impl Updating {
         ))
     }
 
-    /// True if it is to end before another replica becomes the first.
+    /// True if it must end before another replica becomes the primary.
     #[must_use]
     pub fn delays_handover(&self, site: &Site) -> bool {
         let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);
@@ -241,7 +237,7 @@ impl Updating {
         self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
             strict: self.command.options.strict,
-            // A fallback that keeps what one of the updates asks for may lack what another one needs.
+            // A fallback with a hint for one of the updates may lack what another needs.
             replicas_alone: self.coalesced.is_company(),
         };
 
@@ -288,8 +284,7 @@ impl Updating {
         let coalesced = self.coalesced.board(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
-        // What an earlier attempt wrote and nobody has outbid stands at fewer than w replicas: where it is not written again it goes
-        // along.
+        // Writes of an earlier attempt that were not outbid are at fewer than w replicas: those not overwritten now are sent along.
         let mut standing = std::mem::take(&mut self.earlier.records);
         standing.retain(|(key, record)| gathering.gathered.shows(key, record));
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
@@ -381,7 +376,7 @@ impl Updating {
         self.on_spread(state, site)
     }
 
-    /// This node's copy can't be read, or its clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
+    /// The local record is unreadable or the clock is unsound. Another replica takes over, unless an earlier attempt was stamped here.
     fn hand_over(&mut self, site: &mut Site) -> Progress {
         let command = Command::Update(self.command.clone());
         if !self.share.is_tried && !self.coalesced.are_tried() {
@@ -390,7 +385,7 @@ impl Updating {
                 site.unlock(&self.group, self.meta.id);
                 return Progress::Done;
             }
-            // It may be what another of them writes that can't be read.
+            // The unreadable record may belong to one of the coalesced updates.
             if self.coalesced.put_back(&self.group, site) {
                 return self.read(site);
             }
@@ -406,7 +401,7 @@ impl Updating {
         match state {
             SpreadState::Pending => Progress::Continue,
             SpreadState::Reached => self.answer(answered, site),
-            // A write that the quorum read did not see stands above ours: compute anew on top of it.
+            // A write that the quorum read missed has a greater timestamp: recompute on top of it.
             SpreadState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
@@ -469,7 +464,7 @@ impl Updating {
 struct Timestamps<'a> {
     site: &'a mut Site,
     floor: Hlc,
-    /// The first and the last.
+    /// The first and last timestamps used.
     stamped: Option<(Timestamp, Timestamp)>,
 }
 

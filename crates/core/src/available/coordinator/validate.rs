@@ -1,4 +1,4 @@
-//! Whether a command may run at all: sizes, bucket, mode, quorums. What fails here was certainly not applied.
+//! Request validation: sizes, bucket, mode and quorums. A command that fails here was certainly not applied.
 
 use std::sync::Arc;
 
@@ -20,7 +20,6 @@ use crate::site::Site;
 #[derive(Clone, Debug)]
 pub struct CheckedTarget {
     pub bucket: Arc<Bucket>,
-    /// The record's name.
     pub key: RecordKey,
     /// The replicas in preference order.
     pub replicas: Replicas,
@@ -113,7 +112,7 @@ pub fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Sit
     reachable(plan, tally, strict, site)
 }
 
-/// Refuses at once if fewer nodes can be reached than a tally needs. Unless it is `strict`, others stand in for replicas that are away.
+/// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks count for replicas that are down.
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
@@ -183,7 +182,7 @@ fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A value is within its bucket's limits.
+/// Checks a value against its bucket's limits.
 ///
 /// # Errors
 /// `ValueTooLarge`, or `BadRequest` for its content type.

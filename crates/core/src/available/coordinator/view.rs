@@ -1,4 +1,4 @@
-//! A read of a Redis key: its head, and as many of its fields as the command needs.
+//! Quorum read of a Redis key: its head, and as many of its fields as the command needs.
 
 use std::sync::Arc;
 
@@ -19,7 +19,6 @@ use crate::model::read::ReadWant;
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// A view in flight.
 #[derive(Debug)]
 pub struct View {
     meta: Meta,
@@ -53,7 +52,6 @@ impl View {
         (op.advance(state, site) == Progress::Continue).then_some(op)
     }
 
-    /// An answer, a loss, or the deadline.
     pub fn on(&mut self, event: Event, site: &mut Site) -> Progress {
         let is_deadline = event == Event::Deadline;
         if self.replied {
@@ -77,7 +75,7 @@ impl View {
     fn advance(&mut self, state: RoundState, site: &mut Site) -> Progress {
         match state {
             RoundState::Pending => return Progress::Continue,
-            // The other replicas are still heard: what kept the read from an answer may be what they can repair.
+            // Keep listening to the other replicas: read repair may fix what made the read fail.
             RoundState::Failed(cause) => site.finish(self.meta.origin, Outcome::Failed(Failure::refused(cause))),
             RoundState::Ready => {
                 let seen = view(&self.gathering.gathered, &self.want, site.expiry_wall());
@@ -151,7 +149,7 @@ impl Gathering {
         self.state(want, site)
     }
 
-    /// Hands over an event; `Ready` once what is wanted is gathered.
+    /// Handles an event; `Ready` once everything wanted is gathered.
     pub fn on(&mut self, event: Event, want: &Want, site: &mut Site) -> RoundState {
         match self.round.on(event, site) {
             RoundState::Ready => self.on_ready(want, site),
@@ -159,7 +157,6 @@ impl Gathering {
         }
     }
 
-    /// Where it stands.
     pub fn state(&mut self, want: &Want, site: &mut Site) -> RoundState {
         match self.round.state(site) {
             RoundState::Ready => self.on_ready(want, site),
@@ -167,7 +164,7 @@ impl Gathering {
         }
     }
 
-    /// An answer that came after the reply; true once all have come.
+    /// Handles an answer that came after the reply; true once all have come.
     pub fn on_late(&mut self, event: Event, site: &mut Site) -> bool {
         let _ = self.round.on(event, site);
         self.round.is_over(site)
@@ -192,7 +189,7 @@ impl Gathering {
         }
     }
 
-    /// The page was full and does not decide yet: the next one, which is longer.
+    /// Reads the next, longer page when a full one did not settle the answer.
     fn read_on(&mut self, from: Bytes, want: &Want, site: &mut Site) -> RoundState {
         let Some(ReadWant::Range {
             range,
@@ -219,7 +216,7 @@ impl Gathering {
         self.gathered.next.clone_from(&merged.complete_up_to);
         for (key, record) in &merged.records {
             self.gathered.absorb(key, record);
-            // Of the fields it is asked only whether one shows, and there may be many that don't.
+            // The only question is whether some field is visible, and many may not be.
             if *want != Want::Head || !key.is_field() {
                 self.bytes += record.weight();
                 self.records.push((key.clone(), Arc::clone(record)));

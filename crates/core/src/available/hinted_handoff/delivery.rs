@@ -1,4 +1,4 @@
-//! Hints on their way to their replicas: sent when a replica is back, sent again until it and w replicas hold them, then forgotten.
+//! Hint delivery: hints are sent when their replica is back, resent until it and w replicas hold them, then deleted.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -22,7 +22,6 @@ use crate::protocol::work::Work;
 use crate::site::Site;
 
 impl Hints {
-    /// When something is due.
     #[must_use]
     pub fn next_deadline(&self, site: &Site) -> Time {
         let waiting = self.kept.keys().filter(|replica| self.may_be_sent(**replica, site));
@@ -33,12 +32,12 @@ impl Hints {
         waiting.map(of_replica).min().unwrap_or(Time::NEVER)
     }
 
-    /// Its replica is back, or the oldest of its hints has waited for too long.
+    /// True if the replica is back, or its oldest hint has waited too long.
     fn may_be_sent(&self, replica: NodeId, site: &Site) -> bool {
         site.peers.is_up(replica) || self.given_up.contains(&replica)
     }
 
-    /// Looks for hints that need not wait any longer.
+    /// Looks for hints that need not wait for their replica any longer.
     fn look_for_given_up(&mut self, site: &mut Site) {
         if self.look_at > site.now.time {
             return;
@@ -55,7 +54,7 @@ impl Hints {
         self.given_up = self.kept.iter().filter_map(has_some).collect();
     }
 
-    /// A hint need not wait for its replica: it is away for too long, or no replica of the record any more.
+    /// True if a hint need not wait for its replica, which has been down too long or no longer replicates the record.
     fn is_given_up(&self, replica: NodeId, key: &RecordKey, since: Wall, site: &Site) -> bool {
         let age_ms = site.now.wall.0.saturating_sub(since.0);
         let has_left = !site.routing.is_replica(replica, site.routing.place_of(key))
@@ -109,7 +108,7 @@ impl Hints {
         }
     }
 
-    /// A run begins: it delivers, or tries, what is kept by now.
+    /// Starts an operator's run, which must deliver or try every hint held now.
     fn cover(&mut self) {
         self.of_run = 0;
         for hint in self.kept.values_mut().flat_map(BTreeMap::values_mut) {
@@ -118,7 +117,7 @@ impl Hints {
         }
     }
 
-    /// A try of each hint of a replica was in vain.
+    /// Counts a failed try for every hint of a replica.
     fn tried_all(&mut self, replica: NodeId) {
         let of_replica = self.kept.get_mut(&replica);
         for hint in of_replica.into_iter().flat_map(BTreeMap::values_mut) {
@@ -127,7 +126,7 @@ impl Hints {
         }
     }
 
-    /// A hint was tried; what the run has tried often enough is not waited for.
+    /// Counts a try of a hint. The run stops waiting for one that it has tried often enough.
     fn tried(&mut self, replica: NodeId, key: &RecordKey) {
         if let Some(hint) = self
             .kept
@@ -139,7 +138,7 @@ impl Hints {
         }
     }
 
-    /// What waits for other replicas is looked at again once a peer has come up.
+    /// Rechecks hints that wait for other replicas, once a peer has come up.
     fn wake(&mut self, site: &Site) {
         if !self.resting.is_empty() && site.peers.up().any(|peer| !self.up_then.contains(&peer)) {
             for replica in std::mem::take(&mut self.resting) {
@@ -148,15 +147,14 @@ impl Hints {
         }
     }
 
-    /// Something of a replica's hints has changed: if none of them could be sent, one may be now.
+    /// A replica's hints have changed: if none could be sent before, one may be now.
     pub(super) fn look_soon(&mut self, replica: NodeId, now: Time) {
         if self.resting.remove(&replica) {
             self.due.insert(replica, now.plus_ms(RETRY_MS));
         }
     }
 
-    /// Nothing of so many hints could be sent, of which this was the last: the next ones have their turn, and all of them
-    /// once more after a rest.
+    /// None of `count` hints, up to `last`, could be sent. Moves on to the next ones, and starts over after a pause.
     fn look_on(&mut self, replica: NodeId, count: usize, last: Option<RecordKey>, kept: usize, site: &Site) {
         let now = site.now.time;
         let looked_at = self.looked_at.entry(replica).or_default();
@@ -179,8 +177,7 @@ impl Hints {
         self.due.insert(replica, now.plus_ms(rest_ms));
     }
 
-    /// Sends the next hints of one partition to their replica, and to as many other replicas as w asks for: who holds them already
-    /// writes nothing.
+    /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica that already holds them writes nothing.
     fn deliver(&mut self, replica: NodeId, site: &mut Site) {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
@@ -264,7 +261,7 @@ impl Hints {
         self.deliveries.insert(replica, delivery);
     }
 
-    /// The hints of a replica, those first that come after the last that was sent.
+    /// The hints of a replica in round-robin order, starting after the last one sent.
     fn in_turn(&self, replica: NodeId) -> impl Iterator<Item = (&RecordKey, &Hint)> {
         let of_replica = self.kept.get(&replica);
         let from = self.sent_up_to.get(&replica);
@@ -335,7 +332,7 @@ impl Hints {
         found.map(|delivery| *delivery.0)
     }
 
-    /// A replica holds durably what was sent. Of hints that have changed since it says nothing.
+    /// A replica holds durably what was sent. This does not confirm hints that have changed since.
     fn on_confirmed(&mut self, replica: NodeId, by: NodeId) {
         let Some(delivery) = self.deliveries.get_mut(&replica) else {
             return;
@@ -373,7 +370,7 @@ impl Hints {
         }
     }
 
-    /// A delivery is over: what enough replicas hold is forgotten.
+    /// Ends a delivery, and deletes the hints that enough replicas hold.
     fn end(&mut self, replica: NodeId, site: &mut Site) {
         let Some(delivery) = self.deliveries.remove(&replica) else {
             return;
@@ -382,7 +379,7 @@ impl Hints {
         if delivery.failed || !delivery.waiting.is_empty() {
             self.due.insert(replica, now.plus_ms(RETRY_MS));
         } else {
-            // A replica that takes long is given as much time again: it has clients too.
+            // A slow replica gets a pause as long as the delivery took: it has clients too.
             let took_us = now.0.saturating_sub(delivery.sent_at.0);
             let pause_us = site.background.hints.microseconds_for(delivery.bytes).max(took_us);
             self.due.insert(replica, Time(now.0.saturating_add(pause_us)));
@@ -396,7 +393,7 @@ impl Hints {
         }
     }
 
-    /// Its replica holds it, or is not waited for any longer; and w replicas hold it.
+    /// True if w replicas hold the hint, and its own replica holds it or is no longer waited for.
     fn may_go(&self, replica: NodeId, key: &RecordKey, hint: &Hint, site: &Site) -> bool {
         let mut tally = tally_of(key, &site.routing.replicas_of(key), site);
         let confirmed = confirmed(key, hint, site);
@@ -405,7 +402,7 @@ impl Hints {
         is_replica_served && tally.verdict() == Verdict::Reached
     }
 
-    /// Forgets a hint that is still exactly what was delivered.
+    /// Deletes a hint if it is still exactly what was delivered.
     pub(super) fn forget(&mut self, replica: NodeId, key: &RecordKey, record: &Arc<Record>, site: &mut Site) -> bool {
         let Some(of_replica) = self.kept.get_mut(&replica) else {
             return false;
@@ -443,7 +440,7 @@ fn confirmed<'a>(key: &RecordKey, hint: &'a Hint, site: &Site) -> &'a [NodeId] {
     }
 }
 
-/// Who must hold a record, as its bucket wants it of a write. A bucket that is gone wants nobody to.
+/// The write quorum of a record's bucket. A dropped bucket requires no replica.
 fn tally_of(key: &RecordKey, replicas: &Replicas, site: &Site) -> Tally {
     let local = replicas.first().map_or(DcId::default(), |replica| replica.dc);
     match site.catalog.bucket(key.bucket()) {

@@ -1,11 +1,9 @@
-//! Hints: records that this node keeps for replicas that could not take them, and delivers when they are back.
+//! Hinted handoff: a fallback stores writes for replicas that could not take them, and delivers them later.
 //! ```text
-//! a write for a replica that is away ──merge, durable──▶ kept ──replica is up: send──▶ durable there and at w replicas,
-//!                                                       ▲                        unchanged since? ──▶ forgotten
-//!                                                       └── no answer, too few replicas, or a newer write was merged ──┘
+//! write ──merge, durable──▶ stored ──replica is up: send──▶ durable there and at w replicas, unchanged ──▶ deleted
+//!                             ▲── no answer, too few replicas, or a newer write was merged ──┘
 //! ```
-//! A hint is in no tree and no listing, and never evicted: a node that has no room refuses to stand in. One that has waited
-//! for too long goes when w other replicas hold it: what its replica lacks is then left to anti-entropy.
+//! Hints are in no Merkle tree or listing, and are never evicted: a node at its limit refuses new ones. A hint that has waited too long is deleted once w other replicas hold it, and anti-entropy repairs its replica.
 
 mod delivery;
 mod places;
@@ -30,30 +28,30 @@ use crate::site::background::Runs;
 use crate::site::backlog::{Account, Charge, JOB_BYTES};
 use crate::site::event::Event;
 
-/// Records of one delivery.
+/// Most records in one delivery.
 const BATCH_RECORDS_MAX: usize = 64;
-/// Payload bytes of one delivery.
+/// Most payload bytes in one delivery.
 const BATCH_BYTES_MAX: usize = 256 << 10;
-/// An answer that stays out this long counts as lost, in milliseconds.
+/// After this long an answer counts as lost, in milliseconds.
 const ANSWER_MS: u64 = 5_000;
 /// How soon a replica that did not take its hints is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// How often a run that was asked for tries each hint: replica and answers may be away for a moment.
+/// How often an operator's run tries each hint: the replica may be down, or an answer lost, for a moment.
 const RUN_TRIES: u8 = 3;
-/// Hints of a replica looked at in one step to find what can be sent: each costs a look at the replicas of its record.
+/// Most hints of a replica examined in one step: each costs a lookup of its record's replicas.
 const LOOKED_AT_MAX: usize = 1_000;
 /// How soon the next ones are looked at if none of these can be sent, in milliseconds.
 const LOOK_ON_MS: u64 = 20;
 /// When all are looked at again if none of them can be sent, in milliseconds; at once, if a peer has come up.
 const REST_MS: u64 = 30_000;
-/// How often it is looked whether hints have waited for too long, in milliseconds.
+/// The interval between checks for hints that have waited too long, in milliseconds.
 const LOOK_MS: u64 = 10_000;
-/// Hints draw their numbers from a generator of their own, so that what they do moves no other choice.
+/// Hinted handoff has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x6869_6e74_7300_0001;
 /// The weight of a hint beside its name and record, in bytes.
 const OVERHEAD_BYTES: usize = 96;
 
-/// What a node takes on for others.
+/// Limits on the hints that a node stores.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HintLimits {
     /// Most bytes of all hints together.
@@ -75,18 +73,18 @@ impl Default for HintLimits {
 #[derive(Debug)]
 struct Hint {
     record: Arc<Record>,
-    /// What of it is durable here; `None` while nothing is.
+    /// The durable state of the hint; `None` until there is one.
     durable: Option<Arc<Record>>,
     /// It was on the disk when this node started.
     is_old: bool,
     since: Wall,
     /// Replicas that have said that they hold `record` durably, and under which epoch of its place.
     confirmed: (Epoch, SmallVec<[NodeId; 3]>),
-    /// How often the run at hand still tries it; 0 if it was kept since.
+    /// Tries left in the current run; 0 if the hint was stored after the run began.
     tries_left: u8,
 }
 
-/// Who waits for hints to be durable.
+/// A write that waits for its hints to become durable.
 #[derive(Debug)]
 struct Keeping {
     asker: NodeId,
@@ -94,13 +92,13 @@ struct Keeping {
     attempt: u16,
     replica: NodeId,
     records: Vec<(RecordKey, Arc<Record>)>,
-    /// The greatest timestamp that is kept above one that was sent.
+    /// The greatest stored timestamp that beats one of those sent.
     winner: Option<Timestamp>,
-    /// Counts the records until the store answers.
+    /// Charges the records to the backlog until the store answers.
     _charge: Charge,
 }
 
-/// One replica's hints on their way.
+/// A batch of one replica's hints in flight.
 #[derive(Debug)]
 struct Delivery {
     op: OpId,
@@ -111,14 +109,13 @@ struct Delivery {
     bytes: u64,
     /// Who was asked and has not answered.
     waiting: SmallVec<[NodeId; 3]>,
-    /// Somebody who was asked does not hold it.
+    /// Some recipient did not take it.
     failed: bool,
 }
 
-/// What an operator may know of one replica's hints.
+/// One replica's hints, summarized for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct HintsFor {
-    /// Whose they are.
     pub replica: NodeId,
     pub records: u64,
     /// When the oldest was taken.
@@ -132,7 +129,7 @@ pub struct Hints {
     stamped: BTreeMap<RecordKey, Dot>,
     bytes: usize,
     delivered: u64,
-    /// Puts on their way to the store, and by the last of each who waits.
+    /// Writes in flight to the store, each under the token of its last hint.
     keeping: BTreeMap<Token, Keeping>,
     deliveries: BTreeMap<NodeId, Delivery>,
     /// When each replica may be sent hints again.
@@ -143,25 +140,25 @@ pub struct Hints {
     forgetting: BTreeMap<Token, (NodeId, RecordKey)>,
     limits: HintLimits,
     started: Time,
-    /// When something of a place was last on its way to a replica.
+    /// When hints of each place were last in flight to a replica.
     sent_at: BTreeMap<Place, Time>,
-    /// Replicas with hints that need not wait for them, as far as was looked.
+    /// Replicas found to have hints that need not wait for them.
     given_up: BTreeSet<NodeId>,
     look_at: Time,
     op: u64,
     runs: Runs,
-    /// Hints that the run at hand has neither delivered nor tried often enough.
+    /// Hints that the current run has neither delivered nor tried often enough.
     of_run: usize,
     /// Hints looked at, by replica, since something was sent or all were looked at.
     looked_at: BTreeMap<NodeId, usize>,
     /// Replicas to which none of their hints can be sent for now: their other replicas are away.
     resting: BTreeSet<NodeId>,
-    /// Who was up when the last of them was found to be so.
+    /// The peers that were up when a replica was last added to `resting`.
     up_then: BTreeSet<NodeId>,
 }
 
 impl Hints {
-    /// What the disk held.
+    /// Loads the hints found on disk.
     #[must_use]
     pub fn new(stored: Vec<HintMemory>, seed: u64, started: Time) -> Self {
         let mut hints = Self {
@@ -208,24 +205,22 @@ impl Hints {
         hints
     }
 
-    /// Changes the bounds.
     pub fn limit(&mut self, limits: HintLimits) {
         self.limits = limits;
     }
 
-    /// The bounds.
     #[must_use]
     pub fn limits(&self) -> HintLimits {
         self.limits
     }
 
-    /// A run that was asked for is not over.
+    /// True while an operator's run is in progress.
     #[must_use]
     pub fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
-    /// Hints that are not gone for good.
+    /// Hints that are not yet durably deleted.
     #[must_use]
     pub fn pending(&self) -> u64 {
         let kept: usize = self.kept.values().map(BTreeMap::len).sum();
@@ -238,7 +233,7 @@ impl Hints {
         self.keeping.len() + self.forgetting.len()
     }
 
-    /// Their bytes, with what keeping them costs.
+    /// The bytes of all hints, overhead included.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes as u64
@@ -250,7 +245,7 @@ impl Hints {
         self.delivered
     }
 
-    /// By replica.
+    /// A summary for each replica.
     pub fn replicas(&self) -> impl Iterator<Item = HintsFor> + '_ {
         self.kept.iter().map(|(&replica, of_replica)| HintsFor {
             replica,
@@ -259,7 +254,7 @@ impl Hints {
         })
     }
 
-    /// Every record kept, as it is durably.
+    /// The durable state of every hint.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &RecordKey, &Arc<Record>)> {
         self.kept.iter().flat_map(|(&replica, of_replica)| {
             let durable = of_replica
@@ -269,7 +264,7 @@ impl Hints {
         })
     }
 
-    /// Keeps records for a replica that the coordinator could not reach; answered when they are durable here.
+    /// Stores hints for a replica that the coordinator could not reach, and answers once they are durable.
     pub fn keep(&mut self, asker: NodeId, replica: NodeId, write: WriteRecords, site: &mut Site) {
         let WriteRecords {
             op,
@@ -332,7 +327,7 @@ impl Hints {
         self.keeping.insert(token, keeping);
     }
 
-    /// What is kept for this replica and key from now on, and since when; `None` if the two can't be merged.
+    /// Merges a record into the hint for this replica and key. Returns the result and its time; `None` if they can't be merged.
     fn merge(
         &mut self,
         replica: NodeId,
@@ -366,7 +361,7 @@ impl Hints {
         Some((Arc::clone(&hint.record), hint.since))
     }
 
-    /// A fact is durable, or could not be made so; true if it was a hint.
+    /// Handles the end of a metadata write, successful or not; true if it was a hint's.
     pub fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
         if self.forgetting.remove(&token).is_some() {
             return true;
@@ -375,7 +370,7 @@ impl Hints {
             return false;
         };
         if done {
-            // Facts become durable in order: with the last of them all are.
+            // Metadata writes become durable in order: once the last one is, all are.
             for (key, record) in keeping.records {
                 if let Some(hint) = self
                     .kept
@@ -399,7 +394,7 @@ impl Hints {
         true
     }
 
-    /// What is kept durably of these records, whoever they are for.
+    /// The durable hints for these keys, whichever replicas they are for.
     #[must_use]
     pub fn read(&self, keys: &[RecordKey]) -> Vec<(RecordKey, Arc<Record>)> {
         let mut found: Vec<(RecordKey, Arc<Record>)> = Vec::new();
@@ -411,13 +406,13 @@ impl Hints {
         found
     }
 
-    /// What is kept of one record, for each replica.
+    /// The hints for one key, one for each replica.
     fn kept_of(&self, key: &RecordKey) -> impl Iterator<Item = &Hint> {
         self.kept.values().filter_map(|of_replica| of_replica.get(key))
     }
 }
 
-/// What several hints of one record say together.
+/// Merges several hints for one key.
 fn merged<'a>(records: impl Iterator<Item = &'a Arc<Record>>) -> Option<Arc<Record>> {
     let mut merged: Option<Arc<Record>> = None;
     for record in records {

@@ -1,4 +1,4 @@
-//! Hints by place: what tombstone GC, moves and boots must know of them.
+//! Hints by place (partition and bucket): the queries that tombstone GC, partition moves and restarts depend on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::model::quorum::Replica;
 use crate::site::Site;
 
 impl Hints {
-    /// True if there may be a hint for a place: what it says may be older than what its replicas agree on.
+    /// True if there may be a hint for a place. It could be older than what the replicas agree on.
     #[must_use]
     pub fn has_for(&self, place: Place, site: &Site) -> bool {
         let is_of_it = |key: &RecordKey| site.routing.place_of(key) == place;
@@ -24,8 +24,7 @@ impl Hints {
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
     }
 
-    /// True if nothing is kept for a place, and what was sent can't be taken any more: it carries a session token that
-    /// has gone by now. Of what it sent before it was started a node knows nothing, only how long ago that is at least.
+    /// True if there is no hint for a place and none in flight can still be accepted, because its session token has expired. Of hints sent before its restart a node knows only their minimum age.
     #[must_use]
     pub fn is_clear(&self, place: Place, site: &Site) -> bool {
         let sent_at = self.sent_at.get(&place).copied().unwrap_or(self.started);
@@ -33,7 +32,7 @@ impl Hints {
         !self.has_for(place, site) && may_be_taken_until <= site.now.time
     }
 
-    /// Places of which something was kept when this node started.
+    /// Places that had hints when this node started.
     #[must_use]
     pub fn old_places(&self, site: &Site) -> BTreeSet<Place> {
         let kept = self.kept.values().flatten().filter(|entry| entry.1.is_old);
@@ -48,25 +47,23 @@ impl Hints {
         }
     }
 
-    /// This node works on an older disk: what it kept then may long have been delivered, since been deleted, and forgotten
-    /// by all replicas. Nothing of places where they have forgotten anything is delivered again.
+    /// This node runs on an older disk. Its hints may long since have been delivered, deleted and collected by all replicas, so it drops those of every place in which tombstone GC has collected anything.
     pub fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
         self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
 
-    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Their bucket was dropped; or this
-    /// node has delivered them, has said so, and works on an older disk now.
+    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Either their bucket was dropped, or this node delivered them, said so, and now runs on an older disk.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
         let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
-            // Removed replicas never answer, and their successor may be this node, once it has cleared out. It will read all others.
+            // Removed replicas never answer. Their successor may be this node after its cleanup; it will then read all the others.
             let is_removed = |replica: &Replica| ring.member(replica.node).is_none();
             let (replicas, (epoch, confirmed)) = (ring.replicas(place), &hint.confirmed);
             let is_served = |replica: Replica| {
                 is_removed(&replica) || (*epoch == replicas.epoch && confirmed.contains(&replica.node))
             };
-            // Without a living replica the hint is the only copy: it waits while another node can become the successor.
+            // Without a live replica the hint is the only copy: it waits as long as another node can become the successor.
             let may_get_replica =
                 part.goal.is_some() || matches!(ring.cluster().phase(), Phase::Requested { .. } | Phase::Aborted);
             let waits = may_get_replica

@@ -1,5 +1,4 @@
-//! A put that no replica can stamp is stamped on what this node keeps of its key for one of them. Then it is a hint
-//! like any other: durable before it counts, read like one, handed over to the replica through merge.
+//! Writes coordinated by a fallback: a put that no replica can stamp is stamped on top of this node's hint for the key. The result is an ordinary hint: durable before it counts, visible to reads, and merged into the replica on delivery.
 
 use std::sync::Arc;
 
@@ -18,10 +17,9 @@ use crate::site::backlog::{Account, JOB_BYTES};
 use crate::site::change::{Changed, PutToStamp, Stamped};
 use crate::site::event::Event;
 
-/// When a client may try again to write what there was no room for: hints go when a replica is back.
+/// When a client may retry a write refused at the hint limit: hints drain once a replica is back.
 const RETRY_AFTER_MS: u32 = 1_000;
-/// Keys whose last dot is remembered, so that the next put of one goes on from it. With more, all are forgotten, and the next
-/// puts draw new key epochs: an entry more in their contexts each.
+/// Most keys whose last dot is remembered, so that their next put continues from it. Beyond this all are forgotten, and later puts draw new key epochs, each of which adds an entry to its context.
 pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {
@@ -46,7 +44,7 @@ impl Hints {
             | Changed::Unchanged {
                 record: Some(ref record),
                 ..
-            } if !self.has_room_for(replica, &key, record) || site.backlog.is_full(Account::Stamped) => {
+            } if !self.fits_limit(replica, &key, record) || site.backlog.is_full(Account::Stamped) => {
                 site.stats.hints_refused += 1;
                 let retry_after_ms = RETRY_AFTER_MS;
                 Changed::Refused(Failure::refused(Cause::Busy { retry_after_ms }))
@@ -87,7 +85,7 @@ impl Hints {
         site: &mut Site,
     ) {
         let Some((record, since)) = self.merge(replica, key, record, site) else {
-            // What is kept for this replica is of another kind than what is kept for others: it came from elsewhere.
+            // The hint for this replica is of another kind than those for others: it came from elsewhere.
             answer(site.id, Some(op), attempt, WriteResult::Failed, site);
             return;
         };
@@ -108,7 +106,7 @@ impl Hints {
         }
     }
 
-    fn has_room_for(&self, replica: NodeId, key: &RecordKey, record: &Record) -> bool {
+    fn fits_limit(&self, replica: NodeId, key: &RecordKey, record: &Record) -> bool {
         let hint = self.kept.get(&replica).and_then(|of_replica| of_replica.get(key));
         let before = hint.map_or(0, |hint| weight(key, &hint.record));
         (self.bytes + weight(key, record)).saturating_sub(before) as u64 <= self.limits.bytes_max

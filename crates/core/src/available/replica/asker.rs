@@ -1,4 +1,4 @@
-//! The operation that waits for an answer of the replica.
+//! The reply address of a request to the local replica.
 
 use crate::base::id::{Epoch, NodeId, OpId};
 use crate::protocol::message::{Attempt, Refusal};
@@ -13,7 +13,7 @@ pub struct Asker {
     pub op: OpId,
     /// Which of the operation's reads or writes.
     pub attempt: u16,
-    /// Of the partition, when that was planned.
+    /// The partition's epoch when the request was planned.
     pub epoch: Epoch,
 }
 
@@ -29,12 +29,12 @@ impl Asker {
         }
     }
 
-    /// Says that nothing was done, and that it is to be planned anew: as a rule the ring has changed since, or here not yet.
+    /// Refuses without effect and asks for a new plan: usually one of the two nodes has seen a ring change that the other has not.
     pub fn refuse(self, site: &mut Site) {
         self.refuse_as(Refusal::WrongEpoch, site);
     }
 
-    /// Says that nothing was done, and why.
+    /// Refuses without effect, for this reason.
     pub fn refuse_as(self, reason: Refusal, site: &mut Site) {
         let Self { node, op, attempt, .. } = self;
         if node == site.id {

@@ -1,5 +1,4 @@
-//! What a replica does with a write while too much waits for its disk. What it is to merge it refuses: the sender asks again if it
-//! needs this replica, and anti-entropy brings the rest. What it is to stamp waits in order, because no other node has that yet.
+//! Backpressure at a replica whose disk is backlogged. Replicated writes are refused: the sender retries if it needs this replica, and anti-entropy brings the rest. Writes to be stamped here wait in order, because no other node has them yet.
 
 use crate::available::eligibility::is_fast_enough;
 use crate::available::replica::held::JobId;
@@ -11,7 +10,7 @@ use crate::protocol::message::Refusal;
 use crate::site::Site;
 use crate::site::backlog::Account;
 
-/// Writes that wait are looked at in steps of so many microseconds: each look goes through all of them.
+/// The granularity of the waiting writes' timeouts, in microseconds: each check scans all of them.
 const SLOT_US: u64 = 16_000;
 
 /// How long a write may wait to be stamped.
@@ -49,21 +48,21 @@ impl LocalReplica {
         self.may_commit(id, purpose, site) && (is_paced || !site.backlog.is_full(Account::Loading))
     }
 
-    /// True if a write may go to the store. This is asked again once its records are loaded: a short value may make a long record.
+    /// True if a write may go to the store. Checked again once its records are loaded: a short value may make a long record.
     pub(super) fn may_commit(&self, id: JobId, purpose: Purpose, site: &Site) -> bool {
-        let has_room = !site.backlog.is_full(purpose.account());
+        let has_capacity = !site.backlog.is_full(purpose.account());
         match purpose {
             Purpose::Stamp => {
                 let is_next = self.unstamped.first_key_value().is_none_or(|(first, _)| id < *first);
-                is_next && (has_room || active(Mutant::StampsUnbounded))
+                is_next && (has_capacity || active(Mutant::StampsUnbounded))
             }
-            Purpose::Merge | Purpose::Repair => has_room || active(Mutant::MergesUnbounded),
-            // Whoever asks for these waits for the ones before.
+            Purpose::Merge | Purpose::Repair => has_capacity || active(Mutant::MergesUnbounded),
+            // These callers limit themselves, by waiting for their earlier writes.
             Purpose::Rebuild | Purpose::Gc => true,
         }
     }
 
-    /// A write finds no room. It holds no record, and nothing of it was done.
+    /// Pushes back on a write that does not fit the backlog. It holds no record and has had no effect.
     pub(super) fn push_back(&mut self, id: JobId, job: WriteJob, site: &mut Site) {
         if job.purpose == Purpose::Stamp {
             let until = job.patience.until;
@@ -77,7 +76,7 @@ impl LocalReplica {
         }
     }
 
-    /// Begins writes that wait to be stamped, while there is room.
+    /// Starts writes that wait to be stamped, while the backlog allows.
     pub fn stamp_waiting(&mut self, site: &mut Site) {
         while let Some((&id, _)) = self.unstamped.first_key_value()
             && !site.backlog.is_full(Account::Stamped)
@@ -88,13 +87,13 @@ impl LocalReplica {
         }
     }
 
-    /// When one of them may have waited too long.
+    /// When the next waiting write may time out.
     #[must_use]
     pub fn due(&self) -> Time {
         self.unstamped_due.unwrap_or(Time::NEVER)
     }
 
-    /// Refuses those that have.
+    /// Refuses the writes that have waited too long.
     pub fn turn_away_late(&mut self, site: &mut Site) {
         let now = site.now.time;
         if now < self.due() {
@@ -108,7 +107,7 @@ impl LocalReplica {
         self.unstamped_due = self.unstamped.values().map(|job| job.patience.until).min();
     }
 
-    /// Has those planned anew that a faster replica can stamp. What was stamped here before has to end here.
+    /// Hands over waiting writes that a faster replica can stamp. A write that was stamped here before must finish here.
     pub fn hand_over_waiting(&mut self, site: &mut Site) {
         let is_better_elsewhere = |job: &WriteJob| {
             let replicas = job.changes.first().map(|(key, _)| site.routing.replicas_of(key));
@@ -120,7 +119,7 @@ impl LocalReplica {
         askers.into_iter().for_each(|asker| asker.refuse(site));
     }
 
-    /// How long the first of them has waited, in milliseconds.
+    /// How long the oldest waiting write has waited, in milliseconds.
     #[must_use]
     pub fn longest_wait_ms(&self, now: Time) -> u64 {
         let first = self.unstamped.first_key_value();

@@ -1,6 +1,4 @@
-//! What clears whole partitions (FLUSHDB), and what a clear must be stamped above. A clear hides every record of
-//! its partition up to its clock, so it has to be above all that was acknowledged before, on whatever clock. The first
-//! clear since the boot therefore reads the partition once; from then on every write is noted.
+//! Partition clears (FLUSHDB). A clear hides every record of its partition up to its clock, so it must be stamped above every acknowledged write, whatever clock stamped that. The first clear since the boot therefore scans the partition for its highest clock; from then on every write updates that.
 //!
 //! ```text
 //! unknown ──asked for──▶ counting ──last page──▶ known ──a record is written──▶ known
@@ -56,7 +54,7 @@ pub struct Cleared {
 }
 
 impl Cleared {
-    /// What the disk holds.
+    /// Loads the partition heads found on disk.
     #[must_use]
     pub fn new(heads: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
         let clears = heads
@@ -75,7 +73,7 @@ impl Cleared {
         self.clear_of(key).map_or(Hlc::ZERO, |clear| clear.at)
     }
 
-    /// The commit that must be answered before that is durable.
+    /// The commit that makes the key's clear durable.
     #[must_use]
     pub fn commit_of(&self, key: &RecordKey) -> CommitId {
         self.clear_of(key).map_or(0, |clear| clear.commit)
@@ -90,7 +88,7 @@ impl Cleared {
         of_bucket.map(|(place, clear)| (place.0, clear.at, clear.commit))
     }
 
-    /// The range without the partitions at its beginning in which all is gone: there is nothing to read there.
+    /// Trims from the start of a range the partitions in which everything is cleared.
     #[must_use]
     pub fn without_gone(&self, mut range: Range) -> Range {
         let Some((first, last)) = self.partitions.touched(&range) else {
@@ -122,7 +120,7 @@ impl Cleared {
         }
     }
 
-    /// The partition is no more on this node, and what cleared it neither.
+    /// Forgets the clear of a partition that has left this node.
     pub fn forget(&mut self, head: &RecordKey) {
         self.clears.remove(&self.partitions.place_of(head));
     }
@@ -145,8 +143,7 @@ impl Cleared {
 }
 
 impl LocalReplica {
-    /// If the head of a page's partition is damaged, puts in what this node knows of it. A node that copies the partition would
-    /// otherwise show what was cleared.
+    /// If a page's partition head is damaged, adds what this node knows of it. Otherwise a node that copies the partition would show cleared records.
     pub fn add_damaged_head(&self, page: &mut ScanPage) {
         let head = page.damaged.iter().find(|key| key.is_partition_head());
         if let Some(head) = head.filter(|head| self.cleared.at(head) > Hlc::ZERO) {
@@ -230,7 +227,7 @@ impl LocalReplica {
                 return self.end_survey(place, true, site);
             }
         };
-        // Other replicas may hold what is damaged here, and give it back. Where there are none it is lost.
+        // Other replicas may be able to repair the damaged record. Without them it is lost.
         let has_others = site.routing.replicas(place).len() > 1;
         *is_sound &= page.damaged.is_empty() || !has_others;
         page.damaged.iter().for_each(|key| site.note_damage(key));
@@ -261,7 +258,7 @@ impl LocalReplica {
         for id in waiting {
             self.progress_read(id, site, |job| {
                 job.answer.highest = highest;
-                // It holds a record of which nobody knows the clock: it counts for no r.
+                // It holds a record whose clock is unknown, so its answer does not count towards r.
                 job.answer.rebuilding |= !is_sound;
                 job.failed |= has_failed;
             });
@@ -269,8 +266,7 @@ impl LocalReplica {
     }
 }
 
-/// A put is stamped above what cleared the partition, or it would be hidden. And a head that comes back after damage is raised to
-/// it: an older one would take the place of the note on the disk, and the other replicas would never learn of the clear.
+/// Raises a put above the partition's clear, which would otherwise hide it. A repaired head is raised too: an older one would overwrite the clear noted on disk, and the other replicas would never learn of it.
 pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change
         && let PutKind::Lww { floor, .. } = &mut put.kind
@@ -290,7 +286,7 @@ mod tests {
     use super::*;
     use crate::base::id::BucketId;
 
-    /// After a FLUSHDB every read of a range carried the clears of all partitions.
+    /// After a FLUSHDB, a range read must not carry the clears of all partitions.
     #[test]
     fn a_range_is_told_what_clears_its_own_partitions() {
         let (bucket, partitions) = (BucketId(2), Partitions::new(16));

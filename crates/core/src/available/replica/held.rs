@@ -1,5 +1,4 @@
-//! The records that writes hold in memory: loaded once, changed by every write in turn, kept until the last commit that
-//! touches them is answered. A write therefore never works on a state that another one has already replaced.
+//! Records pinned in memory by writes in flight: loaded once, changed by each write in turn, and held until the last commit that touches them is answered. A write therefore never works on a state that another has already replaced.
 
 use std::sync::Arc;
 
@@ -23,11 +22,10 @@ pub enum Current {
     Known(Option<Arc<Record>>),
     /// The stored record is damaged: unknown, not absent.
     Damaged,
-    /// The store could not say; it may say another time.
+    /// The store could not read it; a retry may succeed.
     Unreadable,
 }
 
-/// One held record.
 #[derive(Default, Debug)]
 pub struct Held {
     /// The latest state.
@@ -40,20 +38,17 @@ pub struct Held {
     pub waiting: SmallVec<[JobId; 1]>,
 }
 
-/// All held records.
 #[derive(Debug, Default)]
 pub struct HeldRecords {
     held: FastMap<RecordKey, Held>,
 }
 
 impl HeldRecords {
-    /// The entry, if the record is held.
     #[must_use]
     pub fn find(&self, key: &RecordKey) -> Option<&Held> {
         self.held.get(key)
     }
 
-    /// The entry, if the record is held.
     pub fn find_mut(&mut self, key: &RecordKey) -> Option<&mut Held> {
         self.held.get_mut(key)
     }
@@ -73,7 +68,7 @@ impl HeldRecords {
         held.last_commit = commit;
     }
 
-    /// One job less; the last one lets go of the record.
+    /// Releases one job's hold; the last one drops the record.
     pub fn release(&mut self, key: &RecordKey) {
         if let Some(held) = self.held.get_mut(key) {
             held.users -= 1;
@@ -83,12 +78,11 @@ impl HeldRecords {
         }
     }
 
-    /// See [`tighten`].
+    /// Shrinks the map after a burst, with [`tighten`].
     pub fn tighten(&mut self) {
         tighten(&mut self.held);
     }
 
-    /// Every entry.
     pub fn iter(&self) -> impl Iterator<Item = (&RecordKey, &Held)> {
         self.held.iter()
     }

@@ -1,4 +1,4 @@
-//! A node's replica of the partitions it is replica to: reads answer durable state, writes merge, stamps stamp new versions.
+//! The local replica: reads return durable state, replicated writes are merged, and coordinated writes stamp new versions.
 
 mod asker;
 mod backpressure;

@@ -1,5 +1,4 @@
-//! One read at a replica: collects the records asked for, each in a durable state. A read that meets a commit in flight
-//! keeps the state of that moment and answers when it has become durable: what was shown must outlast a crash.
+//! Replica reads, which return only durable state. A read that meets a commit in flight takes the state of that moment and answers once it is durable: whatever was shown must survive a crash.
 
 use std::sync::Arc;
 
@@ -22,26 +21,23 @@ use crate::site::event::Event;
 /// A read that waits for the store or for commits.
 #[derive(Debug)]
 pub struct ReadJob {
-    /// Who asked.
     pub asker: Asker,
     /// What is known so far.
     pub answer: ReadAnswer,
     /// Records, pages and commits still awaited.
     pub awaited: u32,
-    /// The store could not say: the read is refused as a whole.
+    /// The store failed, so the whole read is refused.
     pub failed: bool,
-    /// The copy was handed over while a record was loaded: the asker has to ask the new replicas.
+    /// The partition moved while a record was loading: the asker must ask the new replicas.
     pub is_late: bool,
     /// Of a range: records without a clock above this are left out.
     pub above: Hlc,
-    /// What the answer may have.
     pub limit: AnswerLimit,
-    /// What it holds, but for records that writes hold too.
+    /// The memory that it holds, except for records that writes hold too.
     pub charge: Charge,
 }
 
 impl ReadJob {
-    /// A read of which nothing is known yet.
     #[must_use]
     pub fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
         Self {
@@ -114,7 +110,7 @@ impl LocalReplica {
                     job.answer.cleared.push((partition, range.bucket, at));
                     self.wait_if_unanswered(id, &mut job, commit);
                 }
-                // A step, and the head of its key. Of a peer that asks for more, one has a bug.
+                // One step's records plus the key's head. A peer asks for more only through a bug.
                 let records_max = records_max.min(STEP_RECORDS_MAX + 1);
                 let bytes_max = (bytes_max as usize).min(PAGE_BYTES_MAX);
                 let token = site.ask_store(StoreOp::Scan {
@@ -155,8 +151,7 @@ impl LocalReplica {
         self.awaited.insert(token, Awaited::ReadRecord(id, key));
     }
 
-    /// The durable record, if it is at hand and this copy of its bucket is complete. While a write holds the record, only
-    /// [`Self::read`] can tell what of it is durable.
+    /// The durable record, if it is available without waiting and the local replica is complete. While a write holds the record, only [`Self::read`] can tell which state is durable.
     pub fn at_hand<'a>(
         &self,
         key: &RecordKey,
@@ -208,7 +203,7 @@ impl LocalReplica {
         }
     }
 
-    /// A clear that is not durable may be shown to nobody: who reads what it hides waits for it.
+    /// A clear must not be visible before it is durable: reads of what it hides wait for its commit.
     fn wait_if_unanswered(&mut self, id: JobId, job: &mut ReadJob, commit: CommitId) {
         if self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable) {
             job.awaited += 1;
@@ -216,7 +211,7 @@ impl LocalReplica {
         }
     }
 
-    /// A page comes from a snapshot, but a single record does not: its copy must still be complete when it has been loaded.
+    /// A page comes from a snapshot but a single record does not, so the replica must still be complete once it has loaded.
     pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
         let result = match reply {
             StoreReply::Record(record) => Ok(record),
@@ -242,7 +237,7 @@ impl LocalReplica {
     }
 
     pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
-        // Commits of one bucket are answered in order: the last one speaks for all that the page may show.
+        // Commits of one bucket are answered in order, so waiting for the last covers the whole page.
         let records = page.iter().flat_map(|page| &page.records);
         let held = records.filter_map(|record| self.held.find(&record.0));
         let commit = held.filter_map(|held| self.unanswered_commit_of(held)).max();
@@ -262,7 +257,7 @@ impl LocalReplica {
             }
         }
         for (key, record) in page.records {
-            // As the answer says it: a clear that came since may never become durable.
+            // Use the clears in the answer: a later one may never become durable.
             let cleared = &job.answer.cleared;
             let at = cleared.binary_search_by_key(&site.routing.place_of(&key).0, |entry| entry.0);
             let cleared_at = at.map_or(Hlc::ZERO, |at| cleared[at].2);

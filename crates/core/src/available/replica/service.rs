@@ -1,5 +1,4 @@
-//! The replica: everything one node does to its own records, for local operations and for other nodes alike. It keeps
-//! two rules: what it answers is durable, and a write works on the latest state, durable or not.
+//! The replica's state machine: every read and write of this node's own records, for local operations and peers alike. It keeps two invariants: whatever it answers is durable, and a write works on the latest state, durable or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,7 +46,7 @@ pub(super) enum Awaited {
 #[derive(Debug)]
 pub(super) enum Committer {
     Job(JobId),
-    /// A put of one record, stamped when it came: its operation is answered, and the record no longer held.
+    /// A single-record put, stamped on arrival: its operation is answered and the record released.
     Put(OpId, RecordKey),
 }
 
@@ -69,20 +68,20 @@ pub struct LocalReplica {
     pub(super) unanswered: BTreeSet<CommitId>,
     /// Jobs that wait for a commit to become durable.
     pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
-    /// Writes that wait for room to be stamped, in the order in which they came.
+    /// Writes that wait for the backlog to drain before they are stamped, in arrival order.
     pub(super) unstamped: BTreeMap<JobId, WriteJob>,
-    /// None of them has waited too long before this.
+    /// No waiting write times out before this.
     pub(super) unstamped_due: Option<Time>,
-    /// What clears each partition of each `lww` bucket.
+    /// The clear of each partition of each `lww` bucket.
     pub(super) cleared: Cleared,
     /// Pages of rebuilds that are not durable yet.
     pub(super) merging: BTreeMap<Place, usize>,
-    /// Places whose rebuilds brought something that could not be merged: it may stand here, or on this disk, as it was.
+    /// Places whose rebuild brought a record that could not be merged: the old state may remain in memory or on disk.
     pub(super) missed: BTreeSet<Place>,
 }
 
 impl LocalReplica {
-    /// A replica with what its disk holds.
+    /// A replica with the clears found on disk.
     #[must_use]
     pub fn new(cleared: &[(RecordKey, Hlc)], partitions: Partitions) -> Self {
         Self {
@@ -132,7 +131,7 @@ impl LocalReplica {
         self.begin(id, job, site);
     }
 
-    /// A store effect is answered; false if it was not asked for here.
+    /// Handles a store reply; false if it is not for the replica.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some(awaited) = self.awaited.remove(&token) else {
             return Some(reply);
@@ -170,7 +169,7 @@ impl LocalReplica {
         self.jobs.len() + self.held.len() + self.awaited.len() + self.waiting_for_commit.len() + self.unstamped.len()
     }
 
-    /// See [`tighten`].
+    /// Shrinks the maps after a burst, with [`tighten`].
     pub fn tighten(&mut self) {
         self.held.tighten();
         tighten(&mut self.awaited);
@@ -278,7 +277,7 @@ impl LocalReplica {
             if job.loading == 0
                 && let Some(Job::Write(mut job)) = self.jobs.remove(&id)
             {
-                // The ring may have changed since, and others rely on it that nothing of before comes behind that.
+                // The ring may have changed meanwhile, and other nodes rely on no write of the old ring landing after that.
                 let is_late = |asker: &Asker| !is_in_time(*asker, &job.changes, site) && !active(Mutant::CheckedOnce);
                 match job.asker.filter(is_late) {
                     Some(asker) => {
@@ -366,7 +365,7 @@ impl LocalReplica {
                     });
                     self.note_winner(&mut job, &key, sent, record);
                 }
-                // What others still hold may have come from a file that was given up since: on disk it is no more.
+                // A record that other jobs still hold may have come from a file discarded since, and so be gone from the disk.
                 Changed::Unchanged {
                     record: Some(record), ..
                 } if job.purpose == Purpose::Rebuild && held.users > 1 && held.last_commit == 0 => {
@@ -411,7 +410,7 @@ impl LocalReplica {
             }
         }
         if lost_dots {
-            // What the others hold of it may lack a dot of this life that nobody else ever got: none is stamped again.
+            // The other replicas may lack a dot of this actor epoch that never left this node, and no dot may be stamped twice.
             site.new_actor_epoch("a damaged record was replaced");
         }
         let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));
@@ -488,7 +487,7 @@ impl LocalReplica {
         if lww.timestamp > sent {
             job.winner = job.winner.max(Some(lww.timestamp));
         }
-        // What cleared the partition hides what was sent, although it may have been acknowledged before this began.
+        // The partition's clear hides the write, although the clear may have been acknowledged before the write began.
         let cleared_at = self.cleared.at(key);
         if sent.hlc <= cleared_at && sent != Timestamp::ZERO {
             let dot = Timestamp::ZERO.dot;

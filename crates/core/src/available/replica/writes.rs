@@ -1,5 +1,4 @@
-//! One write at a replica: waits until its records are loaded, changes them, commits, and answers when that is durable
-//! (or applied, in buffered buckets).
+//! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in buffered buckets).
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -34,9 +33,9 @@ pub enum Purpose {
     Merge,
     /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other replicas.
     Repair,
-    /// A page of a rebuild: the copy is complete only once all of them are durable.
+    /// A page of a rebuild: the replica is complete only once all pages are durable.
     Rebuild,
-    /// All replicas have agreed that the record may go.
+    /// Tombstone GC: all replicas have agreed to remove the record.
     Gc,
 }
 
@@ -45,7 +44,6 @@ pub enum Purpose {
 pub struct WriteJob {
     /// Who asked; without an operation nobody waits for the answer.
     pub asker: Option<Asker>,
-    /// What it is for.
     pub purpose: Purpose,
     /// What to do; taken when it is done.
     pub changes: Vec<(RecordKey, Change)>,
@@ -53,20 +51,19 @@ pub struct WriteJob {
     pub held: SmallVec<[RecordKey; 1]>,
     /// Records still being loaded.
     pub loading: u32,
-    /// The greatest timestamp that stands above what was sent.
+    /// The greatest stored timestamp that beats what was sent.
     pub winner: Option<Timestamp>,
     /// What to answer once everything is durable.
     pub result: WriteResult,
-    /// What it asks of a full disk.
+    /// Whether a full disk refuses it.
     pub space: Space,
     /// How long it may wait to be stamped.
     pub patience: Patience,
-    /// What it holds while it has no commit of its own.
+    /// The memory that it holds until it has a commit of its own.
     pub charge: Option<Charge>,
 }
 
 impl WriteJob {
-    /// A write of which nothing is done yet.
     #[must_use]
     pub fn new(asker: Option<Asker>, purpose: Purpose, changes: Vec<(RecordKey, Change)>, space: Space) -> Self {
         Self {
@@ -96,7 +93,7 @@ impl LocalReplica {
         self.write(None, Purpose::Rebuild, changes, Space::NotNeeded, site);
     }
 
-    /// A page, of which this is the first record, is durable, or could not be made so.
+    /// Ends the merge of the page that starts with `first`, durable or failed.
     pub(super) fn end_merge(&mut self, first: &RecordKey, site: &Site) {
         if let Entry::Occupied(mut pages) = self.merging.entry(site.routing.place_of(first)) {
             *pages.get_mut() -= 1;
@@ -149,7 +146,7 @@ impl LocalReplica {
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
-    /// Takes the entries of lives that are over out of records that are still exactly what was agreed upon; nobody waits.
+    /// Drops the context entries of ended actor epochs from records that are still exactly as agreed; nobody waits.
     pub fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
         let changes = records
             .into_iter()
@@ -212,7 +209,7 @@ impl LocalReplica {
         site.is_clock_sound() && changes.iter().all(|change| self.can_change(change, site))
     }
 
-    /// True if what a change works on is known here, or if nobody will ever know it and the change needs nothing of it.
+    /// True if the record to change is known here, or if it is lost for good and the change does not depend on it.
     fn can_change(&self, (key, change): &(RecordKey, Change), site: &Site) -> bool {
         match self.held.find(key).map(|held| &held.current) {
             Some(Current::Known(_)) | None => true,
@@ -231,29 +228,28 @@ impl LocalReplica {
     }
 }
 
-/// True if nobody has asked for it, and this node is not to hold it any more: nobody would ever remove it.
+/// True for an unsolicited write to a place that this node no longer holds: nothing would ever remove it.
 pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let is_unasked = matches!(purpose, Purpose::Repair | Purpose::Rebuild);
     let place = changes.first().map(|change| site.routing.place_of(&change.0));
     is_unasked && place.is_some_and(|place| !site.routing.is_to_hold(place))
 }
 
-/// True for a hint that must replace a damaged record: no other replica is left to repair that, and a node can't clear out of the
-/// partition before its hints are delivered.
+/// True for a hint that must replace a damaged record: no other replica is left to repair it, and a node can't clean up the partition before its hints are delivered.
 pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
     let part = site.routing.part(site.routing.place_of(key));
     let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
     purpose == Purpose::Merge && is_awaited && site.routing.living(&site.routing.replicas_of(key)) == 1
 }
 
-/// True if the place is being cleared out: what is written now would go with the leftovers.
+/// True if the place is being cleaned up: a write now would be removed with the obsolete records.
 pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let clearing = site.replica_states.clearing();
     let is_there = |change: &(RecordKey, Change)| clearing.contains(&site.routing.place_of(&change.0));
     !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
 }
 
-/// True if this life may have stamped a dot for the record.
+/// True if this actor epoch may have stamped a dot for the record.
 pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
     let bucket = site.catalog.bucket(key.bucket());
     site.stamper.has_stamped_dots() && bucket.is_some_and(|bucket| bucket.conflict == Conflict::Siblings)

@@ -1,4 +1,4 @@
-//! What tombstone GC must know of this node's copies, and of what it keeps for others.
+//! Tombstone GC's interface to the local replica and the hints.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use crate::model::causality::ActorEpochs;
 use crate::model::key::RecordKey;
 use crate::site::Site;
 
-/// See the module. The node is where these meet.
+/// Implemented by the node, so that tombstone GC imports neither the replica nor hinted handoff.
 pub trait Copies {
     /// A read or write of the record is under way.
     fn is_busy_with(&self, key: &RecordKey) -> bool;
     /// Everything of the key's partition and bucket up to this is gone.
     fn cleared_at(&self, key: &RecordKey) -> Hlc;
-    /// Nothing of a place is kept for others, and what was sent of it can't be taken any more.
+    /// True if there are no hints for a place, and none in flight can still be accepted.
     fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool;
     /// Folds the contexts of records that still hash to this.
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);

@@ -1,15 +1,13 @@
-//! Which records nobody can see any more: deleted, expired, or covered by what cleared their key or partition.
+//! Dead records, the candidates for tombstone GC: deleted, expired, or hidden by a clear of their key or partition.
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 
-/// A head that has expired hides its fields; a PERSIST that was sent before may still be under way for this long, in
-/// milliseconds.
+/// An expired head hides its fields, but an earlier PERSIST may still be in flight for this long, in milliseconds.
 const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 
-/// True if a record shows nothing, now and for ever, given the head above it and what cleared its partition. A head is
-/// dead only without fields, which is for its replicas to see. A request that may still be repeated must find its answer.
+/// True if a record is invisible for good, given its key's head and its partition's clear. A head is dead only if it has no fields, which its replicas check. A record stays while a request that it answered may be retried.
 #[must_use]
 pub fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>, cleared: Hlc, wall: Wall) -> bool {
     if key.is_partition_head() {

@@ -1,9 +1,8 @@
-//! The side of tombstone GC that the primary replica of each partition has: it finds dead records, and leads them to their end; and
-//! records that live, whose contexts it has folded in the same steps.
+//! The leader's side of tombstone GC, run by each partition's primary replica. It takes batches of dead records through the stages below and has them collected. The contexts of live records are folded through the same stages.
 //!
 //! ```text
-//! found ─all replicas hold exactly this─▶ aging ─185 s─▶ clearing ─nobody keeps hints─▶ pinning ─all replicas have─▶ collected, or folded
-//!   ▲ a replica was away, or holds something else: dropped, and found again by the next walk
+//! found ─all replicas agree─▶ aging ─185 s─▶ clearing ─no hints─▶ pinning ─all have pinned─▶ collected, or folded
+//!   ▲ a replica was down, or holds something else: dropped, and found again by the next walk
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,17 +21,17 @@ use crate::model::key::RecordKey;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
-/// Batches on their way at a time.
+/// Most batches in flight.
 const BATCHES_MAX: usize = 256;
 /// How long answers are waited for, in milliseconds.
 const ANSWER_MS: u64 = 5_000;
 /// How long a batch waits before it asks again whether hints are outstanding, in milliseconds.
 const CLEAR_RETRY_MS: u64 = 10_000;
-/// How long a batch waits for those who keep hints, in milliseconds; then it is dropped, to be found again.
+/// How long a batch waits for nodes with hints, in milliseconds. Then it is dropped, and a later walk finds it again.
 const CLEAR_MS_MAX: u64 = 30 * 60 * 1_000;
-/// How often replicas are told to forget: a lost message leaves a tombstone behind, no more.
+/// How often replicas are told to collect. A lost message only leaves a tombstone behind.
 const TELLS: u8 = 3;
-/// How long after one another, in milliseconds.
+/// The interval between those messages, in milliseconds.
 const TELL_MS: u64 = 2_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,7 +47,7 @@ enum Stage {
 struct Batch {
     op: OpId,
     place: Place,
-    /// Of the place, when this began: it ends with it.
+    /// The place's epoch when the batch began. The batch is dropped if that changes.
     epoch: Epoch,
     replicas: SmallVec<[NodeId; 3]>,
     /// Who may keep hints for them.
@@ -57,43 +56,43 @@ struct Batch {
     /// What the clock said when the walk found these expired.
     found_at: Wall,
     entries: Vec<(RecordKey, u128)>,
-    /// To be folded: the actors without a sibling, of each entry.
+    /// For folding: each entry's actors that have no sibling.
     idle: Vec<Vec<ActorId>>,
-    /// What each has said of its life since all replicas were seen to hold the entries.
+    /// The actor epoch that each node reported after all replicas were seen to hold the entries.
     actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     stage: Stage,
     since: Time,
     waiting: SmallVec<[NodeId; 3]>,
     differing: BTreeSet<u16>,
-    /// Of those who have answered, one could not, or keeps hints.
+    /// Some node answered that it can't take part, or that it has hints.
     is_refused: bool,
     /// The highest generation heard of.
     highest: u64,
-    /// Under which it is to be pinned.
+    /// The generation under which the batch is to be pinned.
     generation: u64,
     due: Time,
 }
 
-/// Why nothing can be forgotten for now.
+/// Why a node blocks collection for now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Block {
     /// The node can't be asked.
     Away,
-    /// It keeps hints, or has lately delivered some, or was started lately.
+    /// It has hints, delivered some recently, or started recently.
     KeepsHints,
 }
 
-/// Questions to be sent.
+/// Requests to send.
 pub(super) type Questions = Vec<(NodeId, GcMessage)>;
 
 #[derive(Debug)]
 pub(super) struct Lead {
     batches: VecDeque<Batch>,
     next_op: u64,
-    /// What nodes last said of their lives: it spares questions, and decides nothing.
+    /// The actor epochs that nodes last reported. Only saves requests; no decision rests on it.
     actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     blocks: BTreeMap<NodeId, (Block, Time)>,
-    /// Another walk finds more: something was dropped that may go, or what is forgotten has hidden something.
+    /// Another walk would find more: a collectable batch was dropped, or a collected record was hiding others.
     pub(super) has_left_some: bool,
 }
 
@@ -108,13 +107,12 @@ impl Lead {
         }
     }
 
-    /// True if there is room for another batch.
+    /// True if another batch may start.
     pub(super) fn has_room(&self) -> bool {
         self.batches.len() < BATCHES_MAX
     }
 
-    /// Leaves out what is on its way already. These and the entries of each batch are in the order of their names: a place may
-    /// have hundreds of thousands.
+    /// Removes candidates that are already in a batch. They and each batch's entries are sorted by name, since a place may have hundreds of thousands.
     pub(super) fn leave_out_known(&self, place: Place, found: &mut Vec<Candidate>) {
         let (Some(first), Some(last)) = (found.first(), found.last()) else {
             return;
@@ -129,7 +127,7 @@ impl Lead {
         found.retain(|found| !batches.iter().any(|batch| has(batch, &found.key)));
     }
 
-    /// Records of one place, to be led to their end.
+    /// Starts collecting or folding these records of one place.
     pub(super) fn add(&mut self, place: Place, goal: Ending, found: Vec<Candidate>, site: &Site) {
         let (entries, idle) = found
             .into_iter()
@@ -162,33 +160,32 @@ impl Lead {
         });
     }
 
-    /// Dead records on their way.
+    /// Dead records in batches.
     pub(super) fn records(&self) -> usize {
         let dead = self.batches.iter().filter(|batch| batch.goal == Ending::Gc);
         dead.map(|batch| batch.entries.len()).sum()
     }
 
-    /// True if nothing is on its way to its end.
+    /// True if no batch is in progress.
     pub(super) fn is_idle(&self) -> bool {
         self.batches.is_empty()
     }
 
-    /// Who is in the way, why and since when.
+    /// The nodes that block collection, why, and since when.
     pub(super) fn blocks(&self) -> impl Iterator<Item = (NodeId, Block, Time)> + '_ {
         self.blocks.iter().map(|(node, (block, since))| (*node, *block, *since))
     }
 
-    /// When something is due.
     pub(super) fn due(&self) -> Time {
         let due = self.batches.iter().map(|batch| batch.due).min();
         due.unwrap_or(Time::NEVER)
     }
 
-    /// Goes on with what is due; gives the questions to be asked.
+    /// Advances the batches that are due, and returns the requests to send.
     pub(super) fn go_on(&mut self, is_paused: bool, site: &Site) -> Questions {
         let now = site.now.time;
         let mut questions = Vec::new();
-        // Each in turn, with all others in sight.
+        // Take each batch out in turn, so that it can be checked against the others.
         for _ in 0..self.batches.len() {
             let Some(mut batch) = self.batches.pop_front() else {
                 break;
@@ -266,7 +263,7 @@ impl Lead {
         true
     }
 
-    /// One batch of a place at a time has its pins: those of another would take their place, or their generation.
+    /// Only one batch of a place may pin at a time: another would overwrite its pins or take its generation.
     fn must_wait(&self, batch: &mut Batch, site: &Site) -> bool {
         let is_pinning = |other: &Batch| {
             other.place == batch.place && matches!(other.stage, Stage::Pinning { .. } | Stage::Telling { .. })
@@ -278,7 +275,7 @@ impl Lead {
         must_wait
     }
 
-    /// Asks those who may keep hints.
+    /// Asks the nodes that may have hints.
     fn clear(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         batch.due = site.now.time.plus_ms(CLEAR_RETRY_MS);
         if self.must_wait(batch, site) {
@@ -309,7 +306,7 @@ impl Lead {
         true
     }
 
-    /// Asks all replicas to pin; first those who may keep hints once more if another batch has taken the generation.
+    /// Asks all replicas to pin. If another batch has taken the generation, first asks again about hints.
     fn pin(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         let generation = batch.generation;
         // If the clock was set back since, what had expired may live again.
@@ -325,7 +322,7 @@ impl Lead {
         self.ask(batch, generation, site, questions)
     }
 
-    /// A replica has looked.
+    /// Handles a replica's answer.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
@@ -398,7 +395,7 @@ impl Lead {
         questions
     }
 
-    /// A node has said whether it keeps hints.
+    /// Handles a node's answer about its hints.
     pub(super) fn on_clear(
         &mut self,
         from: NodeId,
@@ -438,7 +435,7 @@ impl Lead {
         questions
     }
 
-    /// A peer went away: who knows on which disk it comes back. Its batches are begun anew by the next walk.
+    /// A peer went down and may return with another disk. Its batches are dropped, and the next walk restarts them.
     pub(super) fn on_peer_down(&mut self, node: NodeId) {
         self.actor_epochs.remove(&node);
         if active(Mutant::GcWithoutAReplica) {
@@ -450,7 +447,7 @@ impl Lead {
         self.has_left_some |= self.batches.len() < before;
     }
 
-    /// This node is in the way of tombstone GC.
+    /// Records that `node` blocks tombstone GC.
     pub(super) fn block(&mut self, node: NodeId, block: Block, now: Time) {
         let entry = self.blocks.entry(node).or_insert((block, now));
         if entry.0 != block {
@@ -458,7 +455,7 @@ impl Lead {
         }
     }
 
-    /// Nodes that were away and are back, or were removed, are in nobody's way.
+    /// Clears the blocks of nodes that are back or were removed.
     pub(super) fn on_tick(&mut self, site: &Site) {
         self.blocks.retain(|node, (block, _)| {
             site.peers.is_known(*node) && (*block != Block::Away || !site.is_reachable(*node))
@@ -466,7 +463,7 @@ impl Lead {
     }
 }
 
-/// What a node says of its life; nothing, if an earlier one may still go on.
+/// Records a node's actor epoch. A node reports none while an earlier one may still resume.
 fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeId, actor_epoch: Option<ActorEpoch>) {
     match actor_epoch {
         Some(actor_epoch) => actor_epochs.insert(node, actor_epoch),
@@ -474,8 +471,7 @@ fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeI
     };
 }
 
-/// Keeps the entries of which something can be folded: of the replicas it is known by now, of those who may have stood in for
-/// them as far as they were heard.
+/// Keeps the entries that have something to fold, given the actor epochs of all replicas and of the possible fallbacks heard so far.
 fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
     let actor_epochs: ActorEpochs = batch
         .actor_epochs
@@ -493,7 +489,7 @@ fn keep_foldable(batch: &mut Batch, heard: &BTreeMap<NodeId, ActorEpoch>) {
     batch.idle.retain(|_| at.next() == Some(&true));
 }
 
-/// Tells all replicas to forget, or to fold; false once that was said often enough.
+/// Tells all replicas to collect or fold; false once that was sent often enough.
 fn tell(batch: &mut Batch, generation: u64, left: u8, site: &Site, questions: &mut Questions) -> bool {
     if left == 0 {
         return false;
@@ -539,7 +535,7 @@ mod tests {
     const PLACE: Place = (PartitionId(3), BucketId(1));
     const KEEPER: NodeId = NodeId(99);
 
-    /// Of which all replicas hold the same, and of which only hints may keep something else.
+    /// Adds a batch on which all replicas agree, so that only hints could differ.
     fn aged(number: u8, site: &Site, lead: &mut Lead) {
         let key = RecordKey::new(PLACE.1, 7, &[number], &[]);
         let found = Candidate {
@@ -558,7 +554,7 @@ mod tests {
         questions.iter().filter(|(_, message)| is_pinning(message)).count()
     }
 
-    /// Both took the same generation: one took the pin of the other, or was thrown away after three minutes.
+    /// If both took the same generation, one would overwrite the other's pin or be dropped after three minutes.
     #[test]
     fn of_two_batches_of_one_place_that_are_due_one_pins() {
         let mut site = alone();
@@ -577,7 +573,7 @@ mod tests {
         assert_eq!(asked, 1);
     }
 
-    /// The same where both had asked those who keep hints before either pinned.
+    /// The same, when both have asked about hints before either pins.
     #[test]
     fn of_two_batches_of_one_place_that_are_cleared_one_pins() {
         let site = alone();

@@ -1,6 +1,4 @@
-//! Tombstone GC: a deleted or expired record is forgotten once every replica holds exactly it, and nothing older is outstanding
-//! anywhere; a record that lives is rid of the entries of lives that are over by the same proof.
-//! Nothing is forgotten for its age alone. See `docs/internals/tombstone-gc.md`.
+//! Tombstone GC: a deleted or expired record is removed once every replica holds exactly that record and nothing older is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding). Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
 
 mod copies;
 mod dead;
@@ -28,25 +26,25 @@ use lead::{Lead, Questions};
 use replica::{Ending, ReplicaSide, say};
 use walk::{Candidate, Walk};
 
-/// Tombstone GC draws its numbers from a generator of its own, so that what it does moves no other choice.
+/// Tombstone GC has its own random generator, so that it does not perturb other random choices.
 const SEED: u64 = 0x7265_6170_696e_6731;
-/// How soon a walk may go on when there is no room for what it found, in milliseconds.
+/// How long a walk pauses when no more batches may start, in milliseconds.
 const FULL_MS: u64 = 10_000;
-/// How soon a run walks once more after it has dropped something, or has forgotten what hid something else, in milliseconds.
+/// How soon a run walks again after it dropped a batch or collected a record that hid others, in milliseconds.
 const AGAIN_MS: u64 = 10_000;
-/// How often it does: a page that stays unreadable ends it, and so does a peer that never answers.
+/// Most such repeats, so that a run ends despite an unreadable page or a peer that never answers.
 const AGAIN_MAX: u8 = 4;
 /// How soon a walk that may not go on asks again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 
-/// What an operator may know of tombstone GC.
+/// Tombstone GC's progress, for operators.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GcProgress {
-    /// Dead records on their way to be forgotten.
+    /// Dead records in the process of being collected.
     pub records: usize,
-    /// Whole walks over the partitions that this node leads.
+    /// Completed walks over the partitions that this node leads.
     pub walks: u64,
-    /// Who is in the way, why, and since when.
+    /// The nodes that block collection, why, and since when.
     pub blocks: Vec<(NodeId, Block, Time)>,
 }
 
@@ -55,17 +53,16 @@ pub struct TombstoneGc {
     replica: ReplicaSide,
     lead: Lead,
     walk: Walk,
-    /// What this node says to itself.
+    /// Messages from this node to itself.
     own: VecDeque<GcMessage>,
     runs: Runs,
-    /// How often the run at hand has walked once more, and not for want of room.
+    /// How often the current run has walked again, other than because of the batch limit.
     again: u8,
-    /// The run does not walk before.
+    /// The run does not walk before this time.
     again_at: Time,
 }
 
 impl TombstoneGc {
-    /// Nothing is on its way.
     #[must_use]
     pub fn new(seed: u64, now: Time) -> Self {
         Self {
@@ -79,13 +76,11 @@ impl TombstoneGc {
         }
     }
 
-    /// When something is due.
     #[must_use]
     pub fn due(&self) -> Time {
         self.lead.due().min(self.walk.due())
     }
 
-    /// For operators.
     #[must_use]
     pub fn progress(&self) -> GcProgress {
         GcProgress {
@@ -95,13 +90,13 @@ impl TombstoneGc {
         }
     }
 
-    /// A run that was asked for is not over.
+    /// True while an operator's run is in progress.
     #[must_use]
     pub fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
-    /// Questions of others that are being looked into.
+    /// Peers' requests that are being checked.
     #[must_use]
     pub fn in_flight(&self) -> usize {
         self.replica.in_flight()
@@ -151,13 +146,12 @@ impl TombstoneGc {
         self.ask(questions, copies, site);
     }
 
-    /// A peer says something.
     pub fn on_message(&mut self, from: NodeId, message: GcMessage, copies: &mut impl Copies, site: &mut Site) {
         self.hear(from, message, copies, site);
         self.hear_own(copies, site);
     }
 
-    /// A store effect is answered; gives it back if it was not asked for here.
+    /// Handles a store reply, or returns it if it is not for tombstone GC.
     pub fn on_stored(
         &mut self,
         token: Token,
@@ -180,7 +174,6 @@ impl TombstoneGc {
         None
     }
 
-    /// A peer went away.
     pub fn on_peer_down(&mut self, node: NodeId) {
         self.lead.on_peer_down(node);
     }
@@ -190,7 +183,7 @@ impl TombstoneGc {
         self.replica.on_tick(site.now.time);
         self.lead.on_tick(site);
         if site.stamper.is_worn() {
-            site.new_actor_epoch("too many records of the life before were collected to tell them apart");
+            site.new_actor_epoch("too many key epochs were collected to keep track of them");
         }
     }
 
@@ -236,7 +229,7 @@ impl TombstoneGc {
                 entries,
             } => {
                 let place = (partition, bucket);
-                // A replica may have been a fallback, and still keep something for another replica.
+                // A replica may have been a fallback, and still have hints for another replica.
                 let keeps_hints = generation > 0 && !copies.is_clear_of_hints(place, site);
                 if keeps_hints || !is_of_this_epoch(from, place, site) {
                     self.answer(from, replica::unable(op, place, site), site);
@@ -328,7 +321,7 @@ impl TombstoneGc {
         }
     }
 
-    /// What this node asked of itself, it answers.
+    /// Handles the messages that this node sent to itself.
     fn hear_own(&mut self, copies: &mut impl Copies, site: &mut Site) {
         while let Some(message) = self.own.pop_front() {
             self.hear(site.id, message, copies, site);
@@ -336,7 +329,7 @@ impl TombstoneGc {
     }
 }
 
-/// True if this node knows the place, and the asking node knows its last change: else that one leaves out new replicas and fallbacks.
+/// True if this node knows the place and the asker knows its last change. Otherwise the asker would leave out new replicas and fallbacks.
 fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     let part = site.routing.part(place);
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)

@@ -1,9 +1,7 @@
-//! A node that works on an older disk than it had (a restored backup) may hold records that were deleted since, and that
-//! all replicas have forgotten: to merge them would bring them back. Before it has dealings with anybody it learns the collect
-//! generations of the other replicas; what it holds of places whose generation it had not reached are leftovers.
+//! Quarantine of a restored disk. It may hold records that were since deleted and collected everywhere, and merging them would resurrect them. So before it deals with any peer, the node learns the other replicas' GC generations, and removes its records of every place whose generation it had not reached.
 //!
 //! ```text
-//! regressed ──every place: one complete other replica has said its generation──▶ known ──what is behind is removed──▶ settled
+//! regressed ──for every place, a complete replica reported its generation──▶ known ──cleanup is done──▶ settled
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,19 +19,18 @@ pub struct Quarantine {
     is_open: bool,
     /// The directory is new: nothing in it is older than anything, and nothing is removed.
     is_new: bool,
-    /// Places of which no complete replica has said anything, with the replicas that have said nothing at all.
+    /// Places for which no complete replica has reported, each with the replicas that have not answered at all.
     unknown: BTreeMap<Place, BTreeSet<NodeId>>,
-    /// Places of which others have said that they have a generation.
+    /// Places for which another replica has reported a generation.
     heard: BTreeSet<Place>,
     /// Places whose records here are older than what was collected, with the generation to take over.
     behind: BTreeMap<Place, Generation>,
-    /// Places of which this node kept hints when it started.
+    /// Places for which this node had hints when it started.
     kept: BTreeSet<Place>,
 }
 
 impl Quarantine {
-    /// This node has forgotten something: everything that it holds with others is in doubt, and what it keeps for them, of
-    /// these places.
+    /// Starts the quarantine: every shared place is in doubt, and so are the hints of the places in `kept`.
     pub fn open(&mut self, is_new: bool, kept: BTreeSet<Place>, site: &Site) {
         self.is_open = true;
         self.is_new = is_new;
@@ -41,7 +38,7 @@ impl Quarantine {
         self.ask_about(|_| true, site);
     }
 
-    /// The disk's ring was an old one too: the replicas of today are asked about the places that have changed.
+    /// The disk's ring was outdated too: asks the current replicas about the places that have changed.
     pub fn on_ring(&mut self, before: &Ring, site: &Site) {
         if self.is_open {
             let has_changed = |place| before.epoch_of(place) != site.routing.ring().epoch_of(place);
@@ -81,13 +78,13 @@ impl Quarantine {
         self.is_open
     }
 
-    /// Replicas that have yet to say what was collected, while it matters.
+    /// Replicas whose report is still needed.
     #[must_use]
     pub fn waits_for(&self) -> BTreeSet<NodeId> {
         self.unknown.values().flatten().copied().collect()
     }
 
-    /// Another replica says what was collected.
+    /// Handles another replica's report of what was collected.
     pub fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
         // It is asked again once this node knows who is a replica today.
         let theirs = site.peers.ring_number_of(from);
@@ -101,7 +98,7 @@ impl Quarantine {
             .collect();
         for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
-            // Of a place with one replica nobody else can say what it holds: those who stand in for it have promised as well.
+            // A place with one replica has no other to report on it, but its fallbacks have promised generations too.
             if !site.routing.is_replica(from, place) {
                 continue;
             }
@@ -132,7 +129,7 @@ impl Quarantine {
         });
     }
 
-    /// True if another replica has said that something of the place was forgotten.
+    /// True if another replica has reported that records of the place were collected.
     #[must_use]
     pub fn is_collected(&self, place: Place) -> bool {
         self.heard.contains(&place)
@@ -152,7 +149,7 @@ impl Quarantine {
     }
 }
 
-/// True if this node holds a place, or may keep hints of it: then it has promised, or would have.
+/// True if this node holds a place or may have hints for it, and so has or would have promised its generation.
 fn is_concerned(place: Place, site: &Site) -> bool {
     site.routing.part(place).is_some_and(|part| part.names(site.id))
 }

@@ -1,6 +1,4 @@
-//! The side of tombstone GC that every replica has: it says whether it holds records exactly so, pins them, and forgets them when
-//! all replicas have. Its generations are durable: whoever has a lower one than another replica had when records were collected
-//! works on an older disk.
+//! The participant's side of tombstone GC: each replica confirms that it holds exactly the given records, pins them, and removes them once all replicas have pinned. Its GC generations are durable, so a node whose generation is below one under which another replica has collected must be running on an older disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,19 +16,19 @@ use crate::protocol::message::Message;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
-/// Entries of one question, at most.
+/// Most entries in one request.
 pub const ENTRIES_MAX: usize = 256;
-/// Questions that are being looked into at a time; further ones are dropped, and asked again.
+/// Most requests checked at a time; further ones are dropped, and retried.
 const CHECKS_MAX: usize = 64;
-/// How long what is pinned stays so, in milliseconds.
+/// How long a pin lasts, in milliseconds.
 const PIN_MS: u64 = 30_000;
 
 /// What becomes of records of which all replicas hold the same.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
-    /// They are dead, and are forgotten.
+    /// They are dead, and are removed.
     Gc,
-    /// They live, and their contexts are rid of the entries of lives that are over.
+    /// They are live, and their contexts drop the entries of ended actor epochs.
     Fold,
 }
 
@@ -39,7 +37,7 @@ struct Check {
     asker: NodeId,
     op: OpId,
     place: Place,
-    /// Of the place, when the question came.
+    /// The place's epoch when the request came.
     epoch: Epoch,
     generation: u64,
     entries: Vec<(RecordKey, u128)>,
@@ -58,7 +56,7 @@ struct Looking {
 #[derive(Debug)]
 struct Pin {
     lead: NodeId,
-    /// Of the place: what was agreed on holds for one.
+    /// The place's epoch: an agreement holds for one epoch only.
     epoch: Epoch,
     generation: u64,
     entries: Vec<(RecordKey, u128)>,
@@ -70,7 +68,7 @@ pub(super) struct ReplicaSide {
     checks: BTreeMap<u64, Check>,
     looking: BTreeMap<Token, Looking>,
     saving: BTreeMap<Token, Check>,
-    /// Who is to hear, once a generation is durable, that nothing is kept.
+    /// The nodes to tell, once a generation is durable, that there are no hints here.
     clearing: BTreeMap<Token, (NodeId, OpId)>,
     /// Places whose generation is not known to be durable, with the last attempt to make it so.
     unsaved: BTreeMap<Place, Token>,
@@ -79,7 +77,7 @@ pub(super) struct ReplicaSide {
 }
 
 impl ReplicaSide {
-    /// Looks into a question; the answer goes to whoever asked.
+    /// Checks a request against the local records, and answers the asker.
     pub(super) fn on_ask(
         &mut self,
         asker: NodeId,
@@ -147,8 +145,7 @@ impl ReplicaSide {
         None
     }
 
-    /// A store effect is answered; gives it back if it was not asked for here. With it comes an answer that is due, and to
-    /// whom.
+    /// Handles a store reply, or returns it if it is not for this. Also returns an answer that is now due, with its recipient.
     pub(super) fn on_stored(
         &mut self,
         token: Token,
@@ -157,7 +154,7 @@ impl ReplicaSide {
         site: &mut Site,
     ) -> Result<Option<(NodeId, GcMessage)>, StoreReply> {
         if reply == StoreReply::Done {
-            // Facts become durable in order: the last speaks for those before it.
+            // Metadata writes become durable in order, so the last one covers those before it.
             self.unsaved.retain(|_, last| *last != token);
         }
         if let Some((asker, op)) = self.clearing.remove(&token) {
@@ -208,7 +205,7 @@ impl ReplicaSide {
         Ok(self.looked(check, site).map(|answer| (asker, answer)))
     }
 
-    /// Everything was looked at: answer, or make the generation durable first.
+    /// All records are checked: answers, or first makes the generation durable.
     fn looked(&mut self, check: Check, site: &mut Site) -> Option<GcMessage> {
         let (partition, bucket) = check.place;
         let own = site.generation(partition, bucket);
@@ -245,8 +242,7 @@ impl ReplicaSide {
         answer
     }
 
-    /// Nothing of a place is kept here for others. That is said once the generation is durable: a disk that does not know
-    /// it may hold hints.
+    /// Reports that there are no hints for a place, but only once the generation is durable: a disk without that generation may hold hints.
     pub(super) fn on_clear(
         &mut self,
         asker: NodeId,
@@ -274,7 +270,7 @@ impl ReplicaSide {
         None
     }
 
-    /// All replicas have pinned: what may be forgotten now, or folded. Empty if it is not pinned here.
+    /// All replicas have pinned: returns what may now be collected or folded. Empty if it is not pinned here.
     pub(super) fn on_agreed(
         &mut self,
         lead: NodeId,
@@ -296,25 +292,25 @@ impl ReplicaSide {
             collected: generation,
             epoch: site.routing.epoch_at(place),
         };
-        // Facts and commits become durable in order: nothing is forgotten before this is known.
+        // Metadata writes and commits become durable in order, so nothing is removed before the generation is on disk.
         site.keep_generation(place.0, place.1, collected);
         let is_spared = |at: usize| spared.contains(&(at as u16));
         let agreed = pin.entries.into_iter().enumerate().filter(|(at, _)| !is_spared(*at));
         agreed.map(|entry| entry.1).collect()
     }
 
-    /// Pins whose time is up are no more.
+    /// Drops expired pins.
     pub(super) fn on_tick(&mut self, now: Time) {
         self.pins.retain(|_, pin| pin.until > now);
     }
 
-    /// Questions that are being looked into.
+    /// Requests that are being checked.
     pub(super) fn in_flight(&self) -> usize {
         self.checks.len() + self.saving.len() + self.clearing.len()
     }
 }
 
-/// This replica can't take part now.
+/// The answer of a replica that can't take part now.
 pub(super) fn unable(op: OpId, (partition, bucket): Place, site: &Site) -> GcMessage {
     GcMessage::Answer {
         op,
@@ -358,12 +354,12 @@ fn fields_of(head: &RecordKey) -> (Bytes, Bytes) {
     (start.to_bytes(), head.with_sort_key(&[FIELD_PREFIX + 1]).to_bytes())
 }
 
-/// Says something to a node that is not this one.
+/// Sends a message to another node.
 pub(super) fn say(to: NodeId, message: GcMessage, site: &mut Site) {
     site.send(&[to], Message::TombstoneGc(message));
 }
 
-/// True if a planted bug lets a node forget what has expired by its own clock alone, or fold what it alone holds.
+/// True if a planted bug lets a node collect what has expired by its own clock alone, or fold what it alone holds.
 pub(super) fn decides_alone(goal: Ending) -> bool {
     match goal {
         Ending::Gc => active(Mutant::ExpiryDecidedLocally),
@@ -388,7 +384,7 @@ mod tests {
         effects.filter_map(token).collect()
     }
 
-    /// The second was told at once what was being made durable for the first: after a power loss that disk knew of nothing.
+    /// A second asker must not be answered while the first one's generation is being synced: a power loss would erase it.
     #[test]
     fn nothing_is_said_to_be_clear_before_the_generation_is_durable_whoever_asked_for_it() {
         let mut site = alone();

@@ -1,4 +1,4 @@
-//! Finds dead records, and contexts worth folding: walks, page by page, over the partitions whose primary replica this node is.
+//! The tombstone GC scan: pages through the partitions whose primary replica this node is, to find dead records and contexts worth folding.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,19 +17,19 @@ use crate::model::quorum::Replica;
 use crate::model::storage::{Range, ScanPage, StoreOp};
 use crate::site::Site;
 
-/// Walks begin this long after one another, in milliseconds.
+/// The interval between the starts of walks, in milliseconds.
 const WALK_MS: u64 = 5 * 60 * 1_000;
-/// Records of a page.
+/// Most records in a page.
 const PAGE_RECORDS_MAX: u32 = 1_000;
-/// Payload bytes of a page.
+/// Most payload bytes in a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// A record that may be led to its end.
+/// A record that may be collected or folded.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) key: RecordKey,
     pub(super) hash: u128,
-    /// If it lives: the actors of its context without a sibling.
+    /// For a live record: the actors of its context that have no sibling.
     pub(super) idle: Vec<ActorId>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Walk {
     long: Vec<Candidate>,
     begin_at: Time,
     due: Time,
-    /// Whole walks.
+    /// Completed walks.
     pub(super) walks: u64,
 }
 
@@ -66,24 +66,23 @@ impl Walk {
         }
     }
 
-    /// A walk is to begin then.
+    /// Schedules the next walk.
     pub(super) fn begin_at(&mut self, at: Time) {
         self.begin_at = at;
         self.due = at;
     }
 
-    /// The next page is not read before that, and no walk begins.
+    /// Delays the next page, and the next walk, until then.
     pub(super) fn wait(&mut self, until: Time) {
         self.due = self.due.max(until);
         self.begin_at = self.begin_at.max(until);
     }
 
-    /// The next page may be read now; when walks begin is another matter.
+    /// Lets the next page be read now, without changing when walks begin.
     pub(super) fn end_pause(&mut self, now: Time) {
         self.due = now;
     }
 
-    /// When something is due.
     pub(super) fn due(&self) -> Time {
         if self.reading.is_some() {
             return Time::NEVER;
@@ -91,13 +90,11 @@ impl Walk {
         if self.is_walking() { self.due } else { self.begin_at }
     }
 
-    /// A walk is under way.
     pub(super) fn is_walking(&self) -> bool {
         self.reading.is_some() || self.range.is_some() || !self.left.is_empty()
     }
 
-    /// Asks for the next page. Places of which a replica is away are left out, as none of their records could go: `away` is
-    /// told of them. True if a walk begins.
+    /// Asks for the next page; true if that begins a walk. Places with a replica down are skipped, since nothing of them could be collected, and are reported to `away`.
     pub(super) fn go_on(&mut self, site: &mut Site, mut away: impl FnMut(NodeId)) -> bool {
         let now = site.now.time;
         if self.reading.is_some() || self.due() > now {
@@ -141,7 +138,7 @@ impl Walk {
         self.reading == Some(token)
     }
 
-    /// The page has come: what was found in it.
+    /// Returns the candidates in a page.
     pub(super) fn on_page(&mut self, page: Option<ScanPage>, copies: &impl Copies, site: &Site) -> Vec<Finds> {
         self.reading = None;
         let Some(range) = self.range.take() else {
