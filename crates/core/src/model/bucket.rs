@@ -1,4 +1,4 @@
-//! A bucket: a named set of keys with one mode and one set of defaults. The catalog is the set of all buckets.
+//! Buckets: named sets of keys, each with one mode and one set of defaults. The catalog is the set of all buckets.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -54,21 +54,18 @@ pub struct Bucket {
     pub id: BucketId,
     /// `[a-z0-9_-]{1,64}`, or that of a database; placement hashes it.
     pub name: Arc<str>,
-    /// Available or consistent.
     pub mode: Mode,
-    /// Copies wanted. The ring says how many there are (`Ring::copies`): 1 on one node, 2 on two.
+    /// The replication factor wanted. The ring gives the effective one (`Ring::copies`): 1 on one node, 2 on two.
     pub n: u8,
-    /// Answers awaited by reads that name none.
+    /// The default read quorum.
     pub r: QuorumSize,
-    /// Answers awaited by writes that name none.
+    /// The default write quorum.
     pub w: QuorumSize,
     /// Fixed at creation.
     pub conflict: Conflict,
-    /// When a write counts.
     pub durability: Durability,
-    /// Disk or memory.
     pub storage: StorageClass,
-    /// Time to live of writes that name none, in seconds.
+    /// The default time to live, in seconds.
     pub ttl_seconds: Option<u64>,
     /// Longest value, in bytes.
     pub value_bytes_max: u32,
@@ -77,7 +74,7 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// See [`SIBLINGS_BYTES_MAX`].
+    /// Most bytes of a key's siblings together: [`SIBLINGS_BYTES_MAX`], or two of the longest values if that is more.
     #[must_use]
     pub fn siblings_bytes_max(&self) -> u64 {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
@@ -128,7 +125,7 @@ impl Bucket {
         ((1..=64).contains(&name.len()) && name.bytes().all(is_plain)) || Self::database_in(name).is_some()
     }
 
-    /// What the own bucket of a Redis database is called. No earlier release allowed a dot in a name.
+    /// The name of a Redis database's own bucket. No earlier release allowed a dot in a name.
     #[must_use]
     pub fn name_of_database(number: u8) -> String {
         format!("db.{number}")
@@ -150,7 +147,7 @@ pub type Databases = BTreeMap<u8, Arc<str>>;
 pub struct Catalog {
     by_id: BTreeMap<BucketId, Arc<Bucket>>,
     by_name: BTreeMap<Arc<str>, BucketId>,
-    /// They are found like the others, and not listed: see `cluster/databases.rs`.
+    /// Databases' buckets that are not created yet (`cluster/databases.rs`). Lookups find them, but listings don't.
     unused: BTreeMap<BucketId, Arc<Bucket>>,
     databases: Databases,
 }
@@ -205,13 +202,11 @@ impl Catalog {
         self.databases.get(&number.try_into().ok()?)
     }
 
-    /// The bucket with this id.
     #[must_use]
     pub fn bucket(&self, id: BucketId) -> Option<&Arc<Bucket>> {
         self.by_id.get(&id).or_else(|| self.unused.get(&id))
     }
 
-    /// The bucket of this name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Arc<Bucket>> {
         self.by_name.get(name).and_then(|id| self.bucket(*id))

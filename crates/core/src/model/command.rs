@@ -1,4 +1,4 @@
-//! A client's intent, whatever protocol it came by.
+//! Commands: what a client asks for, independent of the protocol that it came by.
 
 use bytes::Bytes;
 use torc_txn::Job;
@@ -14,7 +14,6 @@ use crate::model::quorum::QuorumSize;
 pub struct Request {
     /// Given back with the outcome.
     pub id: RequestId,
-    /// What to do.
     pub command: Command,
 }
 
@@ -28,7 +27,7 @@ pub struct Target {
     pub sort: Bytes,
 }
 
-/// How sure a request wants to be, and how long it waits.
+/// A request's consistency level and timeout.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Options {
     /// `r`, instead of the bucket's.
@@ -100,8 +99,7 @@ pub enum Ttl {
     AfterMs(u64),
     /// At this moment.
     At(Wall),
-    /// The same, counted from when the receiving node got it: the moment stands wherever it is run, and a retry that comes
-    /// later asks for the same although its moment is another.
+    /// A relative time to live, resolved when the receiving node got it. The moment holds wherever the command runs, and a later retry counts as the same request although its moment differs.
     Counted {
         /// What was asked for, in milliseconds.
         after_ms: u64,
@@ -156,7 +154,7 @@ pub enum PutAction {
 pub enum PutContext {
     /// Those the client has seen.
     Seen(crate::model::causality::ClientContext),
-    /// None: in a siblings bucket the new version stands beside the others.
+    /// None: in a siblings bucket the new version becomes a sibling of the others.
     Blind,
     /// Exactly what a quorum read at the replica finds (Redis SET and DEL in a siblings bucket). The answer's context names the
     /// put alone: its client was not shown what it replaced.
@@ -251,7 +249,6 @@ pub enum KeysStart {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Keys {
     pub bucket: BucketId,
-    /// From where.
     pub start: KeysStart,
     /// What and how much.
     pub want: KeysWant,
@@ -293,7 +290,7 @@ pub struct Import {
 }
 
 impl PutAction {
-    /// It leaves less to keep than there was.
+    /// True if it reduces the data stored.
     #[must_use]
     pub fn frees_space(&self) -> bool {
         matches!(self, Self::Delete | Self::ClearPartition)
@@ -301,7 +298,7 @@ impl PutAction {
 }
 
 impl Update {
-    /// It leaves less to keep than there was.
+    /// True if it reduces the data stored.
     #[must_use]
     pub fn frees_space(&self) -> bool {
         matches!(self, Self::Del | Self::GetDel | Self::HashDel(_))
@@ -374,14 +371,14 @@ impl Command {
         }
     }
 
-    /// Leaves less to keep than there was: it passes on a full disk.
+    /// True if it reduces the data stored, and so is allowed on a full disk.
     #[must_use]
     pub fn frees_space(&self) -> bool {
         let frees_as_update = || matches!(self, Self::Update(key) if key.update.frees_space());
         matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
     }
 
-    /// What is stamped at one replica, and how sure of it the client wants to be; `None` for every other command.
+    /// The target and options of a command that one replica stamps; `None` for every other command.
     #[must_use]
     pub fn write(&self) -> Option<(&Target, &Options)> {
         match self {

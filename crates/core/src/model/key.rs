@@ -1,11 +1,10 @@
-//! The name of a record, in the one form used in memory, on the wire and on disk. Its bytes sort in the order in which
-//! listings, Merkle exchange and scrub walk the data:
+//! Record keys ("names"), in the one encoding used in memory, on the wire and on disk. The bytes sort in the order in which listings, Merkle exchange and scrub walk the data:
 //!
 //! ```text
 //! | bucket u32 BE | placement hash u64 BE | partition key, escaped | 00 01 | sort key |
 //! ```
 //!
-//! In the partition key `00` is written `00 FF`, so the order stays that of the bytes. The partition follows from the hash.
+//! In the partition key `00` is escaped as `00 FF`, which preserves byte order. The hash determines the partition.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -24,14 +23,14 @@ const END: [u8; 2] = [0x00, 0x01];
 /// The first byte of the sort key under which a field of a Redis hash lives.
 pub const FIELD_PREFIX: u8 = 0x01;
 
-/// Names up to this length are kept in place: they are cloned, hashed and compared without following a pointer.
+/// Names up to this length are stored inline: they are cloned, hashed and compared without following a pointer.
 const IN_PLACE_BYTES: usize = 40;
 
 /// A record's name: bucket, placement hash, partition key and sort key.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordKey(SmallVec<[u8; IN_PLACE_BYTES]>);
 
-/// The derived one copies byte by byte.
+/// The derived `Clone` would copy byte by byte.
 impl Clone for RecordKey {
     fn clone(&self) -> Self {
         Self(SmallVec::from_slice(&self.0))

@@ -1,4 +1,4 @@
-//! The data model: buckets, keys, versioned records, quorums, what clients ask and get, and what a store is asked.
+//! The data model: buckets, keys, versioned records, quorums, commands and outcomes, and the storage interface.
 
 pub mod bucket;
 pub mod causality;

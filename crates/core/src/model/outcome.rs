@@ -1,4 +1,4 @@
-//! What became of a command. Three results, never confused: it was done, it was not applied, or nobody can tell.
+//! Outcomes of commands. Three results are never confused: done, not applied, and unknown.
 
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ impl Outcome {
 pub struct Answered {
     /// Distinct nodes whose answer counted when the reply left.
     pub answered: u8,
-    /// Over effective n.
+    /// The effective n.
     pub n: u8,
     /// Whether fallbacks counted.
     pub sloppy: bool,
@@ -161,7 +161,6 @@ pub struct KeysPage {
 /// What one replica says of a key.
 #[derive(Clone, PartialEq, Debug)]
 pub struct InspectedCopy {
-    /// The replica.
     pub node: NodeId,
     /// Its answer.
     pub state: InspectedState,
@@ -201,7 +200,6 @@ pub enum Certainty {
 /// Why a command was not done.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
-    /// By cause.
     pub cause: Cause,
     /// Whether the write may still appear; reads say `NotApplied`.
     pub certainty: Certainty,
@@ -218,7 +216,7 @@ impl Failure {
     }
 }
 
-/// The causes of failures. Frontends give each its code and words.
+/// The causes of failures. Frontends give each its error code and message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Cause {
     /// Something about the request itself: says what is wrong and what to do.
@@ -281,7 +279,7 @@ pub enum Cause {
     RequestIdReused,
     /// A Redis command met a key of the other type.
     WrongType,
-    /// A Redis command's own refusal, with its words ("ERR value is not an integer …").
+    /// A Redis command's own error, with its message ("ERR value is not an integer …").
     Redis(String),
     /// A Redis command met several siblings.
     Siblings,

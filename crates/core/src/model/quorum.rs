@@ -1,5 +1,4 @@
-//! How many answers an operation waits for, and who has given one. A tally counts distinct nodes, never messages: a
-//! repeated acknowledgement is the same node saying the same thing.
+//! Quorums: how many answers an operation needs, and who has given one. A tally counts distinct nodes, never messages, so a duplicate acknowledgement counts once.
 
 use std::ops::Deref;
 
@@ -21,11 +20,11 @@ pub enum QuorumSize {
     All,
     /// One answer from the coordinator's data centre.
     LocalOne,
-    /// More than half of the copies in the coordinator's data centre.
+    /// More than half of the replicas in the coordinator's data centre.
     LocalQuorum,
-    /// More than half of the copies in every data centre.
+    /// More than half of the replicas in every data centre.
     EachQuorum,
-    /// [`Self::LocalOne`] of a request that another node runs: of the data centre that was asked.
+    /// [`Self::LocalOne`] of a forwarded request, pinned to the data centre that received it.
     OneIn(DcId),
     /// [`Self::LocalQuorum`] likewise.
     QuorumIn(DcId),
@@ -63,7 +62,7 @@ impl QuorumSize {
         }
     }
 
-    /// The same, whoever reads it: what is local is so to `asked`, the data centre of the node that a client asked.
+    /// Pins a local quorum to `asked`, the data centre of the node that the client contacted.
     #[must_use]
     pub fn fixed(self, asked: DcId) -> Self {
         match self {
@@ -82,8 +81,7 @@ impl QuorumSize {
         )
     }
 
-    /// The same as [`Self::need`] of replicas that have changed since the request was checked: all of them if it asks for more.
-    /// Where there is no replica it is never met.
+    /// [`Self::need`] for replicas that have changed since the request was checked: all of them if it asks for more. With no replicas it is never met.
     #[must_use]
     pub fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
         let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());
@@ -144,7 +142,7 @@ impl DcId {
     const NOWHERE: Self = Self(u16::MAX);
 }
 
-/// One rightful owner of a key.
+/// A node that replicates a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Replica {
     pub node: NodeId,
@@ -152,9 +150,7 @@ pub struct Replica {
     pub dc: DcId,
 }
 
-/// Takes who stands in for each replica that is `away`, with its replica, out of `line`, whose first is the best. Where answers count by
-/// data centre those of other ones count nowhere: first each replica has one of its own, then those that have none have whoever
-/// is left.
+/// Takes a fallback out of `line` (best first) for each replica that is `away`, and pairs them. Where answers count by data centre, a fallback in another one counts nowhere, so replicas first get one from their own, and the rest get whichever are left.
 pub fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> SmallVec<[(Replica, Replica); 3]> {
     let mut pairs = SmallVec::new();
     let mut without: SmallVec<[Replica; 3]> = SmallVec::new();
@@ -175,7 +171,7 @@ pub fn take_fallbacks(line: &mut SmallVec<[Replica; 3]>, away: &[Replica]) -> Sm
 pub struct QuorumTooLarge {
     /// Answers asked.
     pub asked: u8,
-    /// Copies there are.
+    /// The number of replicas.
     pub n: u8,
 }
 
@@ -221,10 +217,10 @@ enum Answer {
 #[derive(Clone, Debug)]
 pub struct Tally {
     replicas: SmallVec<[(Replica, Answer); 3]>,
-    /// Those of them that come first; the others stand in.
+    /// How many of them, at the front, are replicas; the rest are fallbacks.
     n: u8,
     need: Need,
-    /// While a replica changes, the replicas on the other side of the change: they must give as much.
+    /// During a change of replicas, those on the other side of the change: they must reach the same quorum.
     other_side: Option<Box<Tally>>,
 }
 
@@ -240,13 +236,13 @@ impl Tally {
         }
     }
 
-    /// A tally of a write: what `size` asks of the replicas that reads ask, and while a replica changes also of the others.
+    /// A tally of a write: what `size` asks of the replicas that serve reads and, during a change, of the other side too.
     #[must_use]
     pub fn of_write(replicas: &Replicas, size: QuorumSize, local: DcId) -> Self {
         Self::of_sides(replicas, |side| size.need_or_all(side, local))
     }
 
-    /// The same for what each side needs.
+    /// A tally with a separate need for each side of a change.
     #[must_use]
     pub fn of_sides(replicas: &Replicas, need: impl Fn(&[Replica]) -> Need) -> Self {
         if active(Mutant::UnionCounts) {
@@ -261,7 +257,7 @@ impl Tally {
         tally
     }
 
-    /// Lets a node stand in for a replica, on each side where that is one.
+    /// Adds a fallback for a replica, on each side that the replica belongs to.
     pub fn hire(&mut self, node: Replica, replica: Replica) {
         if self.replicas().iter().any(|own| own.node == replica.node) {
             self.add_fallback(node, replica.dc);
@@ -279,8 +275,7 @@ impl Tally {
         is_on_other_side || replicas.iter().any(|replica| replica.0.node == node)
     }
 
-    /// Lets a node stand in for a replica: its answer counts like a replica's. Where answers count by data centre, it counts only for
-    /// a replica of its own one: `dc` is the replica's.
+    /// Adds a fallback, whose answer counts like a replica's. Where answers count by data centre, it counts only for a replica in its own: `dc` is the replica's.
     pub fn add_fallback(&mut self, node: Replica, dc: DcId) {
         if self.replicas.iter().all(|replica| replica.0.node != node.node) {
             let counts_in = if node.dc == dc { dc } else { DcId::NOWHERE };
@@ -289,7 +284,6 @@ impl Tally {
         }
     }
 
-    /// True if `node` stands in for a replica.
     #[must_use]
     pub fn is_fallback(&self, node: NodeId) -> bool {
         let fallbacks = &self.replicas[usize::from(self.n)..];
@@ -297,7 +291,7 @@ impl Tally {
         is_on_other_side || fallbacks.iter().any(|replica| replica.0.node == node)
     }
 
-    /// True if a node that stands in for a replica was counted.
+    /// True if a fallback was counted.
     #[must_use]
     pub fn is_sloppy(&self) -> bool {
         let fallbacks = &self.replicas[usize::from(self.n)..];
@@ -337,7 +331,7 @@ impl Tally {
         self.need.count()
     }
 
-    /// Replicas there are.
+    /// The number of replicas.
     #[must_use]
     pub fn n(&self) -> u8 {
         self.n
@@ -375,7 +369,6 @@ impl Tally {
         self.replicas.iter().all(|replica| replica.1 != Answer::Waiting)
     }
 
-    /// Where the tally stands.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let other = self
@@ -434,10 +427,10 @@ impl Tally {
     }
 }
 
-/// The replicas of a partition that reads ask, in order, and since which change of the ring they are that.
+/// The replicas of a partition that serve reads, in order, and the ring epoch since which they do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Replicas {
-    /// Whoever is asked for something that was planned with these replicas is told.
+    /// Sent with every request that was planned with these replicas.
     pub epoch: Epoch,
     nodes: SmallVec<[Replica; 3]>,
     others: SmallVec<[Replica; 3]>,
@@ -450,8 +443,7 @@ impl Replicas {
         Self { epoch, nodes, others }
     }
 
-    /// While a replica changes: the replicas as they were, or as they will be. A write needs as many of them as of those that reads
-    /// ask, all but one of which are the same.
+    /// During a change: the replicas as they were, or as they will be. A write needs as many of them as of those that serve reads; the two sets differ by one node.
     #[must_use]
     pub fn others(&self) -> &[Replica] {
         &self.others

@@ -1,4 +1,4 @@
-//! What a read asks of a replica, and how long the answer may be.
+//! Replica read requests: what is asked for, and how long the answer may be.
 
 use crate::base::limits::RECORD_BYTES_EXPECTED;
 use crate::base::time::Hlc;
@@ -44,7 +44,6 @@ impl ReadWant {
         }
     }
 
-    /// What the answer may have.
     #[must_use]
     pub fn limit(&self) -> AnswerLimit {
         match self {
@@ -61,7 +60,7 @@ impl ReadWant {
     }
 }
 
-/// What an answer may have.
+/// The size limit of an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AnswerLimit {
     /// So many bytes together: of records that were named, none may be missing.

@@ -1,8 +1,6 @@
-//! Seals: what keeps clients to what they were given. Contexts and cursors end in a checksum that only nodes of the cluster can
-//! make (SipHash-2-4: Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). Its key follows from the secret in
-//! their configuration. It covers the name of the record too: what was given out for one key says nothing of another.
+//! Seals: message authentication codes on contexts and cursors, so that clients can return only what they were given (SipHash-2-4: Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). The key is derived from the cluster's secret. A seal also covers the record's name, so a token for one key is not valid for another.
 //!
-//! Without a secret, whoever reads this can make seals. They still notice damage, and what they are on is judged by bounds.
+//! Without a secret anybody can forge a seal. Seals then still detect corruption, and the contents are checked against bounds.
 
 use std::fmt;
 use std::hash::Hasher;
@@ -13,7 +11,7 @@ use siphasher::sip128;
 /// Bytes of a seal.
 pub const SEAL_BYTES: usize = 8;
 
-/// The seals that a cluster makes, and those that it takes.
+/// The seals that a cluster makes, and those that it accepts.
 #[derive(Clone, Copy)]
 pub struct Seals {
     own: SipHasher24,
@@ -22,8 +20,7 @@ pub struct Seals {
 }
 
 impl Seals {
-    /// Of a cluster with this secret. What was sealed with the other one is taken as well, so that a secret can be changed while
-    /// the cluster serves. Empty texts are none.
+    /// Seals with `secret`, and also accepts `other`, so that the secret can be rotated while the cluster serves. An empty string means no secret.
     #[must_use]
     pub fn new(secret: &str, other: &str) -> Self {
         Self {
@@ -33,13 +30,13 @@ impl Seals {
         }
     }
 
-    /// Of a cluster without a secret.
+    /// The seals of a cluster without a secret.
     #[must_use]
     pub fn public() -> Self {
         Self::new("", "")
     }
 
-    /// Tells one secret from another, and says nothing of either.
+    /// Identifies the secret without revealing it.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.own.finish()
@@ -82,7 +79,7 @@ impl Seal {
     pub fn over(mut self, part: &[u8]) -> Self {
         let hashers = [Some(&mut self.0.own), self.0.other.as_mut()];
         for hasher in hashers.into_iter().flatten() {
-            // With its length: or two parts could be cut elsewhere.
+            // Include the length, or the same bytes could be split into other parts.
             hasher.write(&(part.len() as u32).to_le_bytes());
             hasher.write(part);
         }
@@ -101,7 +98,7 @@ impl Seal {
         sealed(self.0.own, bytes).to_le_bytes()
     }
 
-    /// Bytes without the seal at their end, if that is one of this cluster's for this thing.
+    /// Verifies and strips the seal at the end of the bytes; `None` if it is not valid.
     #[must_use]
     pub fn broken<'a>(&self, sealed_bytes: &'a [u8]) -> Option<&'a [u8]> {
         let (bytes, seal) = sealed_bytes.split_last_chunk()?;
@@ -157,7 +154,7 @@ mod tests {
     #[test]
     fn a_secret_is_changed_while_both_are_taken() {
         let (old, new) = ("the first of two secrets", "the second of two secrets");
-        // The new one is taken everywhere before any node uses it, and the old one until no client holds it.
+        // The new secret is accepted everywhere before any node uses it, and the old one until no client holds its tokens.
         let steps = [(old, ""), (old, new), (new, old), (new, "")].map(|(secret, other)| Seals::new(secret, other));
         for pair in steps.windows(2) {
             for (from, to) in [(pair[0], pair[1]), (pair[1], pair[0])] {

@@ -1,4 +1,4 @@
-//! What the core asks of a store, as values.
+//! The storage interface: the core's requests to a store and the store's replies, as plain values.
 
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ pub enum StoreOp {
         /// Nobody is expected to read these records here, so a cache need not keep them.
         is_cold: bool,
     },
-    /// Keep a small fact about this node durably (answered once durable).
+    /// Persist a small piece of node metadata (answered once durable).
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
     ChangeLog(Box<LogChange>),
@@ -87,13 +87,13 @@ pub enum StoreOp {
     Discard(Corruption),
 }
 
-/// The log that this node keeps as a member of a group. The store looks into none of it.
+/// The Raft log that this node keeps as a member of a group. It is opaque to the store.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupLog {
     pub group: GroupId,
-    /// What is to be known of it beside its entries. Small.
+    /// Its metadata. Small.
     pub head: Bytes,
-    /// What its entries have led to, if the group keeps that here; else empty.
+    /// A snapshot of the state that its entries have led to, if the group keeps that here; else empty.
     pub snapshot: Bytes,
     /// The number of the entry before the first one that is here.
     pub start: u64,
@@ -105,14 +105,13 @@ pub struct GroupLog {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LogChange {
     pub group: GroupId,
-    /// Replaces the one before.
+    /// Replaces the previous head.
     pub head: Bytes,
-    /// The same, if there is a new one.
+    /// Replaces the previous snapshot, if set.
     pub snapshot: Option<Bytes>,
     /// Entries up to this one are dropped.
     pub start: u64,
-    /// Entries after this one are dropped, and `entries` stand there. At least `start`; more than the log has only if it is
-    /// `start`.
+    /// Entries after this one are replaced by `entries`. At least `start`; beyond the end of the log only if equal to `start`.
     pub after: u64,
     /// In order.
     pub entries: Vec<Bytes>,
@@ -175,7 +174,7 @@ pub struct Scrubbed {
     pub damaged: Vec<RecordKey>,
     /// What is damaged beyond a record.
     pub corrupt: Vec<Corruption>,
-    /// Damaged segments of the log. The store replaces them by itself.
+    /// Damaged segments of the write-ahead log. The store replaces them by itself.
     pub damaged_segments: u64,
     /// Where to go on; `None` at the end of the pass.
     pub next: Option<Bytes>,
@@ -183,7 +182,7 @@ pub struct Scrubbed {
     pub done_per_mille: u16,
 }
 
-/// A small durable fact.
+/// A small piece of durable node metadata.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Meta {
     /// What this node remembers of a peer's boots.
@@ -194,44 +193,41 @@ pub enum Meta {
     ReplicaState(PartitionId, BucketId, Option<ReplicaState>),
     /// Where the scrub is.
     Scrub(ScrubMemory),
-    /// A record that is kept for a replica; it takes the place of one kept before for the same replica and name.
+    /// A hint. It replaces an earlier one for the same replica and name.
     Hint(Box<HintMemory>),
-    /// The replica holds what was kept for it under this name.
+    /// Deletes the hint for this replica and name.
     Delivered(NodeId, RecordKey),
     /// The GC generation of a partition of a bucket.
     Collected(PartitionId, BucketId, Generation),
 }
 
-/// What a node holds of a partition of a bucket. Where its disk says nothing, it holds nothing that anybody may rely on.
+/// How complete a node's replica of a partition of a bucket is. Without a recorded state, nothing there may be relied on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ReplicaState {
-    /// All that it has ever said to hold there.
+    /// It holds everything that it has ever acknowledged.
     Complete,
-    /// Less, or nobody knows: it takes writes, and counts for no read until other replicas have given it what it lacks.
+    /// It may have lost data: it takes writes, but counts for no read until it is rebuilt from other replicas.
     Rebuilding,
-    /// A part of what the replicas hold: this node is to become one. No read asks it.
+    /// A partial copy at the target of a move. No read asks it.
     Copying,
-    /// Leftovers that are being removed. Nothing is written there until they are gone.
+    /// Obsolete records are being removed. Nothing is written there until they are gone.
     Clearing,
 }
 
-/// How far tombstone GC has come in a partition of a bucket at one replica. All replicas pin a generation before one of them forgets
-/// anything under it: whoever has pinned less than another has collected works on an older disk.
+/// The progress of tombstone GC in a partition of a bucket at one replica. All replicas pin a generation before any of them collects under it, so a node that has pinned less than another has collected runs on an older disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Generation {
     /// The last one that this replica has promised.
     pub pinned: u64,
-    /// The last one under which it has forgotten something.
+    /// The last one under which it has collected something.
     pub collected: u64,
-    /// Since which change of the ring the place was as it was then: who has come later has promised nothing. At a fallback:
-    /// since which one it keeps hints of the place.
+    /// The place's ring epoch at that time: a node that joined later has promised nothing. At a fallback, the epoch since which it has hints for the place.
     pub epoch: Epoch,
 }
 
-/// A record that this node keeps for another.
+/// A hint, as stored on disk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct HintMemory {
-    /// For whom.
     pub replica: NodeId,
     pub key: RecordKey,
     /// What the replica is to merge.
@@ -240,14 +236,14 @@ pub struct HintMemory {
     pub since: Wall,
 }
 
-/// What is kept of the scrub, so that a restart goes on with it.
+/// The scrub's durable progress, so that it resumes after a restart.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ScrubMemory {
     /// Where the pass that is under way goes on.
     pub position: Option<Bytes>,
     /// When it, or the last one, began.
     pub begun: Wall,
-    /// When the last whole pass ended.
+    /// When the last complete pass ended.
     pub ended: Option<Wall>,
 }
 
@@ -298,15 +294,15 @@ pub struct ScanPage {
     pub next: Option<Bytes>,
 }
 
-/// What the store has room for. The core does the refusing.
+/// Which writes the free disk space allows. The core does the refusing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum DiskSpace {
     /// Everything.
     #[default]
     Enough,
-    /// Deletes, and what makes copies equal: that is how space comes back. Clients' values are refused.
+    /// Deletes and replica repair, through which space comes back. Clients' values are refused.
     Scarce,
-    /// Nothing: what is left is needed to keep what is there.
+    /// Nothing: the remaining space is needed to maintain the existing data.
     Gone,
 }
 
@@ -325,7 +321,6 @@ impl DiskSpace {
 /// What the shell knows of the store's health; given to the core when it changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StoreHealth {
-    /// What it has room for.
     pub space: DiskSpace,
     /// Syncs take longer than their limit: this node does not stamp while others can.
     pub slow: bool,
@@ -364,7 +359,7 @@ pub trait AtHand {
 /// What the clean marker of the last shutdown says.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleanMarker {
-    /// The life that ended cleanly.
+    /// The actor epoch that ended cleanly.
     pub actor_epoch: crate::base::id::ActorEpoch,
     /// Its last key epoch.
     pub key_epoch: u64,
@@ -386,13 +381,11 @@ pub struct BootState {
     pub marker: Option<CleanMarker>,
     /// What is remembered of each peer's boots.
     pub peers: Vec<(NodeId, PeerMemory)>,
-    /// What it holds.
     pub replica_states: Vec<(Place, ReplicaState)>,
     /// `cleared_at` of every partition head on disk.
     pub cleared: Vec<(RecordKey, Hlc)>,
     /// Where the scrub was.
     pub scrub: ScrubMemory,
-    /// Records kept for other nodes.
     pub hints: Vec<HintMemory>,
     /// GC generations.
     pub generations: Vec<(PartitionId, BucketId, Generation)>,
@@ -420,12 +413,12 @@ impl BootState {
     }
 }
 
-/// What a write asks of a disk that is full.
+/// Whether a write is refused on a full disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Space {
-    /// A client's value needs it: it is refused.
+    /// A client's value: it is refused.
     Needed,
-    /// A delete, or what makes copies equal, is taken: that is how space comes back.
+    /// A delete or a replica repair: it is accepted, since that is how space comes back.
     NotNeeded,
 }
 

@@ -15,7 +15,7 @@ use crate::model::causality::{
 };
 use crate::model::key::RecordKey;
 
-/// One of a few actors, so that they meet.
+/// One of a few actors, so that they collide.
 pub(crate) fn actor() -> impl Strategy<Value = ActorId> {
     let few = |bound: u64| (0..bound).prop_map(|word| word);
     (
@@ -142,7 +142,7 @@ pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
     })
 }
 
-/// A siblings record of any shape: not one that a history leads to, but one that has a stored form.
+/// A siblings record of any shape that has a stored form, whether or not a history leads to it.
 pub(crate) fn siblings_record() -> impl Strategy<Value = SiblingsRecord> {
     let version = (payload(), hlc(), expiry_moment()).prop_map(|(payload, written_at, expires_at)| Version {
         payload,

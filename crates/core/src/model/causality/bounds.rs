@@ -1,7 +1,4 @@
-//! What keeps contexts short. Folding takes out the entries of actors that will never stamp again, once it is
-//! proven that nothing older is left anywhere. Pruning is the last resort, of client puts alone: it drops the entries that
-//! have not grown for longest, and what they had replaced may come back. Folding needs every replica, so only pruning bounds a
-//! context while one is away. Neither touches an actor with a live sibling.
+//! Bounds on version vectors. Folding removes the entries of actors that will never stamp again, once it is proven that nothing older is left anywhere. Pruning is the last resort, and only client puts do it: it drops the entries that grew longest ago, so versions that they had replaced may come back. Folding needs every replica, so only pruning bounds a context while one is down. Neither touches an actor with a live sibling.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::{
@@ -18,7 +15,7 @@ pub struct ContextLimits {
     pub entries_max: usize,
     /// Entries that a pruned context may have beside those of live siblings.
     pub spare: usize,
-    /// With more entries than this a context says when they grew.
+    /// With more entries than this a context records when each last grew.
     pub timed_from: usize,
     /// With more entries than this a context is worth the proof that folding takes.
     pub folded_from: usize,
@@ -35,12 +32,11 @@ impl Default for ContextLimits {
     }
 }
 
-/// The current life of each node that said so, by node.
+/// The current actor epoch of each node that reported one, by node.
 pub type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
 
 impl SiblingsRecord {
-    /// Writes down what grew at `at`: every entry that `before` had not, or had with less. What had no moment yet gets this
-    /// one: it grew no later.
+    /// Records `at` as the growth time of every entry that is new or higher than in `before`. Entries without a time get it too, since they grew no later.
     pub fn note_growth(&mut self, before: &Context, at: Wall) {
         for actor in actors_of(&self.seen) {
             if self.growth.of(actor).is_none() || self.seen.highest(actor) > before.highest(actor) {
@@ -94,8 +90,7 @@ impl SiblingsRecord {
         actors
     }
 
-    /// This record without the entries of lives that are over; `None` if there are none. The same everywhere: it follows
-    /// from the record and from `actor_epochs` alone.
+    /// This record without the entries of ended actor epochs; `None` if there are none. The result is the same on every replica, since it depends only on the record and `actor_epochs`.
     #[must_use]
     pub fn folded(&self, actor_epochs: &[(NodeId, ActorEpoch)], limits: &ContextLimits) -> Option<Self> {
         let mut dead = self.idle_actors();
@@ -119,7 +114,7 @@ impl SiblingsRecord {
     }
 }
 
-/// True if the actor's node has said that it lives another life.
+/// True if the actor's node has reported another actor epoch.
 #[must_use]
 pub fn is_over(actor: ActorId, actor_epochs: &[(NodeId, ActorEpoch)]) -> bool {
     actor_epochs
@@ -249,15 +244,15 @@ mod tests {
         let actor_epochs = [(NodeId(1), ActorEpoch(3)), (NodeId(2), ActorEpoch(1))];
         let folded = record
             .folded(&actor_epochs, &LIMITS)
-            .expect("two lives of node 1 are over");
-        // Of node 3 nobody has said anything.
+            .expect("two epochs of node 1 have ended");
+        // Node 3 has reported no actor epoch.
         let kept = [actor(1, 3), actor(2, 1), actor(3, 1)];
         assert_eq!(actors_of(&folded.seen), kept);
         assert_eq!(folded.siblings, record.siblings);
         assert_eq!(folded.folded(&actor_epochs, &LIMITS), None, "nothing is left to fold");
-        // A life that is over and whose sibling stands stays.
+        // An ended actor epoch stays if it has a live sibling.
         let over = [(NodeId(1), ActorEpoch(4))];
-        let folded = record.folded(&over, &LIMITS).expect("two lives without a sibling");
+        let folded = record.folded(&over, &LIMITS).expect("two epochs without a sibling");
         assert!(folded.seen.covers(dot(actor(1, 3), 1)));
     }
 
@@ -268,7 +263,7 @@ mod tests {
         put(&mut record, actor(1, 2), 1, true, 2);
         let folded = record
             .folded(&[(NodeId(1), ActorEpoch(2))], &LIMITS)
-            .expect("a life is over");
+            .expect("an epoch has ended");
         let mut merged = folded.clone();
         merged.merge(&record);
         assert_eq!(merged, record);
@@ -288,7 +283,7 @@ mod tests {
         };
         let folded = record
             .folded(&[(NodeId(1), ActorEpoch(2))], &limits)
-            .expect("a life is over");
+            .expect("an epoch has ended");
         assert!(folded.growth.is_empty() && !record.growth.is_empty());
     }
 }

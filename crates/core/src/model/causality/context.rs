@@ -1,5 +1,4 @@
-//! A context: the set of dots that somebody has seen, as a version vector plus single dots. It is exact:
-//! a dot joins the vector only when every counter below it is known, so a context never claims an unseen write.
+//! Causal contexts: the set of dots seen, as a version vector plus single dots. A context is exact: a dot joins the vector only when every counter below it is known, so a context never claims an unseen write.
 
 use crate::base::id::ActorId;
 use crate::base::mutants::{Mutant, active};
@@ -35,8 +34,7 @@ impl Context {
         context
     }
 
-    /// A context of parts that are already in their one form; `None` if they are not: sorted, unique, no counter of 0, no
-    /// single dot that the vector covers or could absorb.
+    /// A context from canonical parts; `None` unless they are sorted and unique, with no counter of 0 and no single dot that the vector covers or could absorb.
     #[must_use]
     pub fn from_canonical(vector: Vec<(ActorId, u64)>, dots: Vec<Dot>) -> Option<Self> {
         let vector_is_sorted = vector.is_sorted_by(|a, b| a.0 < b.0) && vector.iter().all(|entry| entry.1 > 0);
@@ -60,7 +58,7 @@ impl Context {
         self.vector.len() + self.dots.len()
     }
 
-    /// The same of one actor.
+    /// The number of entries of one actor.
     #[must_use]
     pub fn entries_of(&self, actor: ActorId) -> usize {
         usize::from(self.slot(actor).is_ok()) + self.dots_of(actor).len()

@@ -1,4 +1,4 @@
-//! A dot names one write: who stamped it and the how-manieth of that actor it was.
+//! Dots: a dot identifies one write by the actor that stamped it and that actor's counter.
 
 use crate::base::id::ActorId;
 

@@ -1,11 +1,9 @@
-//! When the entries of a long context last grew, as far as is known: what pruning goes by. Short contexts
-//! have none. Merging takes the later moment of each actor, whatever the rest of the record holds, so that two replicas that
-//! have heard the same hold the same.
+//! Growth times: when each entry of a long context last grew, which decides what pruning drops. Short contexts have none. A merge takes each actor's later time, independently of the rest of the record, so that replicas converge.
 
 use crate::base::id::ActorId;
 use crate::base::time::Wall;
 
-/// By actor, in order. An actor that is not in it grew before anybody wrote such moments down.
+/// Sorted by actor. An actor that is missing last grew before times were recorded.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Growth(Vec<(ActorId, Wall)>);
 
@@ -49,7 +47,7 @@ impl Growth {
         }
     }
 
-    /// The actor's entry is no more.
+    /// Drops the actor's entry.
     pub fn forget(&mut self, actor: ActorId) {
         self.0.retain(|entry| entry.0 != actor);
     }

@@ -1,5 +1,4 @@
-//! A record of a `conflict = "lww"` bucket: three registers, each merged by its own clock, and no
-//! vector. The value is always whole; of concurrent writes the greatest timestamp stays.
+//! Last-writer-wins records (`conflict = "lww"`): three registers, each merged by its own clock, and no version vector. A value is never merged in parts; of concurrent writes, the one with the greatest timestamp wins.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -107,7 +106,7 @@ impl LwwRecord {
         }
     }
 
-    /// True if the record's time has come.
+    /// True if the record has expired.
     #[must_use]
     pub fn is_expired(&self, wall: Wall) -> bool {
         self.expires_at().is_some_and(|at| at <= wall)
@@ -121,8 +120,7 @@ impl LwwRecord {
             && !self.is_expired(wall)
     }
 
-    /// Brings clocks that no sound node reads back to where writes can follow. Forged contexts had led nodes there: nothing could
-    /// be written above such a record, nor below such a clear. Request ids that were stamped there are forgotten.
+    /// Lowers impossibly high clocks, which forged contexts can cause, to where writes can follow: nothing could be written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
     #[must_use]
     pub fn healed(mut self) -> Self {
         self.timestamp.hlc = self.timestamp.hlc.possible();
@@ -138,7 +136,7 @@ impl LwwRecord {
         self.trim_marks();
     }
 
-    /// What stands has the newest mark, if it has one.
+    /// The winning write has the newest mark, if it has one.
     fn trim_marks(&mut self) {
         self.marks.trim(|_| false);
     }
@@ -185,8 +183,7 @@ mod tests {
         assert_eq!(healed.clone().healed(), healed);
     }
 
-    /// Two nodes wrote one key in one millisecond, one of them with a time to live. The other's value won by its actor,
-    /// and went when that time had come: the clock alone could not tell whose expiry it was.
+    /// Two nodes write one key in the same millisecond, one with a time to live, and the other's value wins by its actor. That value must not expire, and the clock alone can't tell whose expiry it is.
     #[test]
     fn a_time_to_live_counts_for_the_value_it_came_with() {
         let lasting = LwwRecord {
@@ -209,8 +206,7 @@ mod tests {
         assert_eq!(record.expires_at(), None);
     }
 
-    /// What `docs/internals/versions.md` says of retries here. The register can't give way to what it has replaced, which it no longer
-    /// holds: which record had met which first would decide.
+    /// As `docs/internals/versions.md` says of retries. The register can't revert to a value that it has replaced and no longer holds, or the result would depend on the order of merges.
     #[test]
     fn a_request_stamped_by_a_fast_clock_wins_over_a_delete_of_its_repeat_within_that_lead() {
         let write = |ms: u64, node: u32, payload: Payload| {

@@ -1,6 +1,4 @@
-//! Which client request ids a record has answered. So a repeated put is answered, not applied twice; and versions that one
-//! request left at replicas which did not hear of one another are known to be one write under several names. The marks live
-//! inside the record and replicate with it.
+//! Request deduplication: a record carries a mark for each client request id that it has answered, and the marks replicate with it. So a retried put is answered rather than applied twice, and versions that one request left at replicas that had not heard from each other are recognized as one write with several dots (its "names").
 
 use smallvec::{SmallVec, smallvec};
 use twox_hash::XxHash3_64;
@@ -18,7 +16,7 @@ pub struct RequestMark {
     pub order: Hlc,
     /// By how much `order` was ahead of the clock of the replica that stamped, in milliseconds.
     pub ahead_ms: u64,
-    /// What the client called it.
+    /// The client's request id.
     pub id: ClientRequestId,
     /// XXH3-64 of everything that the request asked for, to notice an id used for two different requests.
     pub body: u64,
@@ -46,14 +44,14 @@ impl RequestMark {
     }
 }
 
-/// A request whose write was replaced, and whose mark had to make room: enough to know the request again.
+/// A request whose write was replaced and whose mark was evicted: just enough to recognize a retry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReplacedRequest {
-    /// Of its mark. First, so that the last one answered is forgotten last here too.
+    /// Copied from its mark. First, so that the last one answered is forgotten last here too.
     pub order: Hlc,
-    /// Of its mark.
+    /// Copied from its mark.
     pub ahead_ms: u64,
-    /// Of its id and what it asked for.
+    /// The hash of its id and what it asked for.
     pub hash: u64,
 }
 
@@ -65,7 +63,7 @@ impl ReplacedRequest {
     }
 }
 
-/// What a record knows of a request that comes now.
+/// What a record knows of an incoming request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Earlier<'a> {
     /// It was answered; of several stampings this is the last.
@@ -76,7 +74,6 @@ pub enum Earlier<'a> {
     OtherRequest,
 }
 
-/// A few dots.
 pub type Dots = SmallVec<[Dot; 2]>;
 
 /// What one request made, wherever it was stamped.
@@ -88,8 +85,7 @@ pub struct Stampings {
     pub is_replaced: bool,
 }
 
-/// The last [`REQUEST_MARKS_MAX`] marks and those of writes that stand; of older ones what [`ReplacedRequest`] says. Most
-/// records have none, and pay one word for it: there is a list only with something in it.
+/// The last [`REQUEST_MARKS_MAX`] marks and those of live writes; older ones shrink to a [`ReplacedRequest`]. Most records have none and pay one machine word, since the lists are allocated only when not empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestMarks(Option<Box<Lists>>);
 
@@ -206,7 +202,6 @@ impl RequestMarks {
         if is_possible { self } else { Self::new() }
     }
 
-    /// Adds a mark.
     pub fn insert(&mut self, mark: RequestMark) {
         insert_sorted(&mut self.0.get_or_insert_default().marks, mark);
     }
@@ -223,7 +218,7 @@ impl RequestMarks {
         }
     }
 
-    /// True if they are no more than a record keeps, whatever stands.
+    /// True if there are no more than a record keeps, whichever writes are live.
     #[must_use]
     pub fn fit(&self) -> bool {
         self.as_slice().len() <= REQUEST_MARKS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
@@ -237,8 +232,7 @@ impl RequestMarks {
         self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
     }
 
-    /// Forgets what is too much: of the oldest marks, unless their write stands, all but that it was replaced; the oldest
-    /// replaced requests. What a part of all marks forgets, all of them together would forget too: merging stays associative.
+    /// Trims the excess: the oldest marks shrink to replaced requests unless their write is live, and the oldest replaced requests are dropped. Whatever a subset of the marks drops, their union would drop too, so merging stays associative.
     pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
         let Some(lists) = &mut self.0 else { return };
         let mut surplus = lists.marks.len().saturating_sub(REQUEST_MARKS_MAX);

@@ -1,4 +1,4 @@
-//! What a replica holds for one key, in either kind of bucket.
+//! Records: what a replica holds for one key, under either conflict policy.
 
 use bytes::Bytes;
 
@@ -74,7 +74,7 @@ impl Record {
         }
     }
 
-    /// The same record in memory of its own. A value that is a slice of a connection's buffer keeps all of that buffer.
+    /// A deep copy of the record. A value that is a slice of a connection's buffer would keep that whole buffer alive.
     #[must_use]
     pub fn detached(&self) -> Self {
         let detach = |payload: &mut Payload| {

@@ -1,5 +1,4 @@
-//! A record of a `conflict = "siblings"` bucket: concurrent versions, each with its own dot, and what the replica has
-//! seen of the key. This is a dotted version vector set (Preguiça et al., "Dotted Version Vectors", 2010).
+//! Dotted version vector sets (Preguiça et al., "Dotted Version Vectors", 2010): the record of a `conflict = "siblings"` bucket. It holds concurrent versions, each with its own dot, and the context of all writes that the replica has seen.
 
 use smallvec::SmallVec;
 
@@ -78,10 +77,9 @@ impl SiblingsRecord {
             .sum()
     }
 
-    /// Merges a replica's record: a sibling stays unless one side has seen it, under any name, and no longer holds it. Of
-    /// one write that both hold under different names the version with the smallest stays.
+    /// Merges a replica's record. A sibling stays unless one side has seen it, under any of its dots, and no longer holds it. If the sides hold one write under different dots, the version with the smallest stays.
     pub fn merge(&mut self, other: &Self) {
-        // What each side holds, by what that side knows: that two dots are one write it may learn only now.
+        // Judge each side by its own marks: it may learn only in this merge that two dots are one write.
         let (mine, theirs) = (self.names(), other.names());
         for (dot, version) in &other.siblings {
             self.insert_sibling(*dot, version.clone());
@@ -119,7 +117,7 @@ impl SiblingsRecord {
         &self.seen
     }
 
-    /// Sees every sibling that it holds. A forged import had left one that no context could cover: nobody could replace it.
+    /// Extends the context to cover every sibling. A forged import can leave one that no context covers, and that no put could replace.
     #[must_use]
     pub fn healed(mut self) -> Self {
         for (dot, _) in &self.siblings {
@@ -135,7 +133,7 @@ impl SiblingsRecord {
         self.trim_marks();
     }
 
-    /// All names of the siblings, as far as this record knows, sorted.
+    /// All known dots of the siblings' writes, sorted.
     fn names(&self) -> Dots {
         let siblings = self.siblings.iter();
         let mut names: Dots = siblings
@@ -145,7 +143,7 @@ impl SiblingsRecord {
         names
     }
 
-    /// Without the marks of what stands it could be taken for replaced.
+    /// Keeps the marks of live siblings, which could otherwise be taken for replaced.
     fn trim_marks(&mut self) {
         if self.has_surplus_marks() {
             let names = self.names();
@@ -222,7 +220,7 @@ mod tests {
 
     /// The worked example of the Dynamo paper (section 4.4, figure 3).
     #[test]
-    fn the_story_of_d1_to_d5_holds_exactly() {
+    fn the_history_of_d1_to_d5_holds_exactly() {
         let mut at_x = SiblingsRecord::default();
         at_x.put(&Context::new(), dot(SX, 1), version("D1"));
         assert_eq!(at_x.context(), &vector(&[(SX, 1)]));
@@ -293,7 +291,7 @@ mod tests {
         assert!(merged.seen.covers(dot(SY, 1)), "the other copy must not come back");
     }
 
-    /// The merge kept the smallest dot and did not ask whether the request had been replaced under another: the value was back.
+    /// A merge that kept the smallest dot without checking the request's other dots would resurrect the value.
     #[test]
     fn a_request_that_was_replaced_under_one_name_is_replaced_under_all() {
         for (first, second) in [(SX, SY), (SY, SX)] {
@@ -315,8 +313,7 @@ mod tests {
         }
     }
 
-    /// A replica whose clock was 300 ms ahead had answered sixteen requests. Marks were sorted by time: that of the next request,
-    /// answered by another replica, was the first to go.
+    /// A replica whose clock is 300 ms ahead has answered sixteen requests. If marks were sorted by time, the next request, answered by another replica, would be evicted first.
     #[test]
     fn the_request_that_was_answered_last_is_remembered_whatever_clocks_say() {
         let id = |number: u64| ClientRequestId::parse(&format!("r{number}")).expect("legal");
@@ -347,7 +344,7 @@ mod tests {
         record.mark(RequestMark::new(order, wall, (id, 7), dot));
     }
 
-    /// Its order of replaced requests was that of the clocks that stamped them.
+    /// Replaced requests must not be ordered by the clocks that stamped them.
     #[test]
     fn a_slow_clocks_request_is_not_forgotten_before_its_turn() {
         let mut record = SiblingsRecord::default();
@@ -359,8 +356,7 @@ mod tests {
         assert_eq!(record.marks.find(&slow, 7, Wall(10_200)), Some(Earlier::Replaced));
     }
 
-    /// Two lists of replaced requests were merged to one that was too long for the stored form: the record was written, and
-    /// nobody could read it again.
+    /// Merging two lists of replaced requests must not give one too long for the stored form, or the record would be written and never be readable again.
     #[test]
     fn a_first_attempt_that_turns_up_late_leaves_a_record_that_can_be_read() {
         let mut heard = SiblingsRecord::default();
@@ -381,7 +377,7 @@ mod tests {
         assert_eq!(codec::decode(&Bytes::from(codec::encode(&third))), Ok(third));
     }
 
-    /// It took a search through all of them for each: this test ran for minutes, over what fits into one request.
+    /// A search through all dots for each dot would take minutes on input that fits into one request.
     #[test]
     fn a_write_with_countless_names_is_read_in_a_moment() {
         let id = ClientRequestId::parse("a").expect("legal");

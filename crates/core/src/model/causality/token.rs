@@ -1,5 +1,4 @@
-//! The form in which a context travels to clients and back: opaque, versioned, sealed. Nodes send it to one another in a form of
-//! their own, in frames that have a checksum.
+//! Context tokens: the opaque, versioned and sealed form in which a context travels to clients and back. Between nodes a context has a separate form, in checksummed frames.
 
 // Numbers are little-endian; `dots` are actors and single dots as in `codec::v1`.
 // to clients, base64url: | form u8: 0x20 dots, 0x21 clock | dots or hlc u64 | seal, 8 bytes |
@@ -92,8 +91,7 @@ pub fn encode_into(context: &ClientContext, seal: &Seal, out: &mut String) {
     URL_SAFE_NO_PAD.encode_string(raw, out);
 }
 
-/// Reads a token that a client sends back with a write of the record that `seal` is of. Where anybody can make seals, a clock
-/// counts up to a minute ahead and no further: it may be nobody's. A token without a seal is then as good as one with.
+/// Reads a token that a client sends back with a write of the record that `seal` is for. Without a cluster secret a clock may be forged, so it counts only up to a minute ahead, and an unsealed token is as good as a sealed one.
 ///
 /// # Errors
 /// [`TokenError`], by cause.
@@ -111,7 +109,7 @@ pub fn decode(token: impl AsRef<[u8]>, seal: &Seal, now: Wall) -> Result<ClientC
     })
 }
 
-/// Reads what a token says, whoever made it and for whatever key: for people.
+/// Decodes a token without checking its seal or key, for display.
 ///
 /// # Errors
 /// [`TokenError`], by cause, but for a bad seal.

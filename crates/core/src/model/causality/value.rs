@@ -1,11 +1,10 @@
-//! What a version carries: a value, a tombstone, or the head of a Redis hash.
+//! Payloads of versions: a value, a tombstone, or the head of a Redis hash.
 
 use bytes::Bytes;
 
-/// A client's bytes and what the client said they are.
+/// A client's bytes and their content type.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Value {
-    /// The bytes.
     pub data: Bytes,
     /// As the client gave it; empty for `application/octet-stream`.
     pub content_type: Bytes,
@@ -29,7 +28,6 @@ pub enum Payload {
     Tombstone,
     /// The key is a Redis hash; its fields are records of their own. Last-writer-wins buckets only.
     HashHead,
-    /// A value.
     Value(Value),
 }
 

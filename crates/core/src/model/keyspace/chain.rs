@@ -1,4 +1,4 @@
-//! Several updates of a key, each applied to what the one before makes of it, over one read and for one batch of writes.
+//! Chained updates of one key: each is applied to the result of the one before, with one read and one batch of writes.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,7 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
 
-/// True if two updates may share a read: the same kind, which asks for the same part of the key. Then a second look
-/// ([`crate::model::keyspace::look_again`]) that does for one does for both.
+/// True if two updates may share a read: they are of the same kind, and so need the same part of the key. A second read ([`crate::model::keyspace::look_again`]) for one then serves both.
 #[must_use]
 pub fn may_share(one: &Update, other: &Update) -> bool {
     let wants = (want_of(one), want_of(other));
@@ -20,7 +19,7 @@ pub fn may_share(one: &Update, other: &Update) -> bool {
     std::mem::discriminant(one) == std::mem::discriminant(other) && reads_alike
 }
 
-/// What is wanted for one and for another that may share its read.
+/// Extends `want` by what `other` needs.
 pub fn add_want(want: &mut Want, other: &Update) {
     if let (Want::Fields(fields), Want::Fields(more)) = (want, want_of(other)) {
         fields.extend(more);
@@ -42,7 +41,7 @@ pub struct Chain<'a> {
 }
 
 impl Chain<'_> {
-    /// Applies the next one; its reply. `is_last`: no other will see what it leaves.
+    /// Applies the next update and returns its reply. `is_last`: no other update will see its result.
     ///
     /// # Errors
     /// As [`apply`]; nothing of it is written.

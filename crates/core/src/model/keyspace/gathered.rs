@@ -1,5 +1,4 @@
-//! What to read of a key, and when enough has been read. A field's record tells nothing without the head's, so every
-//! read includes the head; whether a hash exists takes one field that shows, or the end of the key.
+//! Read planning for Redis keys: which records to read, and when that is enough. A field means nothing without the key's head, so every read includes the head. Deciding whether a hash exists takes one visible field, or the end of the key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +28,7 @@ pub struct Gathered {
     pub partition_cleared_at: Hlc,
     /// True once a range read has reached the end of the key: `fields` has all there are.
     pub whole: bool,
-    /// Where a range read goes on that has not.
+    /// Where an unfinished range read continues.
     pub next: Option<Bytes>,
     /// The highest clock of what was passed over.
     pub passed: Hlc,
@@ -70,8 +69,7 @@ impl Gathered {
         }
     }
 
-    /// None of the fields that were read shows, and more are to be read: those are forgotten. Of the others, what has no clock
-    /// above the one returned is hidden by the head.
+    /// Forgets the fields read so far, none of which is visible, before more are read. The head hides any field without a clock above the one returned.
     pub fn pass_over(&mut self) -> Hlc {
         self.passed = self.highest();
         self.fields.clear();

@@ -1,4 +1,4 @@
-//! What a key's registers say together, in one place for views and updates:
+//! The type and visibility of a Redis key, derived from its registers in the same way for views and updates:
 //!
 //! ```text
 //! expired    the expiry register counts and its time has come: the key is absent, whatever else there is
@@ -26,7 +26,7 @@ pub(super) enum Kind {
     NoHead,
 }
 
-/// The head, read.
+/// A key's head, interpreted.
 pub(super) struct Head {
     pub(super) kind: Kind,
     /// The time of the expiry register, if it counts. It may have passed.

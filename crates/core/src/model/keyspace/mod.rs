@@ -1,5 +1,4 @@
-//! Redis keys over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a
-//! hash under `01 ‖ f`. Pure functions: what a key looks like, and what an update writes.
+//! The Redis keyspace over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a hash under `01 ‖ f`. Pure functions decide what a key looks like, and what an update writes.
 
 use std::sync::Arc;
 
@@ -27,9 +26,7 @@ pub use view::view;
 /// The type of a Redis key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyKind {
-    /// A string.
     String,
-    /// A hash.
     Hash,
 }
 
@@ -59,7 +56,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// The beginning, for who has room for a part of any length.
+    /// The beginning, for a caller that has memory for a part of any length.
     #[must_use]
     pub fn with_room() -> Self {
         Self {
@@ -82,8 +79,7 @@ impl Position {
         Self { first_field, ..self }
     }
 
-    /// About how many bytes the part from here on may have. The first is short, because nobody knows yet how much there is and
-    /// whether there is room for it; each next one may be four times as long.
+    /// About how many bytes the next part may have. The first is short, since the total size is not known yet, nor whether it fits the memory budget. Each later part may be four times as long.
     #[must_use]
     pub fn part_bytes_max(&self) -> usize {
         SHORT_ANSWER_BYTES_MAX
@@ -175,7 +171,6 @@ pub enum Update {
     Expire {
         /// When; a moment that has passed deletes the key.
         at: Wall,
-        /// Only if.
         condition: ExpireIf,
     },
     /// PERSIST; answers whether there was an expiry to remove.

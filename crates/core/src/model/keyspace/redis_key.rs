@@ -1,5 +1,4 @@
-//! A key as one Redis 7 server holds it, and what that server answers. It knows nothing of clocks or registers: the tests of
-//! this crate and the simulator judge nodes by it, and no node uses it.
+//! A reference model of one key on a single Redis 7 server, without clocks or registers. This crate's tests and the simulator check nodes against it; no node uses it.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! What an update of a Redis key writes, given the records that a quorum holds of it. Writes are registers to merge, never
-//! whole records: what an update does not mean to change it does not send.
+//! Updates of a Redis key: what to write, given the records that a quorum holds. Writes are registers to merge, never whole records, so an update sends only what it means to change.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +21,8 @@ pub struct Applied {
     pub reply: UpdateReply,
 }
 
-/// Stamps timestamps for an update: each call gives one above everything in the key and everything stamped before.
+/// The source of an update's timestamps: each is above everything in the key and everything stamped before.
 pub trait NextTimestamp {
-    /// The next timestamp.
     fn stamp(&mut self) -> Timestamp;
 }
 

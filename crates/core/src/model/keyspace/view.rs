@@ -1,4 +1,4 @@
-//! What a Redis key looks like, given the records that a quorum holds of it.
+//! Views of a Redis key: what a client sees, given the records that a quorum holds.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The marks of answered requests in the stored form. Whole marks are those that the plain form can't hold.
+//! The encoding of request marks. The `whole` form is for marks that the `plain` form can't hold.
 //! ```text
 //! plain: | count v, (order u64, length u8, id, body u64, actor or its index v, counter v)* |
 //! whole: | count v, (order u64, ahead v, length u8, id, body u64, actor or its index v, counter v)*
@@ -14,14 +14,14 @@ use crate::model::causality::marks::{ReplacedRequest, RequestMark, RequestMarks}
 const MARK_BYTES_MIN: usize = 20;
 const REPLACED_BYTES_MIN: usize = 10;
 
-/// Which of the two.
+/// Which of the two encodings is used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Form {
     Plain,
     Whole,
 }
 
-/// The one form of these marks.
+/// The canonical form of these marks.
 pub(super) fn form_of(marks: &RequestMarks) -> Form {
     let is_plain = marks.replaced().is_empty() && marks.as_slice().iter().all(|mark| mark.ahead_ms == 0);
     if is_plain { Form::Plain } else { Form::Whole }

@@ -1,11 +1,10 @@
-//! The stored form of a record: what is on disk, in frames between nodes and in Merkle hashes. Canonical: equal records
-//! have equal bytes, and bytes that are not the one form of a record are refused.
+//! The record encoding, used on disk, between nodes and in Merkle hashes. It is canonical: equal records have equal bytes, and any other encoding of a record is rejected.
 //!
 //! ```text
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
 //! ```
 //!
-//! Version 2 is for siblings records that say when their entries grew, version 3 for records whose request marks need it.
+//! Version 2 adds the growth times of context entries; version 3 is for records whose request marks need it.
 
 use bytes::Bytes;
 use twox_hash::XxHash3_128;
@@ -22,9 +21,9 @@ pub(crate) mod v1;
 mod v2;
 mod v3;
 
-/// The version of a record without moments of growth.
+/// The version of a record without growth times.
 pub const VERSION: u8 = 1;
-/// The version of a record with them.
+/// The version of a record with growth times.
 pub const VERSION_TIMED: u8 = 2;
 /// The version of a record that remembers many requests, or one that was marked by a clock behind the others.
 pub const VERSION_MARKED: u8 = 3;
@@ -94,8 +93,7 @@ fn decode_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> 
     })
 }
 
-/// [`decode`] of a record that a node is to work with, wherever it comes from: what no write leads to, and no write could repair,
-/// is repaired ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
+/// [`decode`] for a record that a node will work with, whatever its source. States that no write can produce or overwrite are repaired ([`LwwRecord::healed`], [`SiblingsRecord::healed`]).
 ///
 /// # Errors
 /// As [`decode`].
@@ -410,7 +408,7 @@ mod tests {
             prop_assert!(decode(&Bytes::from(bytes)).is_err());
         }
 
-        /// Bytes whose checksum fits but that nobody encoded: they may be read only if they are the one form of a record.
+        /// Altered bytes with a valid checksum may decode only if they are the canonical form of a record.
         #[test]
         fn altered_bytes_are_refused_or_canonical(record in record(), at: prop::sample::Index, to in prop_oneof![0_u8..8, any::<u8>()], how in 0..3) {
             let mut bytes = encode(&record);

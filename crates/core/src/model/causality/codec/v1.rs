@@ -1,4 +1,4 @@
-//! Version 1 of the stored form: the layout is drawn below the imports. Nothing here may change what was written once.
+//! Version 1 of the record encoding; the layout is drawn below the imports. The format is frozen.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -23,7 +23,7 @@ use crate::model::causality::{
 //           [length v, content type], [length v, value])* | marks
 // flags:  bits 0-1 payload as above, bit 2 a content type follows, bit 3 a moment of expiry follows
 // marks:  as in `marks`, plain
-// actor:  | node u32 | life u64 | key epoch v |
+// actor:  | node u32 | actor epoch u64 | key epoch v |
 // Numbers are little-endian, `v` is LEB128. Actors, dots, siblings and marks are sorted and unique; every actor of the
 // table is used.
 
@@ -397,7 +397,7 @@ pub(crate) fn push_context(context: &Context, actors: &Actors, out: &mut impl Si
     }
 }
 
-/// The actors that bytes named, and which of them were of any use yet.
+/// The decoded actor table, and which of its actors have been referred to.
 pub(crate) struct Table {
     pub(crate) actors: Actors,
     pub(crate) used: SmallVec<[bool; 8]>,

@@ -1,8 +1,7 @@
-//! Version 2 of the stored form: a siblings record that says when its entries grew. Nothing here may change what was
-//! written once.
+//! Version 2 of the record encoding: a siblings record with the times (moments) at which its context entries last grew. The format is frozen.
 //!
 //! ```text
-//! form 0 and body as in v1, then | moments: count v, at least 1, (actor index v, milliseconds since the Unix epoch v)* |
+//! form 0 and body as in v1, then | moments: count v, at least 1, (actor index v, Unix time in milliseconds v)* |
 //! ```
 //!
 //! Moments are sorted by actor, one each, and of actors in the context only.
@@ -54,7 +53,7 @@ pub(super) fn read_moments(
 ) -> Result<(), Malformed> {
     let count = cursor.count(MOMENT_BYTES_MIN)?;
     let mut moments = Vec::with_capacity(count);
-    // Of use to a moment is not enough: each actor must be named by something else.
+    // A moment alone does not justify an actor in the table: something else must name it.
     let is_used = !table.used.contains(&false);
     for _ in 0..count {
         let actor = v1::read_index(cursor, &table.actors, &mut table.used)?;

@@ -1,5 +1,4 @@
-//! Version 3 of the stored form: a record whose request marks the plain form can't hold. Nothing here may change what was
-//! written once.
+//! Version 3 of the record encoding: a record whose request marks the plain form can't hold. The format is frozen.
 //!
 //! ```text
 //! siblings: form 0 and body as in v1, with whole marks, then moments as in v2, perhaps none

@@ -1,6 +1,4 @@
-//! Records of one history, for property tests: three replicas of a key whose clients write with contexts that they were
-//! given, repeat requests at other replicas, and merge whatever they were sent, late or twice. It is noted beside them, by
-//! the words of the promise alone, which writes nobody has replaced.
+//! Random histories for property tests: three replicas of a key, whose clients write with the contexts they were given and retry at other replicas. Replicas merge whatever they are sent, late or twice. An oracle, based only on the stated guarantee, tracks which writes have not been replaced.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +50,7 @@ pub(crate) struct History {
     requests: BTreeMap<u8, usize>,
 }
 
-/// Some histories repeat a few requests again and again, some have more of them than a record remembers whole.
+/// Some histories retry a few requests many times; others have more requests than a record keeps full marks for.
 pub(crate) fn history() -> impl Strategy<Value = History> {
     let steps = |ids: u8, length: usize| {
         let request = prop::option::weighted(0.6, 0..ids);
@@ -129,7 +127,7 @@ impl History {
         asked
     }
 
-    /// Unless the replica knows that the request was answered.
+    /// Stamps the request, unless the replica knows that it was answered.
     fn stamp(&mut self, at: usize, asked: usize, request: Option<u8>, time: u64) {
         let wall = Wall(time + SKEW_MS * at as u64);
         let replica = &mut self.replicas[at];

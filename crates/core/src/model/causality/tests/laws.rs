@@ -1,5 +1,4 @@
-//! The laws that every merge must keep, whatever order and however often messages arrive: associative, commutative,
-//! idempotent. A replica set whose merge breaks one of them may never agree.
+//! The CRDT merge laws: every merge is associative, commutative and idempotent. Replicas whose merge breaks one of them may never converge.
 
 use proptest::prelude::*;
 

@@ -1,5 +1,4 @@
-//! Updates against what one Redis server would do; and convergence of replicas that get the same writes in any order, some
-//! of them twice.
+//! Model-based tests: updates against what one Redis server would do, and convergence of replicas that get the same writes in any order, some of them twice.
 
 use std::collections::BTreeMap;
 
@@ -195,7 +194,7 @@ fn values() -> impl Strategy<Value = Bytes> {
     proptest::collection::vec(any::<u8>(), 0..=VALUE_BYTES_MAX as usize + 1).prop_map(Bytes::from)
 }
 
-/// Moments around the walls that a run of steps passes.
+/// Moments around the wall times that a run of steps passes.
 fn moments() -> impl Strategy<Value = Wall> {
     (900..1_400_u64).prop_map(Wall)
 }
