@@ -1,6 +1,4 @@
-//! This node's life: who stamps its dots. A life continues after a restart only if it was stopped cleanly and more than half of
-//! the peers confirm that nothing happened since; a failed commit or damage on the disk ends it. What contexts say never does:
-//! they come from clients.
+//! Actor epochs: the identity under which this node stamps dots, none of which may be stamped twice. An epoch survives a restart only after a clean stop, and if a majority of the peers confirm that nothing happened since. A failed commit or disk corruption ends it. Contexts never do, since they come from clients.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
@@ -10,14 +8,13 @@ use crate::base::time::{Hlc, HlcClock, Wall};
 use crate::model::causality::{Context, Dot, Record, Timestamp};
 use crate::model::storage::CleanMarker;
 
-/// Ranges of key epochs that are remembered as collected; with more a new life begins, of which none was.
+/// Most ranges of collected key epochs that are remembered. Beyond this a new actor epoch begins, with none collected.
 const COLLECTED_RANGES_MAX: usize = 100_000;
 
-/// An actor that would have to count further stamps no more. No node stamps a key this often: a context that says so was forged,
-/// and one more would be too much for a counter.
+/// An actor stops stamping at this counter. No node stamps a key this often, so a context that says so was forged, and must not make the counter overflow.
 const COUNTER_MAX: u64 = 1 << 62;
 
-/// Leads from a random life to one that is as good as random.
+/// Derives from a random actor epoch a successor that is as good as random.
 const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Which actor the next dot of a key continues.
@@ -25,8 +22,7 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 pub enum Lineage {
     /// This node is a replica: its record names all that it ever stamped for the key.
     Record,
-    /// This node keeps the key for a replica, and remembers this dot as the last that it stamped for it. What it stamped may have been
-    /// handed over and forgotten here, and come back in part with what others keep: nothing but the dot tells.
+    /// This node is a fallback, and this is the last dot that it remembers stamping for the key. Its hints may have been delivered, deleted, and come back in part through other nodes' hints, so only this dot can be trusted.
     Kept(Option<Dot>),
 }
 
@@ -39,19 +35,18 @@ pub struct Stamper {
     /// Counter of timestamps, which have no record of their own to count in.
     timestamps: u64,
     has_stamped: bool,
-    /// Key epochs of this life whose record was collected, or whose entry was pruned: none of them stamps again.
+    /// Key epochs of this actor epoch whose record was collected or whose entry was pruned: none of them stamps again.
     collected: Numbers,
-    /// Key epochs that stamped for other replicas: what they stamped may be known here in part. If this node becomes a replica itself, it does not
-    /// go on with them.
-    stood_in: Numbers,
-    /// It has stamped a record that no stop leaves: of a memory bucket.
+    /// Key epochs that stamped as a fallback. Their dots may be only partly known here, so this node does not continue them if it becomes a replica.
+    as_fallback: Numbers,
+    /// It has stamped a record of a memory bucket, which no restart preserves.
     stamps_in_memory: bool,
-    /// The life before the clean stop may still go on in place of this one.
+    /// The actor epoch from before the clean stop may still resume in place of this one.
     may_resume: bool,
 }
 
 impl Stamper {
-    /// A new life.
+    /// Starts a new actor epoch.
     #[must_use]
     pub fn new(node: NodeId, actor_epoch: ActorEpoch) -> Self {
         Self {
@@ -61,32 +56,30 @@ impl Stamper {
             timestamps: 0,
             has_stamped: false,
             collected: Numbers::default(),
-            stood_in: Numbers::default(),
+            as_fallback: Numbers::default(),
             stamps_in_memory: false,
             may_resume: false,
         }
     }
 
-    /// The current life.
     #[must_use]
     pub fn actor_epoch(&self) -> ActorEpoch {
         self.actor_epoch
     }
 
-    /// The current life, if no other life of this node can stamp any more.
+    /// The current actor epoch, if no other epoch of this node can stamp any more.
     #[must_use]
     pub fn settled_actor_epoch(&self) -> Option<ActorEpoch> {
         let may_change = self.may_resume && !self.has_stamped;
         (!may_change).then_some(self.actor_epoch)
     }
 
-    /// Peers may confirm that the life before the clean stop goes on.
+    /// Peers may yet confirm that the actor epoch from before the clean stop can resume.
     pub fn await_resumption(&mut self) {
         self.may_resume = true;
     }
 
-    /// Ends the current life. Whoever has stamped since its start goes back to none before it, whatever peers may confirm
-    /// yet: it may have said that they are over.
+    /// Ends the current actor epoch. A node that has stamped since it started never returns to an earlier epoch, whatever peers confirm later: it may have reported those as ended.
     pub fn begin(&mut self, actor_epoch: ActorEpoch) {
         *self = Self {
             may_resume: self.may_resume,
@@ -95,8 +88,7 @@ impl Stamper {
         };
     }
 
-    /// Goes on with the life that was stopped cleanly, unless something was stamped under the new one already.
-    /// Says whether it does.
+    /// Resumes the cleanly stopped actor epoch, unless the new one has already stamped something. True if it resumes.
     pub fn resume(&mut self, marker: &CleanMarker) -> bool {
         if self.has_stamped {
             return false;
@@ -111,9 +103,8 @@ impl Stamper {
     /// What a clean stop writes.
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
-        // Which key epochs were collected is not kept, and records in memory are not either: a client's context may bring back a part
-        // of what these actors had stamped. The next boot goes on with a life of which nothing is gone.
-        let is_whole = self.collected.is_empty() && self.stood_in.is_empty() && !self.stamps_in_memory;
+        // Neither the collected key epochs nor records in memory survive a stop, and a client's context may bring back part of what those actors stamped. So the next boot gets an actor epoch that has lost nothing.
+        let is_whole = self.collected.is_empty() && self.as_fallback.is_empty() && !self.stamps_in_memory;
         let actor_epoch = if is_whole {
             self.actor_epoch
         } else {
@@ -127,10 +118,7 @@ impl Stamper {
         }
     }
 
-    /// The next dot for a key of which `seen` is all that this replica knows. An actor continues only on a record that
-    /// holds an entry of it: otherwise an older, handed-off dot of our own could be covered by the new one (riak_kv #679).
-    /// One that was collected or pruned never does: a client's context may bring back a part of what it had stamped, and the next
-    /// number after that part was used.
+    /// The next dot for a key, given all that this replica has `seen` of it. An actor continues only on a record that has an entry for it; otherwise the new dot could cover an older one of ours that was handed off (riak_kv #679). A collected or pruned actor never continues: a client's context may bring back part of its dots, and the counter after that part is already used.
     pub fn next_dot(&mut self, seen: &Context, lineage: Lineage) -> Dot {
         self.has_stamped = true;
         let mine = |actor: &ActorId| {
@@ -146,13 +134,13 @@ impl Stamper {
                 from_vector
                     .chain(seen.dots().iter().map(|dot| dot.actor))
                     .filter(mine)
-                    .filter(|actor| !self.stood_in.contains(actor.key_epoch) || active(Mutant::OwnDotAgain))
+                    .filter(|actor| !self.as_fallback.contains(actor.key_epoch) || active(Mutant::OwnDotAgain))
                     .max()
             }
         };
         let actor = continued.unwrap_or_else(|| self.new_actor(seen));
         if lineage != Lineage::Record {
-            self.stood_in.insert(actor.key_epoch);
+            self.as_fallback.insert(actor.key_epoch);
         }
         let last = match lineage {
             Lineage::Kept(Some(last)) if last.actor == actor => last.counter,
@@ -164,8 +152,7 @@ impl Stamper {
         }
     }
 
-    /// An actor that the context does not name yet: one that it names before its key epoch was made up, and what it stamps would count as
-    /// replaced.
+    /// An actor that the context does not name yet. An entry for a key epoch not yet issued is forged, and would make that actor's writes count as already replaced.
     fn new_actor(&mut self, seen: &Context) -> ActorId {
         loop {
             self.key_epoch += 1;
@@ -185,7 +172,7 @@ impl Stamper {
         self.timestamp_at(clock.stamp(wall, floor))
     }
 
-    /// A timestamp of a reading that was stamped for it.
+    /// A timestamp for a clock reading that was taken for it.
     pub fn timestamp_at(&mut self, hlc: Hlc) -> Timestamp {
         self.has_stamped = true;
         self.timestamps += 1;
@@ -203,12 +190,12 @@ impl Stamper {
         }
     }
 
-    /// The dot that was stamped last is of a record in memory.
+    /// Notes that the last dot belongs to a record of a memory bucket.
     pub fn note_stamped_in_memory(&mut self) {
         self.stamps_in_memory = true;
     }
 
-    /// True if a record may hold a dot of this life.
+    /// True if a record may hold a dot of this actor epoch.
     #[must_use]
     pub fn has_stamped_dots(&self) -> bool {
         self.key_epoch > 0
@@ -223,7 +210,7 @@ impl Stamper {
         }
     }
 
-    /// An actor's entry is gone from a record that goes on: it stamps no more.
+    /// An actor's entry was dropped from a live record: the actor stamps no more.
     pub fn note_gone(&mut self, actor: ActorId) {
         if actor.node != self.node {
             return;
@@ -231,15 +218,15 @@ impl Stamper {
         if actor.actor_epoch == self.actor_epoch {
             self.collected.insert(actor.key_epoch);
         } else if self.may_resume {
-            // The life before the stop would go on without knowing: it is over.
+            // The actor epoch from before the stop would resume without knowing this, so it ends.
             self.has_stamped = true;
         }
     }
 
-    /// True if too many key epochs of this life were collected to go on remembering them: a new one is due.
+    /// True if too many key epochs were collected to keep remembering them: a new actor epoch is due.
     #[must_use]
     pub fn is_worn(&self) -> bool {
-        self.collected.ranges() + self.stood_in.ranges() > COLLECTED_RANGES_MAX
+        self.collected.ranges() + self.as_fallback.ranges() > COLLECTED_RANGES_MAX
     }
 }
 
@@ -289,9 +276,9 @@ mod tests {
         assert_ne!(third.actor, first.actor, "or it would be the second again");
     }
 
-    /// It had stamped for a replica that was away, handed that over, and then got the partition itself, from a replica that knew a part of it.
+    /// The node stamps as a fallback, hands the hint off, then receives the partition from a replica that knows only part of those dots.
     #[test]
-    fn who_becomes_a_replica_does_not_go_on_where_it_stood_in() {
+    fn a_fallback_that_becomes_a_replica_does_not_continue_its_key_epochs() {
         let mut stamper = stamper();
         let first = stamper.next_dot(&Context::new(), Lineage::Kept(None));
         let mut seen = Context::new();
@@ -311,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_actor_epoch_resumes_only_before_anything_was_stamped() {
+    fn an_actor_epoch_resumes_only_before_anything_was_stamped() {
         let marker = CleanMarker {
             actor_epoch: ActorEpoch(3),
             key_epoch: 9,
@@ -333,8 +320,7 @@ mod tests {
         assert!(!used.resume(&marker));
     }
 
-    /// Collected after two writes; then a client that had read between them put with its old context at another replica. The
-    /// actor went on from there: its second dot named two writes, and a context that had seen the first covered the second.
+    /// The record is collected after two writes; then a client that read between them puts with its old context at another replica. If the actor continued from there, its second dot would name two writes, and a context that saw one would cover the other.
     #[test]
     fn an_actor_whose_record_was_collected_never_stamps_again() {
         let mut stamper = stamper();
@@ -347,9 +333,9 @@ mod tests {
         assert_ne!(stamper.next_dot(&after_first, Lineage::Record).actor, first.actor);
     }
 
-    /// The stop lost the record; a client put with an old context of it, and the actor went on from there.
+    /// A stop loses the record, and a client then puts with an old context of it: the actor must not continue from there.
     #[test]
-    fn a_actor_epoch_that_stamped_in_memory_does_not_go_on_after_a_stop() {
+    fn an_actor_epoch_that_stamped_in_memory_does_not_go_on_after_a_stop() {
         let mut stamper = stamper();
         stamper.next_dot(&Context::new(), Lineage::Record);
         assert_eq!(stamper.marker(Hlc::ZERO, 1).actor_epoch, ActorEpoch(7));
@@ -364,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_actor_epoch_is_settled_once_no_earlier_one_can_go_on() {
+    fn an_actor_epoch_is_settled_once_no_earlier_one_can_go_on() {
         let mut stamper = stamper();
         assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(7)));
         stamper.await_resumption();
@@ -383,7 +369,7 @@ mod tests {
         assert!(!stamper.resume(&before_the_stop), "it was said to be over");
     }
 
-    /// A client's context had named the last counter there is: the next dot had no number, and the key could not be written.
+    /// A client's context that names the highest possible counter must not make the key unwritable.
     #[test]
     fn a_context_that_says_it_has_seen_all_of_an_actor_does_not_silence_the_node() {
         let mut stamper = stamper();

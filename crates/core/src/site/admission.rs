@@ -1,10 +1,8 @@
-//! Who may begin: a node runs so many client requests at a time, and the others wait in the order in which they came. A
-//! queue that is bounded by its length alone answers everybody late; this one is bounded by time. Whoever has waited too
-//! long is turned away first, and the client is told when to come back.
+//! Admission control: a bounded number of client requests run at a time, and the rest wait in FIFO order. The queue is bounded by time, since one bounded only by length answers everybody late. The request that has waited longest is shed first, and its client is told when to retry.
 //!
 //! ```text
-//! request ──room──▶ running ──answered──▶ the next one that waits
-//!    └──no room──▶ waiting ──waited longer than the limit, or too many──▶ busy
+//! request ──slot──▶ running ──answered──▶ the next one that waits
+//!    └──no slot──▶ waiting ──waited longer than the limit, or too many──▶ busy
 //! ```
 
 use std::collections::VecDeque;
@@ -14,13 +12,13 @@ use crate::base::limits::{
 };
 use crate::base::time::Time;
 
-/// The node is pressed for this long after somebody had to wait, so that background work does not flap.
+/// The node counts as under pressure for this long after a request had to wait, so that background work does not flap.
 const PRESSED_MS: u64 = 1_000;
 const SLOT_US: u64 = 16_000;
-/// What a client that was turned away is told at least, and at most.
+/// Bounds on the retry delay that a shed client is told.
 const RETRY_AFTER_MS_MIN: u64 = 100;
 const RETRY_AFTER_MS_MAX: u64 = 5_000;
-/// A forwarded command was let in where it came from. It never waits here, or two nodes could wait for one another.
+/// A forwarded command was admitted by its sender. It never waits here, or two nodes could wait for each other.
 const FORWARDED_PER_RUNNING: usize = 2;
 
 /// The bounds, each named in docs/operations/overload.md.
@@ -41,7 +39,7 @@ impl Default for AdmissionLimits {
     }
 }
 
-/// Why a request was turned away.
+/// Why a request was shed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ShedReason {
     /// It had waited longer than the limit.
@@ -66,18 +64,17 @@ impl ShedReason {
     }
 }
 
-/// What is counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct AdmissionStats {
     /// Requests that had to wait before they began.
     pub waited: u64,
     /// The time that they waited, in microseconds.
     pub waited_us: u64,
-    /// Turned away, by reason.
+    /// Requests shed, by reason.
     pub shed: [u64; ShedReason::ALL.len()],
 }
 
-/// Where it stands.
+/// A snapshot of admission control, for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct AdmissionView {
     /// The bounds in force.
@@ -103,16 +100,16 @@ struct Entry<R> {
     request: R,
 }
 
-/// See the module. `R` is a request that waits.
+/// The running count and the queue. `R` is a waiting request.
 #[derive(Debug)]
 pub struct Admission<R> {
     limits: AdmissionLimits,
     running: usize,
     forwarded: usize,
     waiting: VecDeque<Entry<R>>,
-    /// When one of them is given up by its own client, before it has waited too long.
+    /// When a waiting request's own deadline comes before the queue's limit.
     hurried_at: Time,
-    /// Since when somebody has always waited.
+    /// Since when the queue has not been empty.
     standing_since: Option<Time>,
     pressed_until: Time,
     stats: AdmissionStats,
@@ -144,12 +141,12 @@ impl<R> Admission<R> {
 
     /// True if a request that comes now may begin at once, which it then must.
     pub fn enter(&mut self) -> bool {
-        let has_room = self.waiting.is_empty() && self.running < self.limits.running_max;
-        self.running += usize::from(has_room);
-        has_room
+        let is_admitted = self.waiting.is_empty() && self.running < self.limits.running_max;
+        self.running += usize::from(is_admitted);
+        is_admitted
     }
 
-    /// A request has to wait. Where too many do, the one that has waited longest is handed back, to be turned away.
+    /// Queues a request. If the queue is full, returns the oldest one, to be shed.
     pub fn wait(&mut self, request: R, deadline: Time, now: Time) -> Option<R> {
         self.standing_since.get_or_insert(now);
         self.pressed_until = now.plus_ms(PRESSED_MS);
@@ -230,7 +227,7 @@ impl<R> Admission<R> {
         entry.since.plus_ms(self.waiting_ms_max(entry.since))
     }
 
-    /// A queue that has not been empty for a while is no burst: to wait in it helps nobody, so that its limit is shorter.
+    /// A standing queue is no burst, and waiting in it helps nobody, so its time limit is shorter.
     fn waiting_ms_max(&self, since: Time) -> u64 {
         let is_standing = self
             .standing_since
@@ -244,13 +241,13 @@ impl<R> Admission<R> {
 
     /// True if a command of another node may begin here; it must then be followed by [`Self::leave_forwarded`].
     pub fn enter_forwarded(&mut self, has_memory: bool) -> bool {
-        let has_room = has_memory && self.forwarded < self.limits.running_max.saturating_mul(FORWARDED_PER_RUNNING);
-        if has_room {
+        let is_admitted = has_memory && self.forwarded < self.limits.running_max.saturating_mul(FORWARDED_PER_RUNNING);
+        if is_admitted {
             self.forwarded += 1;
         } else {
             self.count_shed(ShedReason::Forwarded);
         }
-        has_room
+        is_admitted
     }
 
     /// A command of another node was answered.
@@ -265,14 +262,13 @@ impl<R> Admission<R> {
         !self.waiting.is_empty() || now < self.pressed_until
     }
 
-    /// When one that is turned away now should come back: longer, the longer the queue has been standing.
+    /// The retry delay for a request shed now. It grows with how long the queue has been standing.
     #[must_use]
     pub fn retry_after_ms(&self, now: Time) -> u32 {
         let standing_ms = self.standing_since.map_or(0, |since| since.ms_until(now));
         (standing_ms / 4).clamp(RETRY_AFTER_MS_MIN, RETRY_AFTER_MS_MAX) as u32
     }
 
-    /// Where it stands.
     #[must_use]
     pub fn view(&self, now: Time) -> AdmissionView {
         AdmissionView {
@@ -291,7 +287,7 @@ impl<R> Admission<R> {
     }
 }
 
-/// Deadlines of clients are looked at in steps: each look goes through the whole queue.
+/// Rounds a client's deadline to a coarse step, since each check scans the whole queue.
 fn slot_of(deadline: Time) -> Time {
     Time(deadline.0.div_ceil(SLOT_US).saturating_mul(SLOT_US))
 }
@@ -316,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_has_waited_longest_begins_first_when_there_is_room() {
+    fn the_longest_waiting_request_begins_first_when_a_slot_is_free() {
         let mut admission = admission();
         assert!(admission.enter() && admission.enter() && !admission.enter());
         assert_eq!(admission.wait(1, Time::NEVER, at(0)), None);

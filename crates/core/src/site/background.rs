@@ -1,6 +1,4 @@
-//! How fast the work that nobody waits for may go: delivering hints, comparing trees, scrubbing, tombstone GC, copying.
-//! An operator can pause each, bound its rate or ask for a run now (`Input::Control`).
-//! Settings live as long as the process.
+//! Rate limits of background work: hinted handoff, anti-entropy, scrub, tombstone GC and transfers. An operator can pause each, change its rate or ask for a run now (`Input::Control`). Settings last until the process ends.
 
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
@@ -12,11 +10,11 @@ pub struct Pace {
     pub paused: bool,
     /// Most bytes a second.
     pub bytes_per_second: u64,
-    /// How often that was changed.
+    /// How often the rate was changed.
     pub rate_changes: u64,
     /// How many runs were asked for ([`Runs`]).
     pub runs_asked: u64,
-    /// How many of them had been asked for when the work was paused last: none of these goes on.
+    /// `runs_asked` at the last pause, which cancels those runs.
     pub runs_called_off: u64,
     /// Clients wait: the work goes at an eighth of its bound, until they no longer do.
     pub is_yielding: bool,
@@ -55,7 +53,7 @@ impl Pace {
     }
 }
 
-/// A node has clients if it takes part in so many requests between two looks, which are half a second apart.
+/// A node counts as having clients if it takes part in this many requests between two checks, half a second apart.
 const REQUESTS_MIN: u64 = 25;
 
 /// Whether clients use a node, directly or through its peers.
@@ -63,22 +61,20 @@ const REQUESTS_MIN: u64 = 25;
 pub struct Traffic {
     /// Reads and writes that peers have asked for so far.
     pub of_peers: u64,
-    /// What the last look has found.
+    /// The result of the last check.
     pub has_clients: bool,
     seen: u64,
 }
 
 impl Traffic {
-    /// Clients have sent so many requests to this node so far.
+    /// Checks for traffic, given the total of client requests to this node so far.
     pub fn look(&mut self, requests: u64) {
         let all = requests + self.of_peers;
         self.has_clients = all >= std::mem::replace(&mut self.seen, all) + REQUESTS_MIN;
     }
 }
 
-/// The runs that operators ask for of one kind of work, as whoever does the work sees them. The work goes on in passes over
-/// everything. A run begins at once and goes on while the work is paused, until a pass that began after it was asked for has
-/// ended and left nothing out, or until the work is paused once more.
+/// Tracks the runs that operators request of one kind of work, which proceeds in full passes. A run starts at once, even while the work is paused. It ends when a pass that began after the request has missed nothing, or when the work is paused again.
 ///
 /// ```text
 /// asked for ──begin_pass──▶ pass ──end_pass, nothing was missed──▶ over
@@ -89,12 +85,12 @@ pub struct Runs {
     seen: u64,
     rates_seen: u64,
     is_going: bool,
-    /// The pass at hand, or the last one, leaves nothing out that the run asks for.
+    /// The current or last pass has missed nothing that the run asks for.
     is_whole: bool,
 }
 
 impl Runs {
-    /// True once after runs were asked for: a pass at hand is not what they ask for.
+    /// True once after a run is requested: a pass already under way does not satisfy it.
     pub fn begins(&mut self, pace: &Pace) -> bool {
         let begins = pace.runs_asked > self.seen;
         self.seen = pace.runs_asked;
@@ -103,7 +99,7 @@ impl Runs {
         begins
     }
 
-    /// True once after the bound was changed: the pause at hand, which may be one of weeks, was reckoned at the old one.
+    /// True once after the rate has changed: the current pause, which may last weeks, was computed at the old rate.
     pub fn ends_pause(&mut self, pace: &Pace) -> bool {
         pace.rate_changes > std::mem::replace(&mut self.rates_seen, pace.rate_changes)
     }
@@ -125,7 +121,7 @@ impl Runs {
         self.is_whole = true;
     }
 
-    /// Something of the pass at hand was left out: a run that is going needs another pass.
+    /// The current pass skipped something, so a run in progress needs another.
     pub fn miss(&mut self) {
         self.is_whole = false;
     }
@@ -141,7 +137,6 @@ impl Runs {
         self.is_going &= !self.is_whole;
     }
 
-    /// The run is over.
     pub fn end(&mut self) {
         self.is_going = false;
     }
@@ -150,13 +145,9 @@ impl Runs {
 /// The settings of all background work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Background {
-    /// Hints.
     pub hints: Pace,
-    /// Anti-entropy.
     pub anti_entropy: Pace,
-    /// Scrub.
     pub scrub: Pace,
-    /// Tombstone GC.
     pub tombstone_gc: Pace,
     /// Moves and rebuilds.
     pub transfers: Pace,
@@ -188,7 +179,7 @@ impl Background {
         }
     }
 
-    /// Clients wait, or no longer do.
+    /// Slows all background work while clients have to wait.
     pub fn set_yielding(&mut self, is_yielding: bool) {
         for pace in [
             &mut self.hints,

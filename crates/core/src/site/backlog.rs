@@ -1,6 +1,4 @@
-//! The bytes that a node holds for work that is not done, above all for writes that its disk has yet to take. Each kind of work has
-//! an account of its own, so that peers can't crowd out clients. An account that is not full takes one more piece of any size:
-//! otherwise a large record could never be written.
+//! Backlog accounting for backpressure: the bytes held by unfinished work, above all by writes that wait for the disk. Each kind of work has its own account, so that peers can't crowd out clients. An account that is not full accepts one more item of any size; otherwise a large record could never be written.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -86,7 +84,7 @@ impl Backlog {
     }
 }
 
-/// What one piece of work holds.
+/// The bytes charged for one piece of work, released on drop.
 #[derive(Debug)]
 pub struct Charge {
     account: Account,
@@ -95,7 +93,6 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// It holds so much more.
     pub fn add(&mut self, bytes: usize) {
         self.bytes += bytes;
         self.held[self.account as usize].update(|held| held + bytes);

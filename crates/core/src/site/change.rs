@@ -1,4 +1,4 @@
-//! A change of one record as a coordinator asks for it, and what comes of it. `available::apply` makes it.
+//! Record changes: what a coordinator asks a replica to do to one record, and the result. `available::apply` performs them.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub enum Change {
     Registers(Registers),
     /// Remove the record if it still hashes to this: then all replicas hold the same.
     Gc(u128),
-    /// Take the entries of lives that are over out of its context, if it still hashes to this.
+    /// Drop the context entries of ended actor epochs, if the record still hashes to this.
     Fold(u128, Arc<ActorEpochs>),
 }
 
@@ -47,7 +47,7 @@ impl Change {
             PutKind::Lww { .. } => true,
             PutKind::ClearPartition { .. } => false,
         };
-        // Whether a request was answered before, the damaged record alone could tell.
+        // Only the damaged record could tell whether a request was answered before.
         is_blind && put.base.is_none() && put.request.is_none()
     }
 }
@@ -92,8 +92,7 @@ pub enum PutKind {
         floor: Hlc,
         /// Clear the fields of the key too (it is a head).
         is_head: bool,
-        /// When a lookup had found that its request was not answered. The put counts from then, however long the disk takes:
-        /// its client may have repeated it elsewhere meanwhile, and deleted the value.
+        /// When a lookup found the request unanswered. The put is ordered at that time, however long the disk takes: its client may have retried elsewhere meanwhile, and then deleted the value.
         looked_up: Option<Hlc>,
     },
     /// `cleared_at` of a partition head.
@@ -126,7 +125,7 @@ pub enum Changed {
     Refused(Failure),
     /// Nothing was done: since its request was looked up the key was written at this clock. It has to be looked up again.
     Passed(Hlc),
-    /// Nothing was done: this node's copy can't be read, or its clock is unsound. Another replica can stamp it.
+    /// Nothing was done: the local record is unreadable or the clock is unsound. Another replica can stamp it.
     NotHere,
 }
 

@@ -1,8 +1,6 @@
-//! How each peer answers reads: how many it may have in flight, and whether it is asked at all. A peer that is slow and not
-//! dead holds up everybody who waits for it: reads avoid it while enough others answer.
+//! Per-peer circuit breakers and adaptive concurrency limits for reads. A peer that is slow but not dead holds up everything that waits for it, so reads avoid it while enough others answer.
 //!
-//! A peer that answers none of several reads is stalled. Nothing more is asked of it until these are answered, or so old
-//! that they count as lost. Then one read at a time tries it, until one is answered soon.
+//! A peer that answers none of several reads is stalled, and its circuit opens. It is asked nothing more until those reads are answered or count as lost. Then one read at a time probes it, until one is answered promptly.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,18 +12,18 @@ use crate::base::time::Time;
 const STALL_READS_MIN: usize = 3;
 /// A read that is this old is no longer counted as in flight.
 const LOST_MS: u64 = 5_000;
-/// An answer is slow if it takes longer than this, and this many times the least that the peer takes.
+/// An answer is slow if it takes longer than this, and this many times the peer's minimum latency.
 const SLOW_US_MIN: u64 = 20_000;
 const SLOW_FACTOR: u64 = 8;
 /// The limit is lowered by this, at most once in this time.
 const DECREASE: f64 = 0.7;
 const DECREASE_GAP_MS: u64 = 100;
-/// The least latency is that of one or two of these.
+/// The minimum latency is taken over one or two windows of this length.
 const FLOOR_WINDOW_MS: u64 = 30_000;
-/// The share of itself by which the estimate of a percentile moves at most with one answer.
+/// The largest fraction by which one answer moves the percentile estimate.
 const P95_STEP: f64 = 0.1;
 
-/// What is known of a peer.
+/// One peer's circuit, for operators.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CircuitView {
     /// It answers no reads.
@@ -86,7 +84,7 @@ impl Circuit {
         (least != u64::MAX).then_some(least)
     }
 
-    /// What is slow for this peer, and at least `us`.
+    /// The latency that counts as slow for this peer, at least `us`.
     fn slow_us(&self, us: u64) -> u64 {
         us.max(SLOW_FACTOR * self.least_us().unwrap_or(0))
     }
@@ -96,7 +94,7 @@ impl Circuit {
         self.slow_us(PEER_STALL_MS * 1_000)
     }
 
-    /// Notices what did not happen: answers.
+    /// Checks for overdue answers.
     fn look(&mut self, now: Time) {
         while let Some(&(_, _, asked_at)) = self.in_flight.front()
             && now > asked_at.plus_ms(LOST_MS)
@@ -121,7 +119,7 @@ impl Circuit {
         is_avoided
     }
 
-    /// An answer of any kind took so long.
+    /// Records the latency of an answer of any kind.
     fn note_latency(&mut self, took_us: u64, now: Time) {
         if now >= self.floor_ends_at {
             self.floor_before_us = self.floor_us;
@@ -134,14 +132,14 @@ impl Circuit {
     fn on_answer(&mut self, took_us: u64, now: Time) {
         self.answered_at = now;
         self.note_latency(took_us, now);
-        // It rests where one answer in twenty is slower, and pushes it up as far as the nineteen others push it down.
+        // The estimate settles where one answer in twenty is slower, and pushes it up as far as the other nineteen push it down.
         let took = took_us.max(1) as f64;
         self.p95_us = Some(match self.p95_us {
             None => took,
             Some(p95) if took > p95 => p95 * (1.0 + 0.95 * P95_STEP),
             Some(p95) => p95 * (1.0 - 0.05 * P95_STEP),
         });
-        // What comes late does not say that the next one comes sooner.
+        // A late answer is no evidence that the next will be prompt.
         self.is_open &= took_us > self.stall_us();
         if took_us > self.slow_us(SLOW_US_MIN) {
             if now >= self.decreased_at.plus_ms(DECREASE_GAP_MS) {
@@ -149,7 +147,7 @@ impl Circuit {
                 self.limit = (self.limit * DECREASE).max(PEER_READS_MIN);
             }
         } else if (self.in_flight.len() + 1) as f64 * 2.0 > self.limit {
-            // A limit that nobody comes near says nothing.
+            // Raise the limit only while more than half of it is in use.
             self.limit = (self.limit + 8.0 / self.limit).min(PEER_READS_MAX);
         }
     }
@@ -170,7 +168,7 @@ impl Circuits {
         }
     }
 
-    /// These, in order, are the peers from now on.
+    /// Replaces the set of peers; `peers` must be sorted.
     pub fn set_peers(&mut self, peers: &[NodeId], now: Time) {
         self.circuits.retain(|node, _| peers.binary_search(node).is_ok());
         for &peer in peers {
@@ -178,7 +176,7 @@ impl Circuits {
         }
     }
 
-    /// True if a read should ask others instead, if these are enough. False of this node and of strangers.
+    /// True if a read should prefer other replicas, provided they are enough. False for this node and for unknown nodes.
     pub fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
         self.circuits
             .get_mut(&node)
@@ -206,7 +204,7 @@ impl Circuits {
         }
     }
 
-    /// A peer has answered something else than a read, after so long at most: the way there and back takes no longer.
+    /// Records the answer to something other than a read, as an upper bound on the round-trip time.
     pub fn on_round_trip(&mut self, node: NodeId, since: Time, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.note_latency(now.0.saturating_sub(since.0), now);
@@ -219,7 +217,7 @@ impl Circuits {
         self.on_round_trip(node, connected_at, now);
     }
 
-    /// The least time in which a peer has answered anything lately, in microseconds; `None` if it has answered nothing.
+    /// The peer's lowest recent latency, in microseconds; `None` if it has answered nothing.
     #[must_use]
     pub fn least_us(&self, node: NodeId) -> Option<u64> {
         self.circuits.get(&node).and_then(Circuit::least_us)
@@ -244,27 +242,27 @@ impl Circuits {
         }
     }
 
-    /// What a peer says of itself.
+    /// Records whether a peer reports slow syncs.
     pub fn set_slow(&mut self, node: NodeId, says_slow: bool) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.says_slow = says_slow;
         }
     }
 
-    /// True if a peer says of itself that its syncs are slow.
+    /// True if a peer reports slow syncs.
     #[must_use]
     pub fn says_slow(&self, node: NodeId) -> bool {
         self.circuits.get(&node).is_some_and(|circuit| circuit.says_slow)
     }
 
-    /// Looks at the peers that nobody asks.
+    /// Updates the circuits of peers that no read is asking.
     pub fn on_tick(&mut self, now: Time) {
         for circuit in self.circuits.values_mut() {
             circuit.look(now);
         }
     }
 
-    /// Each peer's, by id.
+    /// Each peer's circuit, by id.
     pub fn views(&self) -> impl Iterator<Item = (NodeId, CircuitView)> + '_ {
         self.circuits.iter().map(|(&node, circuit)| {
             let view = CircuitView {

@@ -1,4 +1,4 @@
-//! What a node makes of its wall clock. It is unsound while it is far off its peers' clocks, and then decides nothing that lasts.
+//! Clock skew detection. A node's wall clock is unsound while it is far from its peers' clocks, and then it neither stamps writes nor expires keys.
 
 use super::Site;
 use crate::base::time::{Hlc, Now, Wall};
@@ -17,7 +17,7 @@ impl Site {
         }
     }
 
-    /// True if the wall clock has moved otherwise than the monotonic one since the last step.
+    /// True if the wall clock has diverged from the monotonic one since the last step.
     #[must_use]
     pub fn has_jumped(&self, now: Now) -> bool {
         let offset = |now: Now| now.wall.0 as i64 - (now.time.0 / 1_000) as i64;

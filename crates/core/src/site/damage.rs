@@ -1,6 +1,4 @@
-//! Records known to be damaged on this node. Whoever meets one, a read, a write or a scrub, notes it here; each is repaired
-//! from all other replicas together (`coordinator/repair.rs`), again and again until that has worked. Until then it is unknown,
-//! not absent: what it held may have been acknowledged.
+//! Corrupt local records, as found by reads, writes and scrubs. Each is repaired from all other replicas together (`coordinator/repair.rs`), with retries until that succeeds. Until then it is unknown, not absent: it may have held an acknowledged write.
 //!
 //! ```text
 //! noted ──▶ waiting ──due──▶ being repaired ──it can be read──▶ forgotten
@@ -12,9 +10,9 @@ use std::collections::BTreeMap;
 use crate::base::time::Time;
 use crate::model::key::RecordKey;
 
-/// More are not remembered: the next scrub finds them again.
+/// Most damaged records remembered; the next scrub finds the others again.
 const DAMAGED_MAX: usize = 10_000;
-/// Repairs at one time.
+/// Most repairs at a time.
 const REPAIRS_MAX: usize = 16;
 /// How long after a repair for which a replica was missing the next one begins, in milliseconds.
 const RETRY_MS: u64 = 5_000;
@@ -22,7 +20,7 @@ const RETRY_MS: u64 = 5_000;
 /// How long after a repair was sent the record is looked at again, in milliseconds.
 const CONFIRM_MS: u64 = 1_000;
 
-/// What a repair came to.
+/// The result of a repair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Repaired {
     /// The record can be read.
@@ -70,9 +68,9 @@ impl Damage {
 
     /// Records that are to be repaired now.
     pub fn take_due(&mut self, now: Time) -> Vec<RecordKey> {
-        let room = REPAIRS_MAX - self.being_repaired;
+        let slots = REPAIRS_MAX - self.being_repaired;
         let is_due = |state: &State| matches!(state, State::Waiting(at) if *at <= now);
-        let due = self.records.iter().filter(|(_, state)| is_due(state)).take(room);
+        let due = self.records.iter().filter(|(_, state)| is_due(state)).take(slots);
         let due: Vec<RecordKey> = due.map(|(key, _)| key.clone()).collect();
         for key in &due {
             self.records.insert(key.clone(), State::BeingRepaired);
@@ -136,7 +134,6 @@ impl Damage {
         self.records.len()
     }
 
-    /// True if none is.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()

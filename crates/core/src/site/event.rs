@@ -1,4 +1,4 @@
-//! What an operation is told: answers of replicas and of other nodes, losses, and time.
+//! The events that drive an operation: replies, lost connections and timers.
 
 use crate::base::id::NodeId;
 use crate::model::key::RecordKey;
@@ -23,11 +23,11 @@ pub enum Event {
     PeerDown(NodeId),
     /// The key's lock is held now.
     LockGranted,
-    /// The update that held the key's lock took this one along: what became of it. `None`: nothing, this node's copy can't be read.
+    /// The outcome of an update that the lock's holder coalesced with its own. `None`: nothing was done, the local record is unreadable.
     Carried(Option<Outcome>),
     /// A part of a batch is done.
     Child(usize, Outcome),
-    /// It wanted to look by now whether those that it asked have answered.
+    /// A timer that the operation set to check for outstanding answers.
     Look,
     /// Its time is up.
     Deadline,

@@ -1,14 +1,11 @@
-//! Which forwarded commands have come to this node: a repeated or late message must not run one a second time. What is
-//! remembered outlives the session token that a forward must carry, so nothing that was forgotten can still be accepted.
-//! Each node numbers what it forwards to a peer one after the other, so that any number of them takes little room. Every boot
-//! begins at a random number.
+//! Deduplication of forwarded commands: a duplicate or late message must not run a command twice. A command is remembered for longer than its session token is valid, so a forgotten one can't be accepted. Each node numbers its forwards to a peer consecutively, from a random start at every boot, so any number of them takes little memory.
 
 use crate::base::id::NodeId;
 use crate::base::limits::FORWARD_GAPS_MAX;
 use crate::base::map::FastMap;
 use crate::base::numbers::Numbers;
 
-/// No boot forwards so much in two rotations: numbers further apart are of two boots, and nothing between them was sent.
+/// No boot forwards this many commands in two rotations: numbers further apart belong to different boots.
 const NUMBERS_OF_A_BOOT_MAX: u64 = 1 << 32;
 
 /// Forwards of this rotation of session tokens and of the one before.
@@ -55,7 +52,7 @@ mod tests {
         assert!(seen.note(NodeId(1), 7), "its token is too old by now");
     }
 
-    /// Those beyond a million a minute were dropped without an answer.
+    /// Even beyond a million a minute, none may be dropped without an answer.
     #[test]
     fn a_busy_peer_may_forward_as_much_as_it_likes() {
         let mut seen = ForwardsSeen::default();
@@ -66,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_whose_messages_are_lost_all_the_time_takes_a_bounded_room() {
+    fn a_peer_whose_messages_are_lost_all_the_time_takes_bounded_memory() {
         let mut seen = ForwardsSeen::default();
         for number in 0..2 * FORWARD_GAPS_MAX as u64 {
             assert!(seen.note(NodeId(1), 2 * number));
@@ -78,7 +75,7 @@ mod tests {
         );
     }
 
-    /// The gap between the two boots was closed, and all that the second forwarded was dropped without an answer.
+    /// Closing the gap between two boots would silently drop everything that the second one forwards.
     #[test]
     fn what_a_restarted_peer_forwards_is_new_however_much_its_last_boot_has_lost() {
         let mut seen = ForwardsSeen::default();

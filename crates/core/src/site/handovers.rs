@@ -1,13 +1,11 @@
-//! The primary replica of a partition runs its updates (`APPEND`, `HSET`). One that is being written when another replica becomes the first
-//! ends `unknown`. So the primary replica proposes that step itself: it holds new updates back and lets the others end before.
-//! No promise rests on this. If the primary replica takes too long, another one proposes the step.
+//! Graceful handover of the primary replica, which runs a partition's updates (`APPEND`, `HSET`). An update in flight when the primary changes ends `unknown`, so the primary proposes that step itself, after holding back new updates and draining the others. No guarantee rests on this: if the primary takes too long, another replica proposes the step.
 
 use std::collections::BTreeMap;
 
 use crate::base::time::Time;
 use crate::cluster::PartId;
 
-/// How long updates are held back at most, in milliseconds. Other replicas wait a beat longer.
+/// The longest that updates are held back, in milliseconds. Other replicas wait one proposal interval longer.
 const PATIENCE_MS: u64 = 1_000;
 
 /// The partitions whose next step gives them another primary replica.
@@ -42,7 +40,7 @@ impl Handovers {
         Some(self.since.get(&(place, epoch))?.plus_ms(self.patience_ms)).filter(|until| now < *until)
     }
 
-    /// True while the step waits for updates that have begun. They get half of the time, and the group the other half.
+    /// True while the step waits for updates in flight. They get half of the time, and the cluster group the other half.
     #[must_use]
     pub fn is_draining(&self, place: PartId, epoch: u64, now: Time) -> bool {
         self.waits_until(place, epoch, now.plus_ms(self.patience_ms / 2))

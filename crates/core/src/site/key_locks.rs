@@ -1,4 +1,4 @@
-//! Read-modify-writes of one key take turns at their replica: two at once would each miss what the other writes.
+//! Per-key locks: read-modify-writes of one key are serialized at their replica, or each would miss the other's write.
 
 use std::collections::VecDeque;
 
@@ -12,18 +12,16 @@ use crate::model::command::UpdateKey;
 /// An update that waits for its key.
 #[derive(Clone, Debug)]
 pub struct WaitingUpdate {
-    /// Whose it is.
     pub op: OpId,
     pub command: UpdateKey,
     /// When it gives up.
     pub deadline: Time,
 }
 
-/// One in the queue.
 #[derive(Debug)]
 struct Queued {
     waiting: WaitingUpdate,
-    /// The holder has taken it along, and will tell it what became of it.
+    /// The holder has coalesced this update with its own, and will deliver its outcome.
     is_aboard: bool,
 }
 
@@ -39,8 +37,7 @@ impl Queue {
     }
 }
 
-/// Who holds and who waits for each key. An operation stays in its place until it ends, also while another carries it: so the
-/// lock never goes to one that is gone.
+/// The holder and the waiters of each key. An operation keeps its position until it ends, even while coalesced, so the lock never passes to one that is gone.
 #[derive(Debug, Default)]
 pub struct KeyLocks {
     queues: FastMap<Bytes, Queue>,
@@ -61,19 +58,19 @@ impl KeyLocks {
         true
     }
 
-    /// Those who wait and are not taken along, the first to come first.
+    /// The waiters that are not coalesced, in arrival order.
     pub fn waiting(&self, group: &Bytes) -> impl Iterator<Item = &WaitingUpdate> {
         let places = self.queues.get(group).into_iter().flat_map(|queue| &queue.places);
         places.filter(|place| !place.is_aboard).map(|place| &place.waiting)
     }
 
-    /// The holder takes one along; false if it does not wait any more.
+    /// Coalesces a waiter with the holder; false if it no longer waits.
     pub fn board(&mut self, group: &Bytes, op: OpId) -> bool {
         let place = self.queues.get_mut(group).and_then(|queue| queue.place_of(op));
         place.is_some_and(|place| !std::mem::replace(&mut place.is_aboard, true))
     }
 
-    /// The holder has done nothing for those that it took along: they wait again, each in its place.
+    /// Undoes the coalescing, which had no effect: each update waits again in its old position.
     pub fn set_down(&mut self, group: &Bytes) {
         let queue = self.queues.get_mut(group);
         let places = queue.into_iter().flat_map(|queue| &mut queue.places);
@@ -87,7 +84,7 @@ impl KeyLocks {
         is_holder || self.waiting(group).any(|waiting| waiting.op == op)
     }
 
-    /// An operation ends. If it held the lock, those that it took along are over too, and the one that is returned holds it now.
+    /// Ends an operation. If it held the lock, the updates coalesced with it end too, and the new holder is returned.
     pub fn release(&mut self, group: &Bytes, op: OpId) -> Option<OpId> {
         let queue = self.queues.get_mut(group)?;
         if queue.holder != op {
@@ -109,7 +106,6 @@ impl KeyLocks {
         self.queues.len()
     }
 
-    /// True if none is.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.queues.is_empty()

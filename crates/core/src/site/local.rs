@@ -1,4 +1,4 @@
-//! Work of a node for itself, and who waits for it.
+//! Local work items: what the parts of a node ask of one another within a step, and who awaits an operation's outcome.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ pub enum RunsAt {
     Anywhere,
     /// At this node, a replica of its key.
     Here,
-    /// At this node, which stands in for a replica: none of them can stamp it.
+    /// At this node as a fallback, since no replica can stamp it.
     Fallback,
 }
 
@@ -50,11 +50,11 @@ pub enum Local {
     Change(Attempt, Vec<(RecordKey, Change)>, Space, Time),
     /// Something happened to an operation.
     Event(OpId, Event),
-    /// A local operation asks for a stamp on what this node keeps for a replica, as its fallback.
+    /// A local operation asks this node, as a replica's fallback, to stamp a put on its hint.
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command for somebody.
     Begin(Origin, Box<Command>, Time, RunsAt),
-    /// Nothing of a command was done here, and this is why: another replica is to run it.
+    /// Another replica is to run a command that had no effect here, for this reason.
     HandOver(Refusal, Origin, Box<Command>, Time),
     /// An operation is over: answer whoever asked for it.
     Finished(Origin, Outcome),

@@ -1,6 +1,4 @@
-//! Room in this node's memory for what replicas answer to reads. Short answers need none. Before the replicas send long ones there must
-//! be room for all of them: many clients that ask for large values at once would take any memory otherwise. Reads that find none wait,
-//! and the oldest command goes first. So the first of many batches are done whole, and not a part of each.
+//! The memory budget for read replies. Short replies need no reservation. Before replicas send long ones, memory is reserved for all of them, or many clients reading large values could exhaust it. Reads that find none wait, oldest command first, so that the first of many batches complete instead of each getting a part.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -12,17 +10,17 @@ use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 /// The batch that a read belongs to, or else the read itself, and the read.
 pub type WaitingRead = (OpId, OpId);
 
-/// What there is, and what reads have taken of it.
+/// The budget, and how much of it reads have reserved.
 #[derive(Debug)]
 pub struct MemoryBudget {
-    /// Longer answers need room.
+    /// Longer answers need a reservation.
     pub short_bytes_max: usize,
-    /// Clients hold all that there is.
+    /// Clients hold all the memory that they may.
     pub is_spent: bool,
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
     waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
-    /// Room was given back, or a turn.
+    /// A reservation or a turn was released.
     has_more: Rc<Cell<bool>>,
 }
 
@@ -40,18 +38,18 @@ impl Default for MemoryBudget {
 }
 
 impl MemoryBudget {
-    /// Reads may take so much together from now on. What they have taken they keep.
+    /// Changes the budget. Existing reservations stay.
     pub fn set_bytes_max(&mut self, bytes_max: usize) {
         self.bytes_max = bytes_max;
     }
 
-    /// What they have taken.
+    /// The bytes reserved.
     #[must_use]
     pub fn taken(&self) -> usize {
         self.taken.get()
     }
 
-    /// Takes so much, if it is there and nobody waits for it.
+    /// Reserves `bytes` if they are free and no read is waiting.
     #[must_use]
     pub fn take(&self, bytes: usize) -> Option<Share> {
         (self.waiting.borrow().is_empty() && self.has(bytes)).then(|| self.hold(bytes))
@@ -68,21 +66,21 @@ impl MemoryBudget {
         }
     }
 
-    /// The read that should look whether there is room now: something was given back since this was last asked.
+    /// The read that should try again, if something was released since the last call.
     #[must_use]
     pub fn next(&self) -> Option<OpId> {
         let has_more = self.has_more.replace(false);
         has_more.then(|| self.waiting.borrow().first().map(|waiting| waiting.1))?
     }
 
-    /// Takes so much, if it is there and the read's turn has come.
+    /// Reserves `bytes` if they are free and it is this read's turn.
     #[must_use]
     pub fn take_in_turn(&self, turn: &Turn, bytes: usize) -> Option<Share> {
         let is_first = self.waiting.borrow().first() == Some(&turn.read);
         (is_first && self.has(bytes)).then(|| self.hold(bytes))
     }
 
-    /// Takes so much for what is here already.
+    /// Reserves `bytes` for data that is already in memory.
     #[must_use]
     pub fn hold(&self, bytes: usize) -> Share {
         self.taken.set(self.taken.get().saturating_add(bytes));
@@ -93,15 +91,14 @@ impl MemoryBudget {
         }
     }
 
-    /// Where nobody has taken any there is enough, or a very long value could never be read. But not if unread answers have left
-    /// none at all: read after read would add to them.
+    /// An unused budget admits any size, or a very long value could never be read. The exception is when unread answers have exhausted it: read after read would add to them.
     fn has(&self, bytes: usize) -> bool {
         let taken = self.taken.get();
         (taken == 0 && !self.is_spent) || taken.saturating_add(bytes) <= self.bytes_max
     }
 }
 
-/// A read's place among those that wait. It is free for the next once this is dropped.
+/// A read's position in the queue, released on drop.
 #[derive(Debug)]
 pub struct Turn {
     read: WaitingRead,
@@ -116,7 +113,7 @@ impl Drop for Turn {
     }
 }
 
-/// What one read has taken. It is given back with this.
+/// One read's reservation, released on drop.
 #[derive(Debug)]
 pub struct Share {
     bytes: usize,
@@ -125,7 +122,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// Adds what another has taken of the same room.
+    /// Absorbs another reservation from the same budget.
     pub fn join(&mut self, mut other: Self) {
         self.bytes += std::mem::take(&mut other.bytes);
     }
@@ -144,35 +141,35 @@ mod tests {
 
     #[test]
     fn what_is_taken_is_there_for_others_once_it_is_given_back() {
-        let mut room = MemoryBudget::default();
-        room.set_bytes_max(100);
-        let mut first = room.take(60).expect("there is room");
-        assert!(room.take(41).is_none());
-        first.join(room.take(40).expect("there is room"));
-        assert_eq!(room.taken(), 100);
+        let mut budget = MemoryBudget::default();
+        budget.set_bytes_max(100);
+        let mut first = budget.take(60).expect("it fits");
+        assert!(budget.take(41).is_none());
+        first.join(budget.take(40).expect("it fits"));
+        assert_eq!(budget.taken(), 100);
         drop(first);
-        assert_eq!(room.taken(), 0);
+        assert_eq!(budget.taken(), 0);
     }
 
     #[test]
     fn those_that_wait_have_their_turn_in_the_order_in_which_they_began() {
-        let mut room = MemoryBudget::default();
-        room.set_bytes_max(100);
-        let first = room.hold(100);
-        let (second, third) = (room.wait((OpId(2), OpId(9))), room.wait((OpId(3), OpId(3))));
-        assert!(room.take_in_turn(&second, 50).is_none());
+        let mut budget = MemoryBudget::default();
+        budget.set_bytes_max(100);
+        let first = budget.hold(100);
+        let (second, third) = (budget.wait((OpId(2), OpId(9))), budget.wait((OpId(3), OpId(3))));
+        assert!(budget.take_in_turn(&second, 50).is_none());
         drop(first);
-        assert!(room.take_in_turn(&third, 50).is_none() && room.take(1).is_none());
-        let share = room.take_in_turn(&second, 50);
+        assert!(budget.take_in_turn(&third, 50).is_none() && budget.take(1).is_none());
+        let share = budget.take_in_turn(&second, 50);
         drop(second);
-        assert!(share.is_some() && room.take_in_turn(&third, 50).is_some());
+        assert!(share.is_some() && budget.take_in_turn(&third, 50).is_some());
     }
 
     #[test]
     fn one_alone_gets_what_it_needs_however_little_there_is() {
-        let mut room = MemoryBudget::default();
-        room.set_bytes_max(0);
-        let first = room.take(1_000);
-        assert!(first.is_some() && room.take(1).is_none());
+        let mut budget = MemoryBudget::default();
+        budget.set_bytes_max(0);
+        let first = budget.take(1_000);
+        assert!(first.is_some() && budget.take(1).is_none());
     }
 }

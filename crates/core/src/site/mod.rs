@@ -1,5 +1,4 @@
-//! What every protocol of a node can reach: its clocks, ring, buckets and peers, the effects it asks for, and the
-//! answers that wait to be handed to local operations. Decides nothing.
+//! The shared context of a node's protocols: its clocks, ring, buckets and peers, the effects that it asks for, and the replies queued for local operations. It makes no decisions.
 
 pub(crate) mod actor;
 pub mod admission;
@@ -72,24 +71,22 @@ pub fn is_of_a_write(attempt: u16) -> bool {
 /// A context above its bound, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LongContext {
-    /// Of which record.
     pub key: RecordKey,
     /// How many entries it had.
     pub entries: usize,
-    /// When that was.
+    /// When it was seen.
     pub at: Time,
 }
 
 #[derive(Debug)]
 pub struct Site {
-    /// This node.
     pub id: NodeId,
     /// The clocks of this step.
     pub now: Now,
-    /// Where things are.
+    /// The ring, and the replicas of each partition.
     pub routing: Routing,
     pub catalog: Arc<Catalog>,
-    /// Where the records of buckets are that were dropped since this node started.
+    /// The storage class of each bucket dropped since this node started.
     pub dropped: BTreeMap<BucketId, StorageClass>,
     /// Hybrid logical clock.
     pub clock: HlcClock,
@@ -105,11 +102,11 @@ pub struct Site {
     pub looks: Deadlines,
     /// How each peer answers reads.
     pub circuits: Circuits,
-    /// For what replicas answer.
+    /// The memory budget for read replies.
     pub memory_budget: MemoryBudget,
     /// What unfinished work holds.
     pub backlog: Backlog,
-    /// As the shell last said; slow also while writes wait long for their turn.
+    /// The store's health as the driver last reported it; also slow while writes queue for long.
     pub health: StoreHealth,
     /// A commit failed: no write is taken until the node is restarted.
     pub out_of_service: bool,
@@ -117,9 +114,9 @@ pub struct Site {
     pub incarnation: u64,
     /// How fast background work may go.
     pub background: Background,
-    /// Digests of this node's records.
+    /// The Merkle trees of this node's records.
     pub trees: Trees,
-    /// Partitions that replicas were found to lack something of, for anti-entropy to begin with.
+    /// Partitions in which a replica is known to be behind; anti-entropy compares them first.
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
     pub stats: Stats,
     /// Who updates which key.
@@ -128,7 +125,6 @@ pub struct Site {
     pub handovers: Handovers,
     /// Whether clients use this node.
     pub traffic: Traffic,
-    /// Damaged records.
     pub damage: Damage,
     /// What scrubs found damaged beyond records in this step.
     pub corrupt: Vec<Corruption>,
@@ -136,17 +132,17 @@ pub struct Site {
     pub local: VecDeque<Local>,
     /// Effects of this step.
     pub out: Outbox,
-    /// What this node's copies are worth.
+    /// Whether each local replica is complete.
     pub replica_states: ReplicaStates,
     /// GC generations.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
-    /// How long all replicas must have held a dead record before it is forgotten, in milliseconds.
+    /// How long all replicas must have held a dead record before it is collected, in milliseconds.
     pub gc_grace_ms: u64,
     /// What contexts may hold.
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node's disk is an older one, and it is not known yet what was collected since: it stamps and keeps nothing.
+    /// This node runs on an older disk and does not know yet what was collected since: it stamps nothing and takes no hints.
     pub is_unsettled: bool,
     clock_sound: bool,
     clock_error_ms: i64,
@@ -155,7 +151,6 @@ pub struct Site {
 }
 
 impl Site {
-    /// A site with nothing to do.
     #[must_use]
     pub fn new(id: NodeId, ring: Arc<Ring>, clock: HlcClock, seed: u64, now: Now) -> Self {
         let mut random = Random::new(seed);
@@ -214,13 +209,12 @@ impl Site {
         RecordKey::new(bucket.id, hash, partition_key, sort_key)
     }
 
-    /// The bucket of an id.
     #[must_use]
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         self.catalog.bucket(id).cloned()
     }
 
-    /// Where the records of a bucket are, even if it was dropped.
+    /// The storage class of a bucket, even a dropped one.
     #[must_use]
     pub fn class_of(&self, bucket: BucketId) -> StorageClass {
         let class = self.catalog.bucket(bucket).map(|bucket| &bucket.storage);
@@ -235,7 +229,7 @@ impl Site {
         self.routing.replicas_of(key).len() == 1
     }
 
-    /// A command of which nothing was done goes to whoever is to run it now.
+    /// Reroutes a command that has had no effect to whichever node should run it now.
     pub fn plan_anew(&mut self, why: Refusal, origin: Origin, command: Command, deadline: Time) {
         self.local
             .push_back(Local::HandOver(why, origin, Box::new(command), deadline));
@@ -319,8 +313,7 @@ impl Site {
         }
     }
 
-    /// Nodes that can stand in for replicas of a key now, in order: of the first 2N of its preference list those that are none
-    /// of its replicas and can be asked.
+    /// The fallbacks for a key, in order: the reachable nodes among the first 2N of its preference list that are not replicas.
     #[must_use]
     pub fn fallbacks(&self, key: &RecordKey) -> SmallVec<[Replica; 3]> {
         let fallbacks = self.routing.fallbacks(self.routing.place_of(key));
@@ -332,14 +325,14 @@ impl Site {
         reachable.map(replica_at).collect()
     }
 
-    /// True if this node may keep a key's records for `replica`, which is one of the key's.
+    /// True if this node may store hints of a key for `replica`, one of the key's replicas.
     #[must_use]
     pub fn may_be_fallback(&self, replica: NodeId, key: &RecordKey) -> bool {
         let place = self.routing.place_of(key);
         self.routing.is_replica(replica, place) && self.routing.is_fallback(place)
     }
 
-    /// Asks a node to keep records for a replica that can't be reached; the answer comes as `Event::Wrote`.
+    /// Asks a fallback to store hints for an unreachable replica; the answer comes as `Event::Wrote`.
     pub fn ask_to_keep(
         &mut self,
         fallback: NodeId,
@@ -375,7 +368,7 @@ impl Site {
         })
     }
 
-    /// What is asked names the epoch that it was planned with; the mutant names the node's newest.
+    /// A request names the epoch that it was planned with; the planted bug names the node's newest.
     fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
         if active(Mutant::EpochOfNode) {
             let epoch = newest(&self.routing);
@@ -384,13 +377,12 @@ impl Site {
         attempt
     }
 
-    /// Asks this node to stamp a put on what it keeps of the key for `replica`; the answers come as those of
-    /// [`Self::ask_change`].
+    /// Asks this node to stamp a put on its hint for `replica`; the answers come as for [`Self::ask_change`].
     pub fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
         self.local.push_back(Local::StampFor(replica, attempt, key, put));
     }
 
-    /// This node holds this of a place from now on. The answer that its disk says so comes under the token.
+    /// Sets the replica state of a place. The store confirms under the returned token that it is durable.
     pub fn hold(&mut self, place: Place, replica_state: Option<ReplicaState>) -> Token {
         let (partition, bucket) = place;
         let was_rebuilding = self.replica_states.is_rebuilding(bucket);
@@ -409,8 +401,7 @@ impl Site {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
-    /// The disk notes the epoch before it takes the first hint of a place, or begins a copy. A replica that collects under this epoch or a
-    /// later one has this node's promise, or its word that it has cleared out. So a disk that still keeps them is an old one.
+    /// Persists the epoch before the first hint of a place is stored, or a copy begins. A replica that collects under this epoch or a later one has this node's promise, or its confirmation that it has cleaned up. So a disk that still has that data is an old one.
     pub fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {
@@ -427,7 +418,7 @@ impl Site {
         }
     }
 
-    /// Keeps a generation durably; the answer comes under the token.
+    /// Persists a GC generation; the answer comes under the token.
     pub fn keep_generation(&mut self, partition: PartitionId, bucket: BucketId, generation: Generation) -> Token {
         self.generations.insert((partition, bucket), generation);
         self.ask_store(StoreOp::PutMeta(Meta::Collected(partition, bucket, generation)))
@@ -450,7 +441,7 @@ impl Site {
         self.begin_at(RunsAt::Anywhere, origin, command, deadline);
     }
 
-    /// The same, at a place: no better one would take it.
+    /// Starts a command at `place`, because no better node would take it.
     pub fn begin_at(&mut self, place: RunsAt, origin: Origin, command: Command, deadline: Time) {
         self.local
             .push_back(Local::Begin(origin, Box::new(command), deadline, place));
@@ -466,7 +457,7 @@ impl Site {
         });
     }
 
-    /// A message with what every message carries.
+    /// Wraps a message in the header that every message carries.
     #[must_use]
     pub fn envelope(&self, message: Message) -> Envelope {
         Envelope {
@@ -478,7 +469,7 @@ impl Site {
         }
     }
 
-    /// Says that nothing was done with a message.
+    /// Tells the sender that its message had no effect.
     pub fn refuse(&mut self, to: NodeId, op: Option<OpId>, attempt: u16, reason: Refusal) {
         self.stats.refusals += 1;
         self.send(&[to], Message::Refused(Refused { op, attempt, reason }));
@@ -508,7 +499,7 @@ impl Site {
         self.local.push_back(Local::Event(op, event));
     }
 
-    /// Something an operator should know.
+    /// Reports something to the operator.
     pub fn notice(&mut self, notice: Notice) {
         self.out.push(Effect::Notice(notice));
     }
@@ -531,7 +522,7 @@ impl Site {
         self.notice(Notice::ContextPruned { key, dropped });
     }
 
-    /// A record of this node is damaged: it is told once, and repaired.
+    /// Reports a damaged local record, once, and schedules its repair.
     pub fn note_damage(&mut self, key: &RecordKey) {
         if self.damage.note(key) {
             self.stats.damaged_records += 1;
@@ -556,7 +547,7 @@ impl Site {
         }
     }
 
-    /// Ends this life and begins another.
+    /// Ends the actor epoch and begins another.
     pub fn new_actor_epoch(&mut self, reason: &'static str) {
         let actor_epoch = ActorEpoch(self.random.next_u64());
         self.stamper.begin(actor_epoch);

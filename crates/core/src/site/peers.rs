@@ -1,5 +1,4 @@
-//! What this node knows of its peers: connections, liveness as the detector judges it, session tokens and how their clocks
-//! stand to ours.
+//! The peer table: connections, liveness as the failure detector judges it, session tokens, and clock offsets.
 
 use std::collections::BTreeMap;
 
@@ -12,18 +11,17 @@ use crate::site::forwards::ForwardsSeen;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
-/// A wall clock that says more is taken to say this: the year 10889, as far off as can be and small enough to reckon with.
+/// Wall clocks are clamped to this: the year 10889, as wrong as a clock can be and small enough for arithmetic.
 const WALL_MS_MAX: u64 = 1 << 48;
 
-/// One peer.
 #[derive(Debug, Default)]
 struct Peer {
     connected: bool,
-    /// Its words at its start came on this connection, and its disk is the one that it had or says durably that it is not.
+    /// Its boot message came on this connection, and its disk is either the one it had or durably marked as replaced.
     introduced: bool,
-    /// It has said on this connection that it takes this node's disk for the one that it knows: it answers what it is asked.
+    /// It has accepted this node's disk on this connection, so it answers requests.
     accepting: bool,
-    /// The two had met on an earlier connection of this boot.
+    /// The two completed the handshake on an earlier connection of this boot.
     met_before: bool,
     /// It answers none of our probes, although others may hear it.
     unreachable: bool,
@@ -34,9 +32,9 @@ struct Peer {
     ring_number: u64,
     /// How many commands were forwarded to it.
     forwarded: u64,
-    /// When it last said anything.
+    /// When its last message came.
     heard_at: Time,
-    /// It said nothing for so long that whoever waited for it has given it up.
+    /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
     /// The highest (its wall − our monotonic), in milliseconds, of this window and the one before: the sample with the
     /// least delay in it.
@@ -61,7 +59,7 @@ pub struct Peers {
     session: u64,
     session_before: u64,
     forwards: ForwardsSeen,
-    /// The numbers of what this boot forwards begin here: those of another boot must not be among them.
+    /// Where this boot's forward numbers start; they must not overlap those of another boot.
     forwards_from: u64,
     rotate_at: Time,
     window_ends_at: Time,
@@ -83,7 +81,7 @@ impl Peers {
         }
     }
 
-    /// These, in order, are the peers from now on.
+    /// Replaces the set of peers; `peers` must be sorted.
     pub fn set_peers(&mut self, peers: &[NodeId]) {
         self.peers.retain(|node, _| peers.binary_search(node).is_ok());
         for &peer in peers {
@@ -97,14 +95,13 @@ impl Peers {
         self.peers.get(&node).map_or(0, |peer| peer.ring_number)
     }
 
-    /// Notes it.
     pub fn set_ring_number(&mut self, node: NodeId, number: u64) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.ring_number = number;
         }
     }
 
-    /// True if the peer is connected and answers this node, whatever its disk is worth.
+    /// True if the peer is connected and answers this node, whether or not its disk is verified.
     #[must_use]
     pub fn is_heard(&self, node: NodeId) -> bool {
         let is_heard = |peer: &Peer| peer.connected && !peer.unreachable && peer.liveness == Liveness::Alive;
@@ -163,14 +160,14 @@ impl Peers {
         }
     }
 
-    /// Notes whether it is known whose disk the peer works on.
+    /// Notes whether the peer's disk is verified.
     pub fn set_introduced(&mut self, node: NodeId, introduced: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.introduced = introduced && peer.connected;
         }
     }
 
-    /// True if it is known whose disk the peer works on: only then is it answered, and asked.
+    /// True if the peer's disk is verified: only then is it sent requests and replies.
     #[must_use]
     pub fn is_introduced(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.introduced)
@@ -184,7 +181,7 @@ impl Peers {
         std::mem::replace(&mut peer.accepting, accepting && peer.connected) != peer.accepting
     }
 
-    /// True if both know on whose disk the other works: until then they have no dealings.
+    /// True if each has verified the other's disk. Until then they exchange no data.
     #[must_use]
     pub fn has_met(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(Peer::has_met)
@@ -239,20 +236,20 @@ impl Peers {
         self.forwards_from + forwarded
     }
 
-    /// When a peer last said anything.
+    /// When the peer's last message came.
     #[must_use]
     pub fn heard_at(&self, node: NodeId) -> Time {
         self.peers.get(&node).map_or(Time(0), |peer| peer.heard_at)
     }
 
-    /// A peer owes an answer and says nothing at all: commands that others can run avoid it until it does.
+    /// A peer owes an answer and is silent: commands that others can run avoid it until it is heard again.
     pub fn note_silent(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.silent = true;
         }
     }
 
-    /// True if nothing was heard of a peer since it was found to say nothing.
+    /// True if nothing was heard from a peer since it was found silent.
     #[must_use]
     pub fn is_silent(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.silent)
@@ -264,7 +261,7 @@ impl Peers {
         self.peers.get(&node).map_or(0, |peer| peer.session)
     }
 
-    /// Takes note of what an envelope says about its sender. True if it is the first that was heard of its clock.
+    /// Records what an envelope says about its sender. True if this is the first sample of its clock.
     pub fn observe(&mut self, node: NodeId, session: u64, wall_ms: u64, now: Now) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;

@@ -1,5 +1,4 @@
-//! What this node holds of each partition of each bucket, as its disk says. A copy of which the disk says nothing counts for no
-//! read, whatever the ring says: so neither a new disk nor an old one is ever taken for more than it is.
+//! Replica states: how complete this node's data is for each partition of each bucket, as recorded on disk. A replica without a recorded state counts for no read, whatever the ring says, so neither a new disk nor an old one is trusted for data it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +9,7 @@ use crate::model::storage::{Range, ReplicaState};
 
 #[derive(Debug, Default)]
 pub struct ReplicaStates {
-    /// Every read looks here.
+    /// Consulted by every read.
     held: FastMap<Place, ReplicaState>,
     /// How many places of a bucket are being rebuilt, if any.
     rebuilding: BTreeMap<BucketId, usize>,
@@ -18,13 +17,13 @@ pub struct ReplicaStates {
 }
 
 impl ReplicaStates {
-    /// What is held of a place; `None`: nothing.
+    /// The state of a place; `None`: nothing is held.
     #[must_use]
     pub fn of(&self, place: Place) -> Option<ReplicaState> {
         self.held.get(&place).copied()
     }
 
-    /// True if the copy of a place can be relied on.
+    /// True if the local replica of a place can be relied on.
     #[must_use]
     pub fn is_complete(&self, place: Place) -> bool {
         self.of(place) == Some(ReplicaState::Complete)
@@ -36,13 +35,13 @@ impl ReplicaStates {
         partitions.places(range).all(|place| self.is_complete(place))
     }
 
-    /// Places whose copies are being rebuilt, in order.
+    /// Places that are being rebuilt, in order.
     pub fn rebuilding(&self) -> impl Iterator<Item = Place> {
         let held = self.held.iter().filter(|entry| *entry.1 == ReplicaState::Rebuilding);
         BTreeSet::from_iter(held.map(|entry| *entry.0)).into_iter()
     }
 
-    /// Places that are being cleared out.
+    /// Places that are being cleaned up.
     #[must_use]
     pub fn clearing(&self) -> &BTreeSet<Place> {
         &self.clearing
@@ -59,7 +58,6 @@ impl ReplicaStates {
         self.rebuilding.contains_key(&bucket)
     }
 
-    /// Notes what is held of a place from now on.
     pub fn set(&mut self, place: Place, replica_state: Option<ReplicaState>) {
         let before = match replica_state {
             Some(replica_state) => self.held.insert(place, replica_state),

@@ -1,5 +1,4 @@
-//! Whether a peer that owes an answer is there at all. Connections stay up when a process stands still, and gossip takes seconds to
-//! be sure. So whoever waits for one peer asks it now and then something that it answers at once, whatever keeps the rest.
+//! Fast failure detection for a peer that owes an answer. Connections stay up when a process stalls, and gossip takes seconds to be sure. So an operation that waits for one peer pings it now and then; a ping is answered at once, however busy the peer is.
 
 use crate::base::id::{NodeId, OpId};
 use crate::base::time::Time;
@@ -7,30 +6,28 @@ use crate::gossip::message::GossipMessage;
 use crate::protocol::message::Message;
 use crate::site::Site;
 
-/// How often one looks whether anything was heard, in milliseconds.
+/// The interval between checks, in milliseconds.
 const LOOK_MS: u64 = 100;
-/// A peer that says nothing for so long is given up, in milliseconds: long for a network, and short enough that a client goes on
-/// within half a second.
+/// A peer that is silent for this long is given up, in milliseconds: long for a network, and short enough that a client goes on within half a second.
 const SILENCE_MS_MAX: u64 = 300;
-/// Or for so many times the least in which it has answered lately, if that is longer: it may be far away.
+/// Or for this many times its lowest recent latency, if that is longer: it may be far away.
 const SILENCE_FACTOR: u64 = 4;
-/// At least so many looks in a row must find nothing: if this node itself stood still, what came meanwhile is heard after the first.
+/// At least this many checks in a row must find nothing: if this node itself stalled, pending messages are read after the first.
 const QUIET_LOOKS_MIN: u8 = 2;
 
 /// The wait for an answer of one peer.
 #[derive(Debug)]
 pub struct Wait {
-    /// Whose answer.
     pub of: NodeId,
     asked_at: Time,
-    /// Since when silence counts: this node may have stood still after it asked.
+    /// Since when silence counts: this node may have stalled after it asked.
     since: Time,
     looked_at: Time,
     quiet_looks: u8,
 }
 
 impl Wait {
-    /// An operation has just asked a peer; `Event::Look` tells it to look.
+    /// Starts the wait of an operation that has just asked a peer; `Event::Look` triggers each check.
     pub fn begin(of: NodeId, op: OpId, site: &mut Site) -> Self {
         let now = site.now.time;
         site.looks.insert(now.plus_ms(LOOK_MS), op);
@@ -43,15 +40,15 @@ impl Wait {
         }
     }
 
-    /// Looks whether the peer has fallen silent; asks it whether it is there, and looks again later, if that is not sure.
+    /// True if the peer has fallen silent. While that is unclear, pings it and schedules another check.
     pub fn is_in_vain(&mut self, op: OpId, site: &mut Site) -> bool {
         let now = site.now.time;
         let unseen_ms = self.looked_at.ms_until(now);
-        // The alarm of an earlier wait of the same operation: that of this one is still to come.
+        // The timer of an earlier wait of the same operation; this one's is still to come.
         if unseen_ms < LOOK_MS {
             return false;
         }
-        // This node stood still, and what came meanwhile is not read yet.
+        // This node stalled, and has not yet read what came meanwhile.
         if unseen_ms > 2 * LOOK_MS {
             self.since = now;
         }
@@ -62,7 +59,7 @@ impl Wait {
             self.quiet_looks.saturating_add(1)
         };
         self.looked_at = now;
-        // Of one that has never answered it is not known how far away it is.
+        // The latency of a peer that has never answered is unknown.
         let is_long = site.circuits.least_us(self.of).is_some_and(|least_us| {
             let silence_us = now.0.saturating_sub(heard_at.0);
             silence_us >= (SILENCE_MS_MAX * 1_000).max(SILENCE_FACTOR * least_us)
@@ -76,7 +73,7 @@ impl Wait {
         false
     }
 
-    /// It has answered.
+    /// Ends the wait: the peer has answered.
     pub fn end(&self, site: &mut Site) {
         site.circuits.on_round_trip(self.of, self.asked_at, site.now.time);
     }

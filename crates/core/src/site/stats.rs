@@ -1,4 +1,4 @@
-//! What a node counts of its own work.
+//! A node's counters, for metrics.
 
 /// Plain counters, read by the shell when it is scraped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Stats {
     pub write_backs: u64,
     /// Puts and updates stamped anew above a timestamp that they had not seen.
     pub restamps: u64,
-    /// Updates that went along with another of the same key.
+    /// Updates coalesced with another of the same key.
     pub updates_carried: u64,
     /// Commands sent to a replica.
     pub forwards: u64,
@@ -35,7 +35,7 @@ pub struct Stats {
     pub refusals: u64,
     /// Messages dropped because their sender's ring differs.
     pub wrong_epoch: u64,
-    /// Messages of gossip that came.
+    /// Gossip messages received.
     pub gossip_messages: u64,
     /// Damaged records found, each once until it is repaired.
     pub damaged_records: u64,
@@ -43,41 +43,41 @@ pub struct Stats {
     pub repaired_records: u64,
     /// Damaged records of which this node had the only copy, replaced by what a client wrote: what they held is lost.
     pub lost_records: u64,
-    /// Files of the store that were given up, so that what they held is rebuilt.
+    /// Corrupt store files that were discarded, so that their records are rebuilt.
     pub discarded_files: u64,
     /// Bytes read by scrubs.
     pub scrubbed_bytes: u64,
     /// Records verified by scrubs.
     pub scrubbed_records: u64,
-    /// Whole scrubs.
+    /// Completed scrubs.
     pub scrubs: u64,
     /// Records merged from a rebuild.
     pub rebuilt_records: u64,
     /// Bytes of records that came for moves.
     pub copied_bytes: u64,
-    /// Records taken to keep them for a replica that was away.
+    /// Hints stored for replicas that were down.
     pub hints_kept: u64,
     /// Puts that this node stamped as a fallback, since no replica could.
     pub hints_stamped: u64,
-    /// Writes that this node refused to keep for a replica, for want of room.
+    /// Hints refused for lack of space.
     pub hints_refused: u64,
     /// Hints looked at to find what can be sent.
     pub hints_looked_at: u64,
-    /// Records kept for replicas that were dropped because this node works on an older disk.
+    /// Hints dropped because this node runs on an older disk.
     pub hints_dropped: u64,
-    /// Comparisons with other replicas, whole or broken off.
+    /// Anti-entropy exchanges, completed or aborted.
     pub entropy_exchanges: u64,
     /// Records merged here or at another replica because a comparison found them to differ.
     pub entropy_keys_repaired: u64,
     /// Bytes sent and read by the comparisons that this node began.
     pub entropy_bytes: u64,
-    /// Records read to count trees.
+    /// Records read to build Merkle trees.
     pub entropy_records_counted: u64,
     /// Records removed because all replicas had agreed to.
     pub collected_records: u64,
     /// Records put aside because the other replicas had collected what this disk still held.
     pub quarantined_records: u64,
-    /// Records rid of the entries of lives that are over.
+    /// Records whose contexts dropped the entries of ended actor epochs.
     pub folded_contexts: u64,
     /// Entries dropped from contexts that had grown too long.
     pub context_entries_pruned: u64,

@@ -4,7 +4,7 @@ use super::*;
 use crate::base::time::Wall;
 use crate::cluster::{Cluster, Member};
 
-/// A node that is its whole cluster.
+/// The only node of its cluster.
 pub(crate) fn alone() -> Site {
     let cluster = Cluster::found(1, 16, vec![Member::named("n1")], Bucket::initial());
     let ring = Arc::new(Ring::of(Arc::new(cluster)));

@@ -1,7 +1,6 @@
-//! Trees as they are kept over a clean stop, so that the next boot need not read everything to know them. They belong to the
-//! clean marker: whoever boots without it counts again.
+//! Merkle tree checkpoints, written at a clean stop so that the next boot need not scan all records. A checkpoint is valid only with the clean marker; a boot without it rebuilds the trees. Numbers are little-endian.
 //! ```text
-//! | version u8 | trees, each: partition u16, placement u32, leaves u16, each: number u16, XOR u128 | CRC32C u32 |, all LE
+//! | version u8 | trees, each: partition u16, placement u32, leaves u16, each: number u16, XOR u128 | CRC32C u32 |
 //! ```
 
 use crate::base::id::PartitionId;
@@ -13,7 +12,7 @@ use crate::site::merkle::trees::TreeId;
 
 const VERSION: u8 = 2;
 
-/// The kept form of trees whose records survive a restart.
+/// Encodes the trees whose records survive a restart.
 #[must_use]
 pub fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8> {
     let mut out = vec![VERSION];
@@ -35,7 +34,7 @@ pub fn encode<'a>(trees: impl Iterator<Item = (&'a TreeId, &'a Tree)>) -> Vec<u8
     out
 }
 
-/// Reads them back; `None` if the bytes are not what was kept.
+/// Decodes a checkpoint; `None` if the bytes are not what was written.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> Option<Vec<(TreeId, Tree)>> {
     let (body, checksum) = bytes.split_last_chunk::<4>()?;

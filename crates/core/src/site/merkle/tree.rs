@@ -1,7 +1,4 @@
-//! A Merkle tree over one partition's records: 4,096 leaves, each the XOR of the hashes of the records in one slice of the
-//! partition's placement hashes; so are blocks and the root: a write costs three XORs, a question none. A
-//! record's hash covers its key, so no two leaves hold the same hash. Slices of placement hashes lie together on disk, so
-//! listing a leaf is one short scan for each bucket; the price is that all sort keys of one key share a leaf.
+//! A Merkle tree over one partition. Each of its 4,096 leaves is the XOR of the record hashes in one slice of placement hashes; blocks and root are XORs too, so a write costs three and a lookup none. A record's hash covers its key, so no two leaves are equal. A slice is contiguous on disk, so listing a leaf is one short scan per bucket; the price is that a key's sort keys share a leaf.
 //!
 //! ```text
 //! root ── 64 blocks ── 64 leaves each        leaf = fraction of the hash within its partition × 4,096
@@ -52,7 +49,6 @@ impl Tree {
         self.root ^= hash;
     }
 
-    /// A leaf.
     #[must_use]
     pub fn leaf(&self, leaf: u16) -> u128 {
         let leaves = self.blocks[usize::from(leaf / FANOUT)].leaves.as_ref();
@@ -66,13 +62,13 @@ impl Tree {
         leaves.filter(|&&leaf| leaf != 0).count()
     }
 
-    /// All records of a block's leaves.
+    /// The digest of a block.
     #[must_use]
     pub fn block(&self, block: u16) -> u128 {
         self.blocks[usize::from(block)].sum
     }
 
-    /// All records.
+    /// The digest of all records.
     #[must_use]
     pub fn root(&self) -> u128 {
         self.root
@@ -86,7 +82,7 @@ pub fn leaf_of(key: &RecordKey, partitions: Partitions) -> u16 {
     (fraction >> 52) as u16
 }
 
-/// What the leaves from `first` to `last` hold of a bucket.
+/// The range of a bucket's records in the leaves from `first` to `last`.
 #[must_use]
 pub fn range_of_leaves(place: Place, (first, last): (u16, u16), partitions: Partitions) -> Range {
     let (partition, bucket) = place;

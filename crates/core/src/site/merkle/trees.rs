@@ -1,6 +1,4 @@
-//! This node's trees: kept up to date by every commit once it is durable, and counted from the store where they are not
-//! known: after a boot, after a damaged record was replaced, after a file was given up. Counting goes page by page while
-//! writes go on, and is exact: what was being written while a page was read counts as it is when the page has come.
+//! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot, a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page is read counts in the state it has when the page arrives.
 //!
 //! ```text
 //! uncounted ──scan, page by page──▶ counted ──commit durable: leaf ^= h(old) ^ h(new)──▶ counted
@@ -49,7 +47,7 @@ pub struct Delta {
     id: TreeId,
     leaf: u16,
     key: RecordKey,
-    /// `None`: the old record was damaged, nobody knows what it hashed to.
+    /// `None`: the old record was damaged, so its hash is unknown.
     old: Option<u128>,
     new: u128,
 }
@@ -63,7 +61,7 @@ struct Count {
     /// Buckets after the one that is being read.
     buckets: Vec<BucketId>,
     range: Range,
-    /// Records written while the page is being read, as they are durably.
+    /// The durable hashes of records written while the page is being read.
     touched: Option<BTreeMap<RecordKey, u128>>,
     /// A damaged record in what was counted already was replaced.
     is_corrupt: bool,
@@ -81,7 +79,6 @@ pub struct Trees {
 }
 
 impl Trees {
-    /// No trees yet.
     #[must_use]
     pub fn new(partitions: Partitions) -> Self {
         Self {
@@ -90,7 +87,7 @@ impl Trees {
         }
     }
 
-    /// Has a tree for each partition that `node` is replica to on this ring, and no others. A bucket of one copy has none.
+    /// Keeps a tree for exactly the partitions that `node` replicates on this ring. A bucket with one replica has none.
     pub fn follow(&mut self, node: NodeId, ring: &Ring) {
         let groups = ring
             .catalog()
@@ -116,7 +113,7 @@ impl Trees {
         self.uncounted = own.filter(|id| !self.counted.contains_key(id)).collect();
     }
 
-    /// What is known, to be kept over a clean stop: nothing is in flight.
+    /// Encodes the trees for a clean stop. No commit may be in flight.
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
         let is_counted_anew = |id: &TreeId| self.count.as_ref().is_some_and(|count| count.id == *id);
@@ -124,7 +121,7 @@ impl Trees {
         checkpoint::encode(self.counted.iter().filter(|entry| is_sure(entry.0)))
     }
 
-    /// What was kept over a clean stop need not be counted.
+    /// Restores the trees of a checkpoint, which then need no rebuild.
     pub fn restore(&mut self, kept: &[u8]) {
         for (id, tree) in checkpoint::decode(kept).into_iter().flatten() {
             if self.uncounted.remove(&id) {
@@ -139,7 +136,6 @@ impl Trees {
         self.groups.get(&bucket).copied()
     }
 
-    /// All groups.
     #[must_use]
     pub fn groups(&self) -> BTreeSet<TreeSet> {
         self.groups.values().copied().collect()
@@ -233,7 +229,7 @@ impl Trees {
         }
     }
 
-    /// What the tree of a place says is no more: it is counted again.
+    /// Invalidates the tree of a place, so that it is rebuilt.
     pub fn forget(&mut self, (partition, bucket): Place) {
         let Some(group) = self.group(bucket) else { return };
         let id = TreeId { partition, group };
@@ -360,7 +356,7 @@ impl Count {
         key.as_bytes() < &self.range.start[..]
     }
 
-    /// A record may change while the page is read: whichever state the page shows, it counts as it is durably.
+    /// A record may change while the page is read. Whichever state the page shows, its durable state counts.
     fn touch(&mut self, delta: &Delta) {
         if !self.concerns(delta) || self.is_counted(&delta.key) {
             return;
@@ -379,7 +375,7 @@ impl Count {
             self.is_corrupt |= delta.old.is_none();
             self.sums.toggle(delta.leaf, old ^ delta.new);
         } else if let Some(hash) = self.touched.as_mut().and_then(|touched| touched.get_mut(&delta.key)) {
-            // Answers of buffered and synced commits may come out of order; differences do not mind.
+            // Buffered and synced commits may be answered out of order, but XOR deltas commute.
             *hash ^= old ^ delta.new;
         }
     }
