@@ -1,5 +1,4 @@
-//! What a node and its peers tell one another when it has started: whether its life may go on, and whether its disk is the
-//! one it had.
+//! The boot handshake: after a start, a node and its peers establish whether its actor epoch may resume, and whether its disk is the one it had or was wiped or restored from a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +10,9 @@ use crate::protocol::effect::Notice;
 use crate::protocol::message::{Boot, BootReply, Generations, Message};
 use crate::site::Site;
 
-/// How long a node that was stopped cleanly is not ready for want of confirmations, in milliseconds.
+/// How long a cleanly stopped node waits for confirmations before it is ready, in milliseconds.
 const CONFIRM_MS_MAX: u64 = 2_000;
-/// How long a node that has just started is not ready because a living peer does not use it yet, in milliseconds. Connections are
-/// there within a second; one that can't be made must not keep the node from serving for ever.
+/// How long a new boot waits for live peers to accept it before it is ready, in milliseconds. Connections come up within a second; one that can't be made must not keep the node from serving for ever.
 const WELCOME_MS_MAX: u64 = 10_000;
 
 /// This node's boot, and what it remembers of its peers'.
@@ -23,20 +21,20 @@ pub struct Boots {
     incarnation: u64,
     /// Nonces of this directory's last boots, this one at the end.
     lineage: Vec<u64>,
-    /// The write that says on disk what a peer has found out: that earlier boots were forgotten.
+    /// The write that records on disk what a peer has detected: that this disk has forgotten earlier boots.
     settling: Option<Token>,
     /// That write is durable.
     settled: bool,
-    /// It waits until this node knows what was collected since its disk was the one that it had.
+    /// That write waits until this node knows what was collected since the state that its disk holds.
     learning: bool,
-    /// It goes on asking for that, although it has nothing that could be older.
+    /// It keeps asking for GC generations, although it holds nothing that could be older.
     asks_generations: bool,
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
     confirmed: BTreeSet<NodeId>,
     /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has joined since.
     witnesses: BTreeSet<NodeId>,
-    /// Places of which the disk held hints or an unfinished copy, and since which epoch of each.
+    /// Places for which the disk held hints or an unfinished copy, each with the epoch since which it did.
     kept_since: Vec<(PartitionId, BucketId, u64)>,
     started: Time,
     peers: BTreeMap<NodeId, PeerMemory>,
@@ -44,17 +42,16 @@ pub struct Boots {
     replies: BTreeMap<Token, (NodeId, BootReply)>,
 }
 
-/// What a peer's answer means for this node's copies.
+/// What a peer's answer says about this node's disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DiskFinding {
-    /// Nothing.
+    /// Nothing is wrong.
     Sound,
     /// The directory is older than what the peer has seen: it was wiped or restored from a backup.
     Regressed,
 }
 
 impl Boots {
-    /// As the disk says.
     #[must_use]
     pub fn new(state: &BootState, site: &Site) -> Self {
         let members = site.routing.members().iter().map(|member| member.id);
@@ -93,14 +90,14 @@ impl Boots {
         self.incarnation
     }
 
-    /// True while peers may still confirm that the life before the clean stop goes on.
+    /// True while peers may still confirm that the actor epoch from before the clean stop can resume.
     #[must_use]
     pub fn is_waiting(&self, site: &Site) -> bool {
         let is_early = site.now.time < self.started.plus_ms(CONFIRM_MS_MAX);
         self.marker.is_some() && is_early && !self.witnesses.is_empty()
     }
 
-    /// True while peers that live can be expected to make friends with this node.
+    /// True while live peers can still be expected to complete the handshake.
     #[must_use]
     pub fn is_new_here(&self, site: &Site) -> bool {
         site.now.time < self.started.plus_ms(WELCOME_MS_MAX)
@@ -112,8 +109,7 @@ impl Boots {
         self.say(peer, site);
     }
 
-    /// Greets again those who have not answered, or have not introduced themselves: until both is done the two have no
-    /// dealings.
+    /// Greets again the peers that have not answered or not introduced themselves. No data is exchanged until both are done.
     pub fn go_on(&self, site: &mut Site) {
         let is_strange = |peer: &NodeId| self.learning || self.asks_generations || !site.peers.has_met(*peer);
         let strangers: Vec<NodeId> = site.peers.connected().filter(is_strange).collect();
@@ -142,7 +138,7 @@ impl Boots {
             self.say(from, site);
         }
         let known = self.peers.get(&from).copied().unwrap_or_default();
-        // This boot has been judged. A late copy of its words lacks the promises that it has given since.
+        // This boot is already judged. A late duplicate of its greeting lacks the promises that it has given since.
         let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
         let is_behind = !is_judged && is_behind(from, boot, site);
         // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up meanwhile.
@@ -160,8 +156,7 @@ impl Boots {
                 rebuilding: unsure_of,
             }),
         };
-        // A copy of an earlier boot's words that comes late says nothing of the one that goes on now. Whoever starts anew comes
-        // over a new connection, and is a stranger until it has spoken.
+        // A late greeting of an earlier boot says nothing about the current one. A restarted peer comes over a new connection, and is unverified until it has greeted.
         if boot.incarnation >= known.incarnation {
             site.peers.set_introduced(from, memory == known && !reply.regressed);
         }
@@ -174,7 +169,7 @@ impl Boots {
         self.replies.insert(token, (from, reply));
     }
 
-    /// A fact is durable; true if it was one of these.
+    /// Handles the end of a metadata write; true if it was one of the handshake's.
     pub fn on_stored(&mut self, token: Token, done: bool, site: &mut Site) -> bool {
         if self.settling == Some(token) {
             self.settling = None;
@@ -219,7 +214,7 @@ impl Boots {
             }
             self.incarnation = self.incarnation.max(reply.highest_before.saturating_add(1));
             if !active(Mutant::ActorReused) {
-                site.new_actor_epoch("a peer has seen a later life of this node");
+                site.new_actor_epoch("a peer has seen a later actor epoch of this node");
             }
             site.notice(Notice::Regressed);
             return DiskFinding::Regressed;
@@ -229,8 +224,7 @@ impl Boots {
             && self.witnesses.contains(&from)
         {
             self.confirmed.insert(from);
-            // One peer may have been away while a later boot of this node went on with the same life, whose disk was then
-            // replaced by an older copy. Such a boot was confirmed by more than half of the peers: one of them knows it.
+            // One peer may have been down while a later boot of this node resumed the same actor epoch, and that boot's disk was then replaced by an older copy. A majority of the peers confirmed such a boot, so any majority includes one that knows.
             if 2 * self.confirmed.len() > self.witnesses.len() {
                 self.marker = None;
                 site.stamper.resume(&marker);
@@ -239,7 +233,7 @@ impl Boots {
         DiskFinding::Sound
     }
 
-    /// True if this answers this boot's words.
+    /// True if this answers the current boot's greeting.
     #[must_use]
     pub fn is_answer(&self, reply: &BootReply) -> bool {
         reply.nonce == self.nonce()
@@ -251,12 +245,12 @@ impl Boots {
         self.lineage.len() > 1
     }
 
-    /// Something of these places is still kept: the others are nobody's concern any more.
+    /// Forgets the places for which the disk no longer holds anything.
     pub fn retain_kept(&mut self, is_kept: impl Fn(Place) -> bool) {
         self.kept_since.retain(|kept| is_kept((kept.0, kept.1)));
     }
 
-    /// This node asks what was collected, or no longer.
+    /// Starts or stops asking peers for their GC generations.
     pub fn ask_generations(&mut self, asks: bool) {
         self.asks_generations = asks;
     }
@@ -270,8 +264,7 @@ impl Boots {
         }
     }
 
-    /// The node has begun to rebuild all its copies, and has asked its disk to say so: once this number is durable, and so
-    /// what was asked before it, peers may forget the boots that this disk knows nothing of.
+    /// The node has begun to rebuild all its replicas, and has asked its disk to record that. Once this incarnation is durable, and with it the earlier writes, peers may forget the boots that this disk does not know.
     pub fn settle(&mut self, site: &mut Site) {
         self.settled = false;
         self.learning = false;
@@ -279,11 +272,9 @@ impl Boots {
     }
 }
 
-/// What to remember of a peer after these words of it. A disk that knows of all boots heard of is the one it was, or a
-/// newer one: its own boot stands for them. Else each is kept, until the peer's disk says itself that it has forgotten.
+/// What to remember of a peer after this greeting. A disk that knows all boots heard of is the same or a newer one, and its current boot subsumes them. Otherwise each is kept until the peer's disk itself records that it has forgotten them.
 fn remember(known: PeerMemory, boot: &Boot) -> PeerMemory {
-    // Words of an earlier boot that come late, or a disk that was replaced by an older copy: it will settle with a higher
-    // number.
+    // A late greeting of an earlier boot, or a disk replaced by an older copy, which will settle with a higher number.
     if boot.incarnation < known.incarnation {
         return known;
     }
@@ -325,15 +316,13 @@ fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, Buc
         .collect()
 }
 
-/// True if a node has promised what was collected of a place: it is a replica, and whoever becomes one takes over the promises with the copy;
-/// or it may stand in for one, and could then.
+/// True if a node has promised the GC generation under which a place was collected. Either it is a replica (a new one inherits the promises with the data), or it may be a fallback and already could be then.
 fn has_promised(node: NodeId, place: Place, collected: Generation, site: &Site) -> bool {
     let is_as_then = site.routing.epoch_at(place) == collected.epoch;
     site.routing.is_replica(node, place) || (is_as_then && site.routing.fallbacks(place).contains(&node))
 }
 
-/// True if the peer's disk does not know of a promise that it gave: something was forgotten here under it. That may be all
-/// that tells an older copy of a disk, made since its last boot, from the disk itself.
+/// True if the peer's disk does not know of a promise that it gave, and under which records were collected here. That may be the only way to tell the disk from a copy made since its last boot.
 fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
     let by_place = |list: &[(PartitionId, BucketId, u64)]| -> BTreeMap<Place, u64> {
         list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
@@ -398,7 +387,7 @@ mod tests {
 
     #[test]
     fn a_restart_does_not_make_a_forgotten_boot_more_recent() {
-        // This peer missed that the disk was replaced. It named boot 5, and the node gave up the sound member id of that boot.
+        // This peer missed that the disk was replaced. If it named boot 5, the node would give up that boot's valid member id.
         let known = after(&[(boot(1, &[11], false), false), (boot(5, &[21, 25], false), true)]);
         assert_eq!(highest_before(&known, &boot(6, &[21, 25, 26], false)), 1);
         assert_eq!(highest_before(&known, &boot(6, &[21, 36], false)), 5);
@@ -426,7 +415,7 @@ mod tests {
         assert_eq!(known.heard, [31, 0, 0, 0]);
     }
 
-    /// The ring has changed since the replicas forgot something, so it does not say who stood in then.
+    /// The ring has changed since the replicas collected, so it does not say who was a fallback then.
     #[test]
     fn a_disk_is_old_if_it_has_kept_hints_since_before_a_tombstone_gc_that_it_does_not_know() {
         let mut site = alone();

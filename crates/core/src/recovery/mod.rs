@@ -1,4 +1,4 @@
-//! How a replica becomes complete: after a restart, a lost disk or damage, and when a partition moves to another node.
+//! Recovery: how a replica becomes complete after a restart, a lost disk or corruption, and when a partition moves.
 
 pub(crate) mod boot;
 pub(crate) mod moves;

@@ -1,9 +1,8 @@
-//! Moves: how a partition gets from one replica to the next, as one node sees it. What is decided about it says what the node is to it;
-//! once the node has done what that asks for, it proposes the next step. A node that crashes reads in the ring where it was.
+//! Partition moves (rebalancing), as one node sees them. The ring gives the node a role in each move; once it has done that role's work, it proposes the next step. After a crash it resumes from what the ring says.
 //!
 //! ```text
-//! target: copies, unnoticed ──Join──▶ takes writes, reads what it lacks ──Switch──▶ replica
-//! replica: ─────────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ former: clears out ──Clear──▶ nobody
+//! target:  copies ──Join──▶ takes writes, catches up ──Switch──▶ replica
+//! replica: ────────────────────────────────────────────Switch──▶ leaves ──Finish──▶ cleans up ──Clear──▶ no role
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,15 +14,14 @@ use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Change, Cluster, Move, Part, Replicas, Stage, Step};
 use crate::site::Site;
 
-/// A node looks for ready steps so many milliseconds after the first may be ready. So those that follow share its proposal.
+/// The delay before looking for ready steps, in milliseconds, so that those ready soon after share one proposal.
 const LOOK_AFTER_MS: u64 = 100;
-/// Each entry costs every node two syncs and a new ring. So beside clients, nodes propose when their wall clocks show a multiple of
-/// so many milliseconds, and the leader makes one entry of that. Clocks that differ only cost the sharing.
+/// Each log entry costs every node two syncs and a new ring. So under client traffic, nodes propose when their wall clocks show a multiple of this many milliseconds, and the leader batches the proposals into one entry. Clock skew only costs the batching.
 pub const BEAT_MS: u64 = 500;
 /// A proposal that is not decided after so many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
-/// True if this replica must read the copy of one that goes without a successor.
+/// True if this replica must read the data of one that leaves without a successor.
 #[must_use]
 pub fn inherits(node: NodeId, part: &Part) -> bool {
     let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
@@ -61,7 +59,7 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
         }
         return (speaker == node || first == Some(node)).then_some(step);
     }
-    // No node comes, or no living one goes: all that stay must do their share.
+    // No node joins, or no live one leaves: all that stay must do their share.
     let stayers: Replicas = part.next_replicas().into_iter().filter(is_alive).collect();
     let is_hasty = active(Mutant::StayersNotTold) && step == Step::Finish;
     if is_hasty || stayers.iter().all(|stayer| part.ready.contains(stayer)) {
@@ -70,32 +68,32 @@ pub fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster) -> Opt
     (stayers.contains(&node) && !part.ready.contains(&node)).then_some(Step::Ready(node))
 }
 
-/// What is under way at this node.
+/// The moves in progress at this node.
 #[derive(Debug, Default)]
 pub struct Moves {
     /// Places of which a target has its first copy, or of which a replica has read what it inherits.
     pub copied: BTreeSet<Place>,
-    /// The disk does not say yet what is held of these places. No step rests on them until it does.
+    /// Places whose replica state is not durable yet. No step rests on them until it is.
     saving: BTreeMap<Place, Token>,
     asked: BTreeMap<Token, Place>,
     /// The newest ring that was known when each peer last greeted. What a peer said until then may be of another disk.
     pub greeted_in: BTreeMap<NodeId, u64>,
     /// When steps are proposed next, beside the node's housekeeping.
     pub due: Time,
-    /// Steps never wait for the beat.
+    /// Steps never wait for the proposal interval.
     pub skips_beat: bool,
     /// The first step of the last proposal, and when that was made.
     proposed: Option<((cluster::PartId, u64, Step), Time)>,
 }
 
 impl Moves {
-    /// The disk was asked to say what is held of a place.
+    /// Notes that a place's replica state is being written.
     pub fn on_asked(&mut self, place: Place, token: Token) {
         self.saving.insert(place, token);
         self.asked.insert(token, place);
     }
 
-    /// Something is durable; gives the place if it was the last word on one.
+    /// Handles a durable write; returns the place if it was that place's latest replica state.
     pub fn on_stored(&mut self, token: Token) -> Option<Place> {
         let place = self
             .asked
@@ -104,7 +102,7 @@ impl Moves {
         self.saving.remove(&place).map(|_| place)
     }
 
-    /// True if the disk says what this node holds of a place.
+    /// True if the replica state of a place is durable.
     #[must_use]
     pub fn is_saved(&self, place: Place) -> bool {
         !self.saving.contains_key(&place)
@@ -133,7 +131,7 @@ impl Moves {
         self.due = self.due.min(site.now.time.plus_ms(ms));
     }
 
-    /// True if steps wait for the next beat.
+    /// True if steps wait for the next proposal interval.
     #[must_use]
     pub fn keeps_beat(&self, site: &Site) -> bool {
         site.traffic.has_clients && !self.skips_beat
@@ -148,7 +146,7 @@ mod tests {
         ids.iter().map(|id| NodeId(*id)).collect()
     }
 
-    /// Nodes repeated their steps ten times a second. On a busy machine that stalled them until requests failed.
+    /// Repeating steps ten times a second would stall a busy machine until requests fail.
     #[test]
     fn steps_wait_until_the_last_proposal_is_decided_or_lost() {
         let (placement, partition) = (cluster::PlacementId(1), crate::base::id::PartitionId(0));

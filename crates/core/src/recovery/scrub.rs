@@ -1,10 +1,8 @@
-//! The scrub: reads everything on disk past every cache, a part at a time within a bound of bytes a second, for ever. A
-//! damaged record is noted and repaired from the other replicas; of damage beyond records the copies that may have records in
-//! it are marked as being rebuilt, durably, before the store gives the damaged file up.
+//! The scrub: continually verifies everything on disk, bypassing caches, under a rate limit. A corrupt record is repaired from the other replicas. For a corrupt file, every replica that may have records in it is durably marked as rebuilding before the store discards the file.
 //!
 //! ```text
 //! waiting ──a day since the last pass began, or asked for──▶ passing ──part by part──▶ waiting
-//! corrupt file: copies marked as rebuilding ──durable──▶ file discarded ──done──▶ copies pulled from the other replicas
+//! corrupt file: replicas marked as rebuilding ──durable──▶ file discarded ──done──▶ records pulled from other replicas
 //! ```
 
 use std::collections::BTreeMap;
@@ -26,18 +24,18 @@ const PASS_PERIOD_MS: u64 = 24 * 60 * 60 * 1_000;
 const BOOT_PAUSE_MS: u64 = 60_000;
 /// A pass that damage calls for begins at most this often, in milliseconds.
 const CALLED_PERIOD_MS: u64 = 60_000;
-/// Where the pass is, is written down this often, in milliseconds.
+/// How often the pass's position is persisted, in milliseconds.
 const SAVE_PERIOD_MS: u64 = 30_000;
 /// A part takes about this long at the bound, in milliseconds.
 const PART_MS: u64 = 250;
-/// Least and most bytes of a part.
+/// Least bytes of a part.
 const PART_BYTES_MIN: u64 = 4 << 10;
-/// See [`PART_BYTES_MIN`].
+/// Most bytes of a part.
 const PART_BYTES_MAX: u64 = 1 << 20;
-/// How long after a store that could not read it is asked again, in milliseconds.
+/// The delay before a failed read of the store is retried, in milliseconds.
 const RETRY_MS: u64 = 5_000;
 
-/// What an operator may know of the scrub.
+/// The scrub's progress, for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ScrubProgress {
     /// A pass is under way.
@@ -46,7 +44,7 @@ pub struct ScrubProgress {
     pub done_per_mille: u16,
     /// When it, or the last one, began.
     pub begun: Option<Wall>,
-    /// When the last whole pass ended.
+    /// When the last complete pass ended.
     pub ended: Option<Wall>,
     /// Records verified by this pass.
     pub records: u64,
@@ -59,9 +57,9 @@ pub struct ScrubProgress {
 /// What is done about a corrupt file.
 #[derive(Debug)]
 enum Discard {
-    /// The marks of the copies are not durable yet; this is the last of them.
+    /// The rebuilding marks are not durable yet; this waits for the last of them.
     Marking(Corruption, Vec<Place>),
-    /// The store is giving the file up.
+    /// The store is discarding the file.
     Discarding(Vec<Place>),
 }
 
@@ -77,7 +75,7 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    /// Goes on where the last boot was.
+    /// Resumes where the last boot stopped.
     #[must_use]
     pub fn new(memory: ScrubMemory, site: &Site) -> Self {
         let since_begun = site.now.wall.0.saturating_sub(memory.begun.0);
@@ -102,13 +100,12 @@ impl Scrub {
         }
     }
 
-    /// A run that was asked for is not over.
+    /// True while an operator's run is in progress.
     #[must_use]
     pub fn is_run_going(&self) -> bool {
         self.runs.is_going()
     }
 
-    /// When something is due.
     #[must_use]
     pub fn due(&self) -> Time {
         if self.asked.is_some() { Time::NEVER } else { self.due }
@@ -139,7 +136,7 @@ impl Scrub {
         self.asked = Some((token, site.now.time));
     }
 
-    /// Damage was met by somebody else: where one record is damaged others may be, so a pass begins soon.
+    /// Damage was found outside the scrub. More records may be damaged, so a pass begins soon.
     pub fn on_damage(&mut self, site: &Site) {
         let last = self.progress.begun.unwrap_or(Wall(0)).0;
         let is_recent = site.now.wall.0.saturating_sub(last) < CALLED_PERIOD_MS;
@@ -149,10 +146,10 @@ impl Scrub {
         }
     }
 
-    /// A store effect is answered; `Err` if it was not asked for here. Gives the places whose copies are to be pulled now.
+    /// Handles a store reply, and returns the places to pull now.
     ///
     /// # Errors
-    /// Gives the reply back.
+    /// Returns the reply if it is not for the scrub.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Result<Vec<Place>, StoreReply> {
         if let Some((asked, at)) = self.asked
             && asked == token
@@ -182,25 +179,25 @@ impl Scrub {
         }
     }
 
-    /// The file is given up: the copies of these places are marked, durably.
+    /// Discards the file. These places are already durably marked as rebuilding.
     pub fn discard(&mut self, corrupt: Corruption, places: Vec<Place>, site: &mut Site) {
         site.stats.discarded_files += 1;
         let token = site.ask_store(StoreOp::Discard(corrupt));
         self.discards.insert(token, Discard::Discarding(places));
     }
 
-    /// The file is to be given up as soon as the marks of these copies are durable; `token` is that of the last of them.
+    /// Discards the file once the marks of these places are durable; `token` is that of the last mark.
     pub fn discard_after(&mut self, token: Token, corrupt: Corruption, places: Vec<Place>) {
         self.discards.insert(token, Discard::Marking(corrupt, places));
     }
 
-    /// True while a file is being given up.
+    /// True while a file is being discarded.
     #[must_use]
     pub fn is_discarding_any(&self) -> bool {
         !self.discards.is_empty()
     }
 
-    /// True while the copy of a place waits for a file to be given up: it is not to be pulled before.
+    /// True while a place waits for a file to be discarded; it must not be pulled before.
     #[must_use]
     pub fn is_discarding(&self, place: Place) -> bool {
         self.discards.values().any(|discard| match discard {
@@ -208,7 +205,6 @@ impl Scrub {
         })
     }
 
-    /// Where the scrub is.
     #[must_use]
     pub fn progress(&self) -> ScrubProgress {
         self.progress
@@ -264,7 +260,7 @@ impl Scrub {
 
     fn save(&mut self, site: &mut Site) {
         self.saved_at = site.now.time;
-        // Nobody waits for it: what is not kept is read again.
+        // Nobody waits for this write: if it is lost, that part is scrubbed again.
         site.ask_store(StoreOp::PutMeta(Meta::Scrub(self.memory.clone())));
     }
 }

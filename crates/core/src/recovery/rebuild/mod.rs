@@ -1,8 +1,7 @@
-//! Reading places from other replicas: for a replica that may have lost something, and for moves. With each question the node names the
-//! records that it has there, so it is sent only what it lacks. A second reading, or one after a restart, sends little.
+//! Rebuilds: streaming a partition from other replicas, after data loss or for a move. Each request carries fingerprints of the records that the node already has, so only what it lacks is sent, and a repeated or restarted rebuild is cheap.
 //!
 //! ```text
-//! look at an own page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas are read──▶ pulled
+//! read a local page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas read──▶ pulled
 //! ```
 
 mod sources;
@@ -26,29 +25,29 @@ use crate::site::backlog::Account;
 
 /// How long an unanswered pull is waited for, in milliseconds.
 const PULL_TIMEOUT_MS: u64 = 5_000;
-/// How long a place rests of which something could not be given or merged, in milliseconds.
+/// The delay before retrying a place of which something could not be read or merged, in milliseconds.
 const AGAIN_MS: u64 = 5_000;
 /// How long a replica that refused is not asked, in milliseconds. Most often it is about to hear of a new ring.
 const REFUSED_MS: u64 = 100;
 /// How soon to look whether pages have become durable, in milliseconds.
 const MERGE_MS: u64 = 2;
-/// A record counts as so many bytes more for the pace: small ones cost the processor, not the network.
+/// Each record counts as this many extra bytes against the rate: small ones cost CPU rather than network.
 const RECORD_COST_BYTES: u64 = 128;
 
-/// Beside clients, the gap between two pages is so many times as long as the last page took. Busy nodes so get fewer pages.
+/// Under client traffic, the gap between two pages is this many times as long as the last page took, so busy nodes get fewer pages.
 const GAP_FACTOR: u64 = 8;
 /// No gap is shorter, in microseconds.
 const GAP_US_MIN: u64 = 2_000;
 /// No gap is longer, in microseconds: a page may have taken long only because its replica is far away.
 const GAP_US_MAX: u64 = 12_000;
 
-/// A page on its way.
+/// A page in flight.
 #[derive(Debug)]
 struct Pulling {
     aim: Aim,
     from: NodeId,
     range: Range,
-    /// This node still looks at its own page.
+    /// Set while this node still reads its own page.
     looking: Option<Token>,
     op: OpId,
     deadline: Time,
@@ -67,21 +66,21 @@ struct Begun {
 pub struct Rebuild {
     left: BTreeMap<(Aim, Place), Sources>,
     pulling: BTreeMap<Place, Pulling>,
-    /// Places of which nothing is left.
+    /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
     begun: BTreeMap<BucketId, Begun>,
     /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
     /// The pace allows the next page then.
     paced_until: Time,
-    /// If the last page had to spare clients: the next one is short, and is not asked for before then.
+    /// Set if the last page had to yield to clients: the next one is short, and is not requested before this time.
     gap_until: Option<Time>,
     gap_us: u64,
     runs: Runs,
     due: Time,
 }
 
-/// What stands for a record in a [`Pull`].
+/// Identifies a record in a [`Pull`].
 #[must_use]
 pub fn fingerprint(key: &RecordKey, record: &Record) -> u64 {
     record_hash(key, record) as u64
@@ -167,7 +166,7 @@ impl Rebuild {
             .chain(self.gap_until);
         let waits = waits.chain((merging > 0).then(|| now.plus_ms(MERGE_MS)));
         self.due = waits.filter(|until| *until > now).min().unwrap_or(Time::NEVER);
-        // An old disk would remove what comes, with all that is older than what the others have forgotten.
+        // An old disk would remove the incoming records along with its obsolete ones.
         if site.is_unsettled || site.out_of_service {
             return;
         }
@@ -217,7 +216,7 @@ impl Rebuild {
         })
     }
 
-    /// This node's own page is read: the other replica is asked. Gives the reply back if it was not asked for here.
+    /// The local page is read: asks the other replica. Returns the reply if it is not for a rebuild.
     pub fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some((&place, pulling)) = self.pulling.iter_mut().find(|entry| entry.1.looking == Some(token)) else {
             return Some(reply);
@@ -258,7 +257,7 @@ impl Rebuild {
         };
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
         let goes_on = reply.next.as_ref().is_none_or(|next| *next > range.start);
-        // A page that was read long ago may hold what all replicas have forgotten since.
+        // A page that was read long ago may hold records that all replicas have collected since.
         if reply.failed || deadline <= site.now.time || !is_of_place || !goes_on {
             if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
                 sources.on_failed(from);
@@ -309,7 +308,7 @@ impl Rebuild {
             Aim::Restore => site.stats.rebuilt_records += records,
             Aim::CatchUp | Aim::FirstCopy => site.stats.copied_bytes += bytes,
         }
-        // A copy that is missing is more urgent than the clients' latency.
+        // Restoring a missing replica is more urgent than client latency.
         let replicas = site.routing.replicas(place);
         let is_urgent = !self.begun.is_empty() || site.routing.living(&replicas) < replicas.len();
         let spares_clients = !is_urgent && (reply.has_clients || site.traffic.has_clients);
@@ -325,7 +324,7 @@ impl Rebuild {
         self.pulled.extract_if(.., |place, _| !is_merging(*place)).collect()
     }
 
-    /// A peer went away: what it was giving is asked of another, or of it again.
+    /// A peer went down: its page is requested again, from it or another replica.
     pub fn on_peer_down(&mut self, node: NodeId) {
         self.pulling.retain(|_, pulling| pulling.from != node);
         self.left.values_mut().for_each(|sources| sources.on_peer_down(node));
@@ -374,7 +373,7 @@ impl Rebuild {
     }
 }
 
-/// A target takes over what the replicas have promised of the partition. A replica that has lost something must find out what.
+/// A move's target inherits the replicas' GC promises for the partition. A replica that has lost data must find out what it lost.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_target =

@@ -1,4 +1,4 @@
-//! Whose copies of a place a node must read, and how far it has read them.
+//! Rebuild sources: which replicas of a place a node must read, and how far it has read each.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -8,14 +8,13 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::site::Site;
 
-/// A replica that goes and can't read a page so many times in a row has a damaged disk: the other replicas are read instead.
+/// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read instead.
 const FAILURES_MAX: u8 = 12;
 
 /// Why a place is read from other replicas, the most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Aim {
-    /// The replicas change, and this node must have all that was acknowledged before. The complete copy of the replica that goes is
-    /// enough. If there is none, all replicas are read: that also proves that each of them knows of the change.
+    /// The replicas change, and this node must have every acknowledged write. The leaving replica's complete copy is enough. Without one, all replicas are read, which also proves that each knows of the change.
     CatchUp,
     /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
     Restore,
@@ -33,7 +32,7 @@ pub enum Shortfall {
 }
 
 impl Shortfall {
-    /// Its name in answers.
+    /// Its name in API responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -42,7 +41,7 @@ impl Shortfall {
         }
     }
 
-    /// The same for people.
+    /// A description for people.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -54,7 +53,7 @@ impl Shortfall {
 
 #[derive(Debug)]
 pub(super) struct Sources {
-    /// So many complete copies more.
+    /// How many more complete copies are needed.
     needed: usize,
     /// This replica is read before all others, and its complete copy is enough.
     leaver: Option<NodeId>,
@@ -83,7 +82,7 @@ impl Sources {
             .filter(|replica| site.peers.is_known(replica.node))
             .collect();
         if others.is_empty() {
-            // The only replica has lost its copy: the one before it may not have cleared out yet.
+            // The only replica has lost its data, but its predecessor may not have cleaned up yet.
             let before = replicas.others().iter();
             others.extend(before.filter(|replica| site.peers.is_known(replica.node)));
         }
