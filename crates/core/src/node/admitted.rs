@@ -1,5 +1,4 @@
-//! Where client requests meet admission: they begin, wait their turn, or are turned away. What nodes say to one another is
-//! no part of this: gossip, boots and acknowledgements never wait behind client work.
+//! Admission control of client requests: they start, queue, or are shed. Messages between nodes bypass it, so gossip, boot handshakes and acknowledgements never wait behind client work.
 
 use super::Node;
 use crate::base::id::RequestId;
@@ -23,7 +22,7 @@ impl Node {
         self.admission.set_limits(limits);
     }
 
-    /// Changes how many bytes reads may have on their way to this node. Holds from the next step on.
+    /// Changes the memory budget for read replies, from the next step on.
     pub fn set_room(&mut self, bytes_max: usize) {
         self.site.memory_budget.set_bytes_max(bytes_max);
     }
@@ -33,7 +32,7 @@ impl Node {
         self.site.memory_budget.is_spent = is_spent;
     }
 
-    /// What they have taken of it.
+    /// The bytes of that budget that reads have reserved.
     #[must_use]
     pub fn room_taken(&self) -> usize {
         self.site.memory_budget.taken()
@@ -55,7 +54,7 @@ impl Node {
         None
     }
 
-    /// Begins requests that waited, while there is room.
+    /// Starts queued requests while the limit allows.
     pub(super) fn let_in(&mut self) {
         while let Some(waiting) = self.admission.next(self.site.now.time) {
             let WaitingRequest { id, command, deadline } = waiting;
@@ -64,7 +63,7 @@ impl Node {
         }
     }
 
-    /// Turns away those that have waited too long.
+    /// Sheds the requests that have waited too long.
     pub(super) fn turn_away_late(&mut self) {
         for late in self.admission.shed(self.site.now.time) {
             self.turn_away(&late);

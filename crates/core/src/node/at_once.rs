@@ -1,6 +1,4 @@
-//! Reads of what only this node holds, answered inside the call from records that are at hand: no operation, no message,
-//! no quorum of one. Whatever is not plain (other replicas, a commit under way, a record that must be fetched, a
-//! command that is at fault) is left to the operation, which answers the same.
+//! Single-replica fast path for reads: answered synchronously from records that the store has at hand, without an operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid command) takes the normal path, which gives the same answer.
 
 use std::sync::Arc;
 
@@ -143,7 +141,7 @@ fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage:
     Some(Outcome::View(Box::new(seen), ALONE))
 }
 
-/// As [`alone`], of a target.
+/// [`alone`] for a target.
 pub(super) fn alone_at<'a>(
     target: &Target,
     asked: Option<QuorumSize>,

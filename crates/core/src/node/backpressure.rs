@@ -1,5 +1,4 @@
-//! Where the node's backlog meets its peers and its driver: a node whose disk is behind lets other replicas stamp, and takes only so many
-//! bytes of their commands.
+//! Backpressure between nodes: a node whose disk is behind lets other replicas coordinate, and bounds the bytes of commands that it accepts from them.
 
 use super::Node;
 use crate::base::id::{NodeId, OpId};
@@ -8,7 +7,7 @@ use crate::site::backlog::{Account, JOB_BYTES};
 
 /// A disk is behind if a write waits so long to be stamped, in milliseconds: as long as a slow sync takes.
 const BEHIND_MS: u64 = 500;
-/// The node calls itself slow for so long after that, in milliseconds, so that writes don't swing between replicas.
+/// The node then reports itself slow for this long, in milliseconds, so that writes don't flap between replicas.
 const SLOW_MS: u64 = 2_000;
 
 impl Node {
@@ -23,8 +22,7 @@ impl Node {
         self.site.backlog.memory_bytes() + self.hints.bytes() as usize
     }
 
-    /// A disk is slow if its syncs are, or if it takes less than it is given. A node says so at once: the others must not wait for it
-    /// until its next turn to speak.
+    /// A disk is slow if its syncs are, or if it can't keep up with its writes. The node announces that at once, without waiting for the next gossip period.
     pub(super) fn judge_disk(&mut self) {
         let now = self.site.now.time;
         if self.local_replica.longest_wait_ms(now) >= BEHIND_MS {
@@ -42,8 +40,8 @@ impl Node {
 
     /// True if a command of another node may begin here; it must then be followed by [`Self::leave_forwarded`].
     pub(super) fn enter_forwarded(&mut self, from: NodeId, op: OpId, command: &Command) -> bool {
-        let has_room = !self.site.backlog.is_full(Account::Forwarded);
-        let may_begin = self.admission.enter_forwarded(has_room);
+        let has_capacity = !self.site.backlog.is_full(Account::Forwarded);
+        let may_begin = self.admission.enter_forwarded(has_capacity);
         if may_begin {
             let bytes = JOB_BYTES + command.payload_bytes();
             let charge = self.site.backlog.charge(Account::Forwarded, bytes);

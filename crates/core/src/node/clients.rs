@@ -1,4 +1,4 @@
-//! Where presence meets the rest of the node: whether this node is ready, which group it leads, and so where clients are sent.
+//! Client routing: tells presence whether this node is ready and which group it leads, which decides where clients are sent.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) struct Clients {
 }
 
 impl Node {
-    /// A step from which on the node tells its peers of its clients, who find it at this `host:base_port`.
+    /// A step after which the node advertises itself to its peers as serving clients at this `host:base_port`.
     pub fn serve_clients(&mut self, now: Now, address: &str, out: &mut Outbox) {
         self.enter(now, out);
         let status = Status {
@@ -146,7 +146,7 @@ impl Node {
         part.map_or(&[], |part| &part.replicas)
     }
 
-    /// Of this node and the peers in reach. A peer of release 0.2 says none, and would refuse ROLE and CLUSTER.
+    /// The statuses of this node and its reachable peers. A peer of release 0.2 reports none, and would refuse ROLE and CLUSTER.
     fn statuses(&self, presence: &Presence) -> Vec<(NodeId, Status)> {
         let of_peer = |node| Some((node, presence.status_of(node)?));
         let peers = self.site.peers.up().filter_map(of_peer);
@@ -170,7 +170,7 @@ impl Node {
     }
 }
 
-/// Clients get it in lines of text.
+/// Addresses are sent to clients in lines of text, so they are checked first.
 fn is_address(text: &str) -> bool {
     text.len() <= MEMBER_TEXT_BYTES_MAX && split_address(text).is_some_and(|(_, port)| port <= BASE_PORT_MAX)
 }

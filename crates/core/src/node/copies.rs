@@ -1,5 +1,4 @@
-//! Where scrub, rebuild and the replica meet: copies that can't be relied on are marked, pulled from the other replicas, and
-//! counted again.
+//! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled from the others, and counts for reads again once it is complete.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +27,7 @@ pub(super) struct Giving {
     range: Range,
     /// Fingerprints of what it has there.
     held: BTreeSet<u64>,
-    /// This node's own copy was not complete when it was read.
+    /// The local replica was incomplete when it was read.
     is_partial: bool,
 }
 
@@ -44,7 +43,7 @@ impl Node {
         } = pull;
         let partitions = self.site.routing.partitions();
         let place = partitions.touched(&range).map(|(first, _)| (first, range.bucket));
-        // A replica that does not know of a change yet may still acknowledge something, or forget what the asking node copies.
+        // A replica that does not know of a change yet may still acknowledge writes, or collect what the asking node copies.
         let is_in_time = place.is_some_and(|place| self.site.routing.is_in_time(epoch, place));
         if !is_in_time && !active(Mutant::ComparedEarly) {
             self.site.refuse(from, Some(op), 0, Refusal::WrongEpoch);
@@ -69,7 +68,7 @@ impl Node {
         self.site.replica_states.are_complete(range, partitions)
     }
 
-    /// The page is read: it goes to whoever has asked for it.
+    /// Sends a page that was read to the peer that asked for it.
     pub(super) fn give(&mut self, giving: Giving, reply: StoreReply) {
         let page = match reply {
             StoreReply::Page(page) => Some(page),
@@ -146,8 +145,7 @@ impl Node {
         self.site.damage.on_repaired(key, repaired, self.site.now.time);
     }
 
-    /// A file of the store is damaged: the copies that may have records in it count for nothing from now on, and once that
-    /// is durable the store gives the file up. Without it older versions may show, so nothing of this life is stamped again.
+    /// A store file is corrupt. The replicas that may have records in it stop counting, and once that is durable the store discards the file. Older versions may then show, so this actor epoch stamps no more.
     pub(super) fn give_up(&mut self, corrupt: Corruption) {
         let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);
@@ -176,7 +174,7 @@ impl Node {
         self.scrub.discard_after(last, corrupt, places);
     }
 
-    /// The copy of a place can't be relied on: it is rebuilt, unless there is no other.
+    /// Rebuilds the local replica of a place that can't be relied on, unless it is the only one.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
         if self.site.replica_states.is_complete(place) {
             self.hold(place, Some(ReplicaState::Rebuilding));
@@ -196,7 +194,7 @@ impl Node {
         self.rebuild.go_on(self.local_replica.pages_merging(), &mut self.site);
     }
 
-    /// This node's disk has forgotten something: nothing that it holds can be relied on.
+    /// This node's disk has lost data, so nothing on it can be relied on.
     pub(super) fn rebuild_everything(&mut self) {
         for place in Arc::clone(self.ring()).places() {
             if self.site.routing.is_replica(self.site.id, place) {
@@ -207,7 +205,7 @@ impl Node {
         }
     }
 
-    /// What the disk says to hold counts, but for what it may have lost, or never had.
+    /// Trusts the replica states on disk, except for what the disk may have lost or never had.
     pub(super) fn take_stock(&mut self, boot: &BootState) {
         let ring = Arc::clone(self.ring());
         self.site.generations.retain(|place, _| ring.part(*place).is_some());
@@ -223,7 +221,7 @@ impl Node {
     }
 }
 
-/// True if a bucket's copies are after this boot what they were before.
+/// True if a bucket's records have survived the restart intact.
 fn is_kept(bucket: &Bucket, boot: &BootState) -> bool {
     let may_have_lost = bucket.durability == Durability::Buffered && boot.marker.is_none();
     bucket.storage == StorageClass::Disk && !may_have_lost

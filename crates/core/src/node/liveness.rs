@@ -1,5 +1,4 @@
-//! Where gossip meets the rest of the node: it is given connections and time, and what it finds out goes to the peers,
-//! the operations and the operator.
+//! Failure detection: feeds gossip with connections and time, and passes its verdicts to the peer table, the operations and the operator.
 
 use super::Node;
 use crate::base::id::NodeId;
@@ -13,7 +12,7 @@ use crate::protocol::effect::{Effect, Notice};
 use crate::protocol::message::Message;
 use crate::site::event::Event;
 
-/// Names the question that tells a leaving node who has heard of it; gossip begins its own numbers by chance.
+/// The nonce of the probe that tells a leaving node which peers have heard the news. Gossip starts its own at random.
 const LEAVING_NONCE: u64 = u64::MAX;
 
 impl Node {
@@ -26,7 +25,7 @@ impl Node {
         self.look_at_clients_now();
         self.site.circuits.on_connection(node, self.site.now.time);
         self.gossip.on_connection(node, up, self.site.now.time);
-        // Before this node introduces itself: who has answered that has heard that it lives, and has said who else does.
+        // Before this node's greeting: a peer that answers it has then heard that this node is alive, and has said who else is.
         self.gossip_to_world();
         if up {
             self.boots.greet(node, &mut self.site);
@@ -56,7 +55,7 @@ impl Node {
         }
     }
 
-    /// The store's health is another.
+    /// The store's health has changed.
     pub(super) fn on_health(&mut self, health: StoreHealth) {
         let slow = self.site.health.slow;
         self.site.health = StoreHealth { slow, ..health };
@@ -67,8 +66,7 @@ impl Node {
         }
     }
 
-    /// Others had better ask another node from now on: they hear of it as if syncs were slow here. A question follows, whose
-    /// answer comes after all that they have sent without knowing.
+    /// Steers peers away from this node by reporting slow syncs. A probe follows, whose answer arrives after everything that a peer sent before it knew.
     pub(super) fn on_leave(&mut self) {
         self.is_leaving = true;
         self.consistent.on_leave(&mut self.site);
@@ -82,7 +80,7 @@ impl Node {
         }
     }
 
-    /// A peer has answered what followed the news that this node leaves.
+    /// A peer has answered the probe that followed the news that this node leaves.
     pub(super) fn note_informed(&mut self, node: NodeId, message: &GossipMessage) {
         if matches!(message, GossipMessage::ProbeReply { nonce, .. } if *nonce == LEAVING_NONCE) {
             self.uninformed.retain(|other| *other != node);
@@ -95,7 +93,7 @@ impl Node {
         !self.uninformed.iter().any(|node| self.site.peers.is_up(*node))
     }
 
-    /// What a peer has said of itself steers who is asked to read, and who to stamp.
+    /// A peer's reported load steers which replicas are asked to read and to coordinate.
     pub(super) fn note_load(&mut self, node: NodeId) {
         let is_slow = self.gossip.state(node).is_some_and(|state| state.load.slow);
         self.site.circuits.set_slow(node, is_slow);
@@ -143,7 +141,7 @@ impl Node {
         }
     }
 
-    /// Sends what gossip wants said, and lets the rest of the node know what is believed of its peers.
+    /// Sends gossip's messages, and passes its verdicts on peers to the rest of the node.
     pub(super) fn gossip_to_world(&mut self) {
         while let Some(output) = self.gossip.take() {
             match output {

@@ -1,4 +1,4 @@
-//! What peers say, and to which part of the node it goes.
+//! Message dispatch: routes each message from a peer to the part of the node that handles it.
 
 use super::Node;
 use crate::available::coordinator::validate::CheckedTarget;
@@ -30,7 +30,7 @@ impl Node {
         if !self.site.peers.is_known(from) {
             return;
         }
-        // Numbers may differ while a change spreads: what was planned with another than this node's says so itself.
+        // Ring numbers may differ while a change spreads: requests carry the epoch that they were planned with.
         if epoch.hash != self.site.routing.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
             self.site.stats.wrong_epoch += 1;
             self.site.notice(Notice::RingConflict { node: from });
@@ -116,7 +116,7 @@ impl Node {
                 }
             }
             Message::Pull(pull) => self.on_pull(from, pull),
-            // It was asked for before the pages that fill the room had come.
+            // It was requested before other pages filled the backlog.
             Message::PullReply(reply) if self.site.backlog.is_full(Account::Copied) => {
                 self.rebuild.on_refused(from, reply.op, self.site.now.time);
             }
@@ -143,7 +143,7 @@ impl Node {
         }
     }
 
-    /// Nothing was done with what an operation has asked of a peer.
+    /// A peer has refused an operation's request, without effect.
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
         if reason == Refusal::WrongEpoch {
             self.on_other_ring.insert(from);
@@ -156,7 +156,7 @@ impl Node {
         }
     }
 
-    /// Asks what of a key this node holds: its own copy, or what it keeps for others.
+    /// Reads what this node holds of a key, as a replica or in hints.
     pub(super) fn read(&mut self, asker: Asker, want: ReadWant) {
         if !self.site.routing.is_question_in_time(asker.epoch, &want) {
             return asker.refuse(&mut self.site);
@@ -192,14 +192,14 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
             return;
         }
-        // It would be removed with what is older than what the others have forgotten.
+        // It would be removed along with the old disk's obsolete records.
         if self.site.is_unsettled {
             self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;
         }
         let places = &self.site.routing;
         let place = write.records.first().map(|record| places.place_of(&record.0));
-        // Before all else: who is no replica any more must not be taken for one that fails.
+        // Check this first: a node that is no longer a replica must not be taken for a failing one.
         if write.op.is_some() && place.is_some_and(|place| !places.is_in_time(write.epoch, place)) {
             self.site.refuse(from, write.op, write.attempt, Refusal::WrongEpoch);
             return;
@@ -228,7 +228,7 @@ impl Node {
     }
 
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
-        // A copy of one that was run or refused. Not even a refusal may be said: the sender would try elsewhere.
+        // A duplicate of a command that was run or refused. Not even a refusal may be sent: the sender would try elsewhere.
         if !self.site.peers.note_forward(from, forward.number) {
             return;
         }

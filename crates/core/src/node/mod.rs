@@ -1,5 +1,4 @@
-//! One node's core: where the protocols meet. Inputs are handed to the operation, replica or protocol that they concern;
-//! what these ask of one another is done before the step ends.
+//! The node: the top-level state machine that connects all protocols. Each input goes to the operation, replica or protocol that it concerns, and whatever these ask of one another is done before the step ends.
 
 mod admitted;
 mod at_once;
@@ -54,9 +53,9 @@ use crate::site::backlog::Charge;
 use crate::site::event::Event;
 use crate::site::local::{Local, Origin, RunsAt};
 
-/// How often an idle node says something to its peers, in milliseconds.
+/// The heartbeat interval of an idle node, in milliseconds.
 const PULSE_MS: u64 = 5_000;
-/// Gossip draws from a generator of its own, so that what it does moves no other choice.
+/// Gossip has its own random generator, so that it does not perturb other random choices.
 const GOSSIP_SEED: u64 = 0x676f_7373_6970;
 /// So does the cluster group.
 const GROUP_SEED: u64 = 0x0067_726f_7570;
@@ -69,7 +68,7 @@ pub struct Node {
     site: Site,
     operations: Operations,
     admission: Admission<WaitingRequest>,
-    /// What the commands hold that other nodes have forwarded.
+    /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
     /// The store says that its syncs are slow.
@@ -103,9 +102,9 @@ pub struct Node {
     is_leaving: bool,
     /// What the driver has measured last.
     usage: Option<Usage>,
-    /// Peers that may not know it yet.
+    /// Peers that may not know yet that this node leaves.
     uninformed: Vec<NodeId>,
-    /// What waits for time was looked after at this moment.
+    /// When the timers last ran.
     timed_at: Time,
     housekeeping_at: Time,
     pulse_at: Time,
@@ -220,7 +219,7 @@ impl Node {
     }
 
     fn leave(&mut self, storage: Option<&mut dyn AtHand>, out: &mut Outbox) {
-        // Of many inputs of one moment the first does it. What becomes due meanwhile has its tick.
+        // Timers run once for all inputs with the same time. Whatever becomes due meanwhile gets its own tick.
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
@@ -271,7 +270,7 @@ impl Node {
         }
         let operations_max = match origin {
             Origin::Client(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
-            // The parts of a batch that was let in are let in, as long as ids can tell them apart.
+            // The items of an admitted batch are admitted too, as long as ids can tell them apart.
             Origin::Child(..) | Origin::Nobody => usize::MAX,
         };
         let Some(id) = self.operations.reserve(operations_max) else {
@@ -366,13 +365,13 @@ impl Node {
                 if !self.hints.on_stored(token, is_done, &mut self.site) {
                     self.boots.on_stored(token, is_done, &mut self.site);
                 }
-                // Hints take from the same room.
+                // Hints share the same backlog.
                 self.local_replica.stamp_waiting(&mut self.site);
             }
         }
     }
 
-    /// Everything that waits for time alone.
+    /// Runs the timers.
     fn on_time(&mut self) {
         let now = self.site.now;
         while let Some(due) = self.site.deadlines.pop_due(now.time) {
@@ -489,7 +488,7 @@ impl Node {
 
     fn hand(&mut self, id: OpId, event: Event) {
         let Some(operation) = self.operations.find(id) else {
-            // What this node kept for others it may have to keep for itself by now.
+            // This node may since have become a replica of what it holds hints for.
             if let Event::Wrote(from, attempt, result) = event {
                 let op = id;
                 self.hints

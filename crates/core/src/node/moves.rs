@@ -1,4 +1,4 @@
-//! Where moves meet what a node holds: each change of the ring gives it something to copy, to complete or to clear out.
+//! Rebalancing at one node: each ring change gives it partitions to copy, to complete or to clean up.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::site::background::YIELD_FACTOR;
 const DRAIN_MS: u64 = 1;
 
 impl Node {
-    /// Takes up all places that are not as they were on the ring before.
+    /// Takes up every place that has changed since the ring `before`.
     pub(super) fn follow_places(&mut self, before: &Ring) {
         let ring = Arc::clone(self.ring());
         let has_lost_member = before.members().iter().any(|member| ring.member(member.id).is_none());
@@ -52,7 +52,7 @@ impl Node {
     /// How fast a move would go at this node now.
     #[must_use]
     pub fn move_bytes_per_second(&self) -> u64 {
-        // Beside clients the gaps between pages bound it. This is the pace at the longest gaps.
+        // Under client traffic the gaps between pages bound the rate. This is the rate at the longest gaps.
         let factor = if self.site.traffic.has_clients {
             4 * YIELD_FACTOR
         } else {
@@ -126,7 +126,7 @@ impl Node {
             return;
         }
         if aim == Aim::Restore {
-            // What the copy held before may have been given up, or forgotten.
+            // What the replica held before may have been discarded or collected.
             self.site.trees.forget(place);
         }
         self.hold(place, Some(ReplicaState::Complete));
@@ -144,7 +144,7 @@ impl Node {
         self.moves.on_asked(place, token);
     }
 
-    /// The disk says what is held of a place. All earlier writes are there too, so clearing out misses none.
+    /// A place's replica state is durable. So are all earlier writes, so cleanup misses none.
     pub(super) fn on_replica_state_saved(&mut self, token: Token) {
         let Some(place) = self.moves.on_stored(token) else {
             return;
@@ -155,7 +155,7 @@ impl Node {
         self.moves.look_soon(&self.site);
     }
 
-    /// Ends the clearing of places that are clear, and proposes all steps that are ready.
+    /// Finishes the cleanup of places that are clear, and proposes all steps that are ready.
     pub(super) fn go_on_moving(&mut self) {
         if self.site.now.time < self.moves.due && self.moves.keeps_beat(&self.site) {
             return self.moves.look_soon(&self.site);
@@ -207,7 +207,7 @@ impl Node {
         site.handovers.set(ready.map(|step| (step.0, step.1)), now);
         steps.retain(|&(place, epoch, _)| {
             let is_for_peer = first(place).is_some_and(|first| site.peers.is_up(first));
-            // The primary replica may have begun a beat later.
+            // The primary replica may have begun one proposal interval later.
             let then = Time(now.0.saturating_sub(BEAT_MS * 1_000));
             !is_for_peer || site.handovers.waits_until(place, epoch, then).is_none()
         });

@@ -1,7 +1,4 @@
-//! A client's request, taken with what the store has at hand: a plain put of what only this node holds is stamped and on its
-//! way to the disk at once, without a read of the store and without a quorum of one. Whatever is not plain
-//! takes the way of every `Input::Request`, which answers the same. So do the puts of a batch, most of which begin when the store
-//! has answered an earlier one.
+//! Single-replica fast path for writes: a plain put whose only replica is this node is stamped and committed at once, from what the store has at hand, without a store read or a quorum. Anything else takes the normal path of `Input::Request`, which gives the same answer. The same goes for the puts of a batch, most of which start when the store has answered an earlier one.
 
 use std::sync::Arc;
 

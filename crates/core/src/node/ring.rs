@@ -1,5 +1,4 @@
-//! How a node follows the cluster group. It hears of a new ring once that is on its disk, and stops serving what has changed. It
-//! acts on the ring once every write that it took before is durable.
+//! Ring changes at one node, in two phases. Once a new ring is on its disk, the node stops serving what has changed. Once every write that it accepted before is durable, it acts on the new ring.
 
 use std::sync::Arc;
 

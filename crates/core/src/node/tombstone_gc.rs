@@ -1,4 +1,4 @@
-//! Where tombstone GC meets the replica and the hints.
+//! Connects tombstone GC, quarantine and cleanup to the local replica and the hints.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::model::storage::StoreReply;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
 
-/// What this node holds for itself and for others.
+/// The local replica and the hints.
 struct Held<'a> {
     local_replica: &'a mut LocalReplica,
     hints: &'a Hints,
@@ -59,7 +59,7 @@ impl Node {
         self.tombstone_gc.on_message(from, message, &mut held, &mut self.site);
     }
 
-    /// A store effect is answered; gives it back if neither tombstone GC nor the removal of leftovers has asked for it.
+    /// Handles a store reply, or returns it if it is for neither tombstone GC nor cleanup.
     pub(super) fn on_stored_for_gc(&mut self, token: Token, reply: StoreReply) -> Option<StoreReply> {
         let mut held = Held {
             local_replica: &mut self.local_replica,
@@ -69,8 +69,7 @@ impl Node {
         self.cleanup.on_stored(token, reply, &mut held, &mut self.site)
     }
 
-    /// This node's disk is not the one that it had. What it holds may have been forgotten by all others since, so that it
-    /// must know before it says that it is settled.
+    /// This node's disk is not the one it had, and may hold records that all others have collected since. The node must find out before it reports that it has settled.
     pub(super) fn begin_settling(&mut self) {
         // In a new directory there is nothing older: it settles at once, and learns what others may ask it for.
         let is_new = !self.boots.has_a_past();
@@ -100,7 +99,7 @@ impl Node {
         };
         let was_behind = self.site.is_unsettled;
         if was_behind {
-            // First: whoever starts again once the generations are known would take them for hints of today.
+            // This comes first: after a restart with the new generations, they would pass for current hints.
             let quarantine = &self.quarantine;
             self.hints
                 .drop_old(|place| quarantine.is_collected(place), &mut self.site);

@@ -1,4 +1,4 @@
-//! What the shell and the simulator may know of a node.
+//! A node's status and settings, as the server and the simulator see them.
 
 use std::sync::Arc;
 
@@ -27,11 +27,11 @@ use crate::site::background::Background;
 use crate::site::circuit::CircuitView;
 use crate::site::stats::Stats;
 
-/// How long a context above its bound is told of, in milliseconds: two walks of tombstone GC, which may fold it.
+/// How long an overlong context is reported, in milliseconds: two walks of tombstone GC, which may fold it.
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
 
 impl Node {
-    /// What a clean stop keeps of the trees, with the marker.
+    /// The Merkle tree checkpoint that a clean stop writes with the marker.
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
         // The next boot has the newer ring, on which trees may stand for other buckets.
@@ -54,7 +54,7 @@ impl Node {
     /// Whether this node can be relied on.
     ///
     /// # Errors
-    /// What it waits for, in words.
+    /// A description of what it waits for.
     pub fn readiness(&self) -> Result<(), String> {
         if self.site.out_of_service {
             return Err("the store is out of service: restart the node".into());
@@ -109,7 +109,7 @@ impl Node {
                 "{up} of {members} nodes of this data centre are connected, which is less than a majority"
             ));
         }
-        // Whoever stops the next node once this one is ready counts on those that are left to use one another.
+        // A rolling restart stops the next node once this one is ready, and relies on the remaining nodes using one another.
         let is_missed = |peer: NodeId| {
             self.liveness(peer) == Liveness::Alive && !self.is_reachable(peer) && !self.site.peers.has_met_before(peer)
         };
@@ -131,7 +131,6 @@ impl Node {
         &self.site.stats
     }
 
-    /// Who runs and who waits.
     #[must_use]
     pub fn admission(&self) -> AdmissionView {
         self.admission.view(self.site.now.time)
@@ -142,7 +141,7 @@ impl Node {
         self.site.circuits.views()
     }
 
-    /// How background work goes.
+    /// The settings of background work.
     #[must_use]
     pub fn background(&self) -> &Background {
         &self.site.background
@@ -160,18 +159,15 @@ impl Node {
         }
     }
 
-    /// Changes what this node keeps for others at most.
     pub fn set_hint_limits(&mut self, limits: crate::available::hinted_handoff::HintLimits) {
         self.hints.limit(limits);
     }
 
-    /// What this node keeps for others.
     #[must_use]
     pub fn hints(&self) -> &Hints {
         &self.hints
     }
 
-    /// Where anti-entropy is.
     #[must_use]
     pub fn anti_entropy(&self) -> AntiEntropyProgress {
         self.anti_entropy.progress(&self.site)
@@ -183,7 +179,6 @@ impl Node {
         self.site.is_unsettled
     }
 
-    /// This node.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.site.id
@@ -212,20 +207,18 @@ impl Node {
         self.group.rescue_plan(&self.site)
     }
 
-    /// This node in the cluster group.
+    /// This node's member of the cluster group.
     #[must_use]
     pub fn group(&self) -> &Group {
         &self.group
     }
 
-    /// Where tombstone GC is.
     #[must_use]
     pub fn tombstone_gc(&self) -> GcProgress {
         self.tombstone_gc.progress()
     }
 
-    /// Changes how long all replicas must have held a dead record before it is forgotten, in milliseconds. Less than the time
-    /// that an old message may take brings deleted data back: for tests.
+    /// Changes how long all replicas must have held a dead record before it is collected, in milliseconds. For tests: less than the longest message delay resurrects deleted data.
     pub fn set_gc_grace_ms(&mut self, age_ms: u64) {
         self.site.gc_grace_ms = age_ms;
     }
@@ -240,7 +233,7 @@ impl Node {
         self.site.context_limits = limits;
     }
 
-    /// Changes how long an answer of a replica may be for which no room was taken: for tests.
+    /// Changes how long a replica's answer may be without a memory reservation: for tests.
     pub fn set_short_answer_bytes(&mut self, bytes_max: usize) {
         self.site.memory_budget.short_bytes_max = bytes_max;
     }
@@ -252,7 +245,6 @@ impl Node {
         self.site.long_context.as_ref().filter(is_late)
     }
 
-    /// Where the scrub is.
     #[must_use]
     pub fn scrub(&self) -> ScrubProgress {
         self.scrub.progress()
@@ -366,7 +358,7 @@ impl Node {
         self.gossip.patience()
     }
 
-    /// The current actor's life, for `/v1/status`.
+    /// The current actor epoch, for `/v1/status`.
     #[must_use]
     pub fn actor_epoch(&self) -> ActorEpoch {
         self.site.stamper.actor_epoch()
