@@ -1,5 +1,5 @@
-//! The tour of README.md, run as it stands there: its commands in one shell against `torc dev`, and what they print beside
-//! what the page shows. Only ports, and what differs from run to run, may be others.
+//! Runs the commands of `docs/tour.md` in one shell against `torc dev`, and compares their output with the page.
+//! Only ports and values that vary from run to run may differ.
 
 use std::fs;
 use std::os::unix::process::CommandExt;
@@ -10,22 +10,20 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::harness::{Dev, TORC, Turn, eventually};
 
-const README: &str = include_str!("../../../../README.md");
+const PAGE: &str = include_str!("../../../../docs/tour.md");
 const START: &str = "cargo run -- dev --dir ";
 const TOUR_TIME_MAX: Duration = Duration::from_secs(120);
 
-/// A command of the page and what it shows below it.
+/// A command of the page and its expected output.
 struct Step {
     command: String,
     shown: Vec<String>,
 }
 
-/// What the `console` blocks of a section say, with the ports of 7000 moved to another base.
-fn steps(page: &str, section: &str, base_port: u16) -> Vec<Step> {
-    let from = page.find(section).expect("the section is there") + section.len();
-    let section = page[from..].split("\n## ").next().unwrap_or_default();
+/// Parses the page's `console` blocks, and shifts their ports from base 7000 to `base_port`.
+fn steps(page: &str, base_port: u16) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
-    for block in section.split("```console\n").skip(1) {
+    for block in page.split("```console\n").skip(1) {
         for line in block.split("```").next().unwrap_or_default().lines() {
             let line = with_ports(line, base_port);
             match (line.strip_prefix("$ "), steps.last_mut()) {
@@ -49,7 +47,7 @@ fn with_ports(line: &str, base_port: u16) -> String {
     line
 }
 
-/// The words of an output; in place of one that differs from run to run, what it is.
+/// Splits a line of output into words, with placeholders for those that vary from run to run.
 fn words(line: &str) -> Vec<&str> {
     // Only on a terminal does redis-cli name the type.
     let line = line.trim_start_matches("(integer) ");
@@ -85,11 +83,11 @@ fn assert_same(command: &str, shown: &[String], printed: &str) {
     let found: Vec<_> = lines.map(words).filter(|words| !words.is_empty()).collect();
     assert_eq!(
         found, shown,
-        "README.md shows something else below `{command}`; it printed:\n{printed}"
+        "docs/tour.md shows something else below `{command}`; it printed:\n{printed}"
     );
 }
 
-/// A shell that ends with the test, however it ends, and whatever it has started with it.
+/// Kills the shell and its children when the test ends, even by a panic.
 struct Shell(Child);
 
 impl Drop for Shell {
@@ -101,7 +99,7 @@ impl Drop for Shell {
 }
 
 #[test]
-fn the_tour_of_the_readme_works_as_it_stands_there() {
+fn the_tour_works_as_documented() {
     let turn = Turn::take();
     let base_port = turn.base_port();
     let parent = tempfile::Builder::new()
@@ -112,19 +110,19 @@ fn the_tour_of_the_readme_works_as_it_stands_there() {
     fs::create_dir_all(dir.join("target/debug")).expect("a directory");
     std::os::unix::fs::symlink(TORC, dir.join("target/debug/torc")).expect("a link");
 
-    let steps = steps(README, "\n## Try it\n", base_port);
+    let steps = steps(PAGE, base_port);
     let (first, rest) = steps.split_first().expect("a tour");
     let name = first.command.strip_prefix(START);
     let data = dir.join(name.expect("the tour begins with a cluster"));
     let cluster = Dev::start(&data, base_port, &[]);
-    // The last thing but one is said because the ports are others than those of the page.
+    // `torc dev` mentions `TORC_ADDR` only because the test does not use the default ports.
     let table = cluster.lines.iter().filter(|line| !line.contains("TORC_ADDR"));
     assert_eq!(
         table.map(|line| words(line)).collect::<Vec<_>>(),
         first.shown.iter().map(|line| words(line)).collect::<Vec<_>>()
     );
 
-    // Nobody types so fast that a busy machine has not yet ended the connections of the process that was killed.
+    // A busy machine needs a moment to close the connections of a killed process. A person types slowly enough.
     let pause = |command: &str| if command.starts_with("kill") { "sleep 1\n" } else { "" };
     let script: String = rest
         .iter()
@@ -145,7 +143,7 @@ fn the_tour_of_the_readme_works_as_it_stands_there() {
         assert_same(&step.command, &step.shown, &printed);
     }
 
-    // The node that the tour started by hand ends with the others, and is in nobody's way.
+    // The node that the tour started by hand must stop with the others, and not block the next start.
     assert_eq!(cluster.end(Signal::INT), Some(0));
     let second = format!("127.0.0.1:{}", base_port + 22);
     assert!(
