@@ -1,5 +1,4 @@
-//! Reading bytes that came from a disk, a peer or a client: every read is bounded by what is there, and a number has one
-//! spelling only, so that what was read can be compared and hashed byte by byte. Numbers of unknown size are LEB128.
+//! Byte-level decoding of input from a disk, a peer or a client. Every read is bounds-checked, and every number has one canonical encoding, so encoded values can be compared and hashed byte by byte. Variable-length integers are LEB128.
 
 use smallvec::SmallVec;
 
@@ -18,12 +17,11 @@ pub(crate) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    /// At the first byte.
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self::within(bytes, usize::MAX)
     }
 
-    /// The same for bytes in which no list may have more than so many items.
+    /// A cursor that refuses any list of more than `items_max` items.
     pub(crate) fn within(bytes: &'a [u8], items_max: usize) -> Self {
         Self {
             bytes,
@@ -49,7 +47,6 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// One byte.
     pub(crate) fn u8(&mut self) -> Result<u8, Malformed> {
         let byte = *self.bytes.get(self.at).ok_or(Malformed)?;
         self.at += 1;
@@ -100,7 +97,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// A length, and where that many bytes lie.
+    /// Reads a length, and returns where that many bytes lie.
     pub(crate) fn range(&mut self) -> Result<std::ops::Range<usize>, Malformed> {
         let length = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
         let start = self.at;
@@ -115,9 +112,7 @@ impl<'a> Cursor<'a> {
 
 /// Where bytes are written: a `Vec` for records, a `SmallVec` on the stack for tokens.
 pub(crate) trait Sink {
-    /// Appends one byte.
     fn push(&mut self, byte: u8);
-    /// Appends bytes.
     fn extend_from_slice(&mut self, bytes: &[u8]);
 }
 

@@ -1,5 +1,4 @@
-//! What a release can do beyond its protocol, as bits. A cluster turns a bit on once all members have it, and from then on
-//! refuses nodes that lack it.
+//! Feature flags: what a release supports beyond its protocol version, as bits. A cluster turns a bit on once all members have it, and from then on refuses nodes that lack it.
 
 /// Redis databases 2 to 15 have buckets of their own (`cluster/databases.rs`).
 pub const DATABASES: u64 = 1;
@@ -8,5 +7,5 @@ pub const LARGE_JOBS: u64 = 1 << 1;
 /// Cursors of SCAN fit into a double in available buckets too.
 pub const SHORT_CURSORS: u64 = 1 << 2;
 
-/// Those of this release.
+/// The features of this release.
 pub const ALL: u64 = DATABASES | LARGE_JOBS | SHORT_CURSORS;

@@ -1,5 +1,4 @@
-//! Names of things: nodes, partitions, buckets, operations, actors. Each is its own type, so that none is mistaken for
-//! another.
+//! Identifiers of nodes, partitions, buckets, operations and actors. Each is a newtype, so that none is mistaken for another.
 
 use std::fmt;
 
@@ -21,7 +20,7 @@ pub struct PartitionId(pub u16);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BucketId(pub u32);
 
-/// Which change of the ring concerned a partition last: 0 if none ever did.
+/// The version of a partition: the last ring change that affected it, or 0 if none has.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u64);
 
@@ -58,26 +57,24 @@ pub struct RequestId(pub u64);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct OpId(pub u64);
 
-/// Names one store effect until its answer comes.
+/// Matches a store effect with its completion.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Token(pub u64);
 
-/// A commit of this node: they are numbered in the order in which they were asked for, which is the order in which they become durable.
+/// A commit of this node. Commits are numbered in the order of their requests, which is also the order in which they become durable.
 pub type CommitId = u64;
 
-/// One life of one node's memory: 64 random bits.
+/// Identifies one unbroken history of a node's state: 64 random bits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorEpoch(pub u64);
 
-/// Who stamps dots: one life of one replica's memory, and the key epoch of the key's record in that life, so that a key
-/// that was forgotten and written anew never meets its own old dots (riak_kv #679).
+/// The actor of a dot: a node, its actor epoch, and the key epoch of the key's record within that actor epoch. So a key that was collected and written again never meets its own old dots (riak_kv #679).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorId {
-    /// The node that stamps.
+    /// The node that stamps the write.
     pub node: NodeId,
-    /// Its life.
     pub actor_epoch: ActorEpoch,
-    /// Drawn from a per-life counter whenever the stamper holds no entry of this life for the key.
+    /// Drawn from a counter of the actor epoch whenever the key's context has no entry of this actor epoch.
     pub key_epoch: u64,
 }
 
@@ -106,5 +103,5 @@ impl ClientRequestId {
     }
 }
 
-/// The group that decides members, buckets and placements.
+/// The Raft group that decides members, buckets and placements.
 pub const CLUSTER_GROUP: GroupId = GroupId(0);

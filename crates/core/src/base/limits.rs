@@ -1,20 +1,18 @@
-//! Every bound of the system, with its reason. A request that meets one is told its name and value.
+//! Limits: every bound of the system, with its reason. A request that hits one is told its name and value.
 
-/// Bytes of records that a node keeps for replicas that are away; with more it refuses to stand in.
+/// Bytes of hints that a node keeps for unreachable replicas; beyond this it refuses to act as a fallback.
 pub const HINTS_BYTES_MAX: usize = 64 << 20;
-/// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas hold it: three
-/// hours. From then on comparing the replicas costs less than what is kept.
+/// How long a hint waits for an unreachable replica, in milliseconds: three hours. After that it is dropped as soon as w other replicas hold the record, because anti-entropy then costs less than keeping it.
 pub const HINT_AGE_MS_MAX: u64 = 3 * 60 * 60 * 1_000;
 
-/// Bytes of other nodes' writes that wait for the store, if the driver says nothing else: what a fast disk takes in eight syncs.
-/// The bounds of other unfinished work follow from it.
+/// Default for the bytes of other nodes' writes that may wait for the store: what a fast disk takes in eight syncs. The bounds of other unfinished work are derived from it.
 pub const BACKLOG_BYTES_MAX: usize = 32 << 20;
 
 /// Longest partition key, in bytes: long enough for URLs, short enough for an index block.
 pub const PARTITION_KEY_BYTES_MAX: usize = 2_048;
 /// Longest sort key, in bytes.
 pub const SORT_KEY_BYTES_MAX: usize = 1_024;
-/// Longest value of a bucket that says nothing else, in bytes. Torc is tuned for values under 10 KB.
+/// Default for a bucket's longest value, in bytes. Torc is tuned for values under 10 KB.
 pub const VALUE_BYTES_MAX: u32 = 1 << 20;
 /// The most that a bucket may allow, in bytes: a frame between nodes has to hold the value and its siblings' names.
 pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
@@ -39,16 +37,15 @@ pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 pub const CONTEXT_ENTRIES_MAX: usize = 50;
 /// Entries that a pruned context may have beside those of live siblings, if these alone are near the limit.
 pub const CONTEXT_ENTRIES_SPARE: usize = 10;
-/// With more entries than this a context says when each of them grew: five times before pruning needs to know it, and far
-/// above what a key has whose nodes seldom crash.
+/// A context with more entries than this records when each last advanced. This is a fifth of the size at which pruning needs those times, and far above what a key has whose nodes seldom crash.
 pub const CONTEXT_ENTRIES_TIMED_FROM: usize = 10;
 /// With more entries than this a context is worth the proof that folding takes.
 pub const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
 /// Longest context token, in characters.
 pub const CONTEXT_TOKEN_CHARS_MAX: usize = 4_096;
-/// Client requests that a record remembers whole, beside those whose writes stand: about 60 bytes each.
+/// Client requests that a record remembers in full, besides those whose writes are still current: about 60 bytes each.
 pub const REQUEST_MARKS_MAX: usize = 16;
-/// Older ones of which it knows that they were replaced: about 10 bytes each.
+/// Older requests, of which it remembers only that they were overwritten: about 10 bytes each.
 pub const REPLACED_REQUESTS_MAX: usize = 128;
 /// How long a repeated client request id answers the first result, in milliseconds.
 pub const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
@@ -73,66 +70,60 @@ pub const CURSOR_DROPPED_BITS: u32 = 24;
 pub const BATCH_ITEMS_MAX: usize = 1_000;
 /// Most bytes of one batch request.
 pub const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Most bytes of one imported record: with room to spare in one frame between nodes.
+/// Most bytes of one imported record: it fits comfortably into one frame between nodes.
 pub const IMPORT_BYTES_MAX: usize = 24 << 20;
 /// Most records that a step of a client's command reads or writes: some milliseconds' work at each of their replicas. What is
 /// larger runs step by step, and others have their turn between the steps.
 pub const STEP_RECORDS_MAX: u32 = 512;
 /// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
 pub const FIELDS_BYTES_MAX: usize = 4 << 20;
-/// Bytes that a replica answers to a read for which no room was taken: as many as a client's connection may hold whatever the others
-/// do.
+/// Most bytes of a replica's reply to a read that has reserved no memory budget: as many as a client's connection may always hold.
 pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
-/// Bytes of an usual record, for reads of many: a guess at how long their answers are.
+/// Bytes of a typical record, for estimating the size of replies to reads of many.
 pub const RECORD_BYTES_EXPECTED: usize = 256;
-/// How long a read waits for room for long answers, in milliseconds: as long as a request waits to begin.
+/// How long a read waits for memory budget for long replies, in milliseconds: as long as a request waits for admission.
 pub const ROOM_WAIT_MS_MAX: u64 = 500;
-/// How soon it looks again whether others have left some, in milliseconds.
+/// How often it checks whether some budget has been released, in milliseconds.
 pub const ROOM_WAIT_MS: u64 = 20;
-/// Most payload bytes of the answer to one command that shows a whole key or bucket (HGETALL, KEYS).
+/// Most payload bytes of the reply to one command that returns a whole key or bucket (HGETALL, KEYS).
 pub const GATHER_BYTES_MAX: usize = 64 << 20;
 /// A node whose clock is further than this off the median of its peers neither stamps nor expires, in milliseconds.
 pub const CLOCK_SKEW_MS_MAX: u64 = 10_000;
-/// A reading further ahead than this is merged but does not move the local clock, in milliseconds.
+/// A clock reading further ahead than this is merged but does not advance the local clock, in milliseconds.
 pub const CLOCK_AHEAD_MS_MAX: u64 = 60_000;
-/// How often one put may stamp anew above a winning timestamp that it had not seen: with more others write faster than it can pass them.
+/// How often one put may be stamped again above a winning timestamp that it had not seen. Beyond this, others write faster than it can overtake them.
 pub const RESTAMPS_MAX: u16 = 8;
-/// How soon a replica is asked again that does not know a change of the ring yet, or knows one that the asker does not, in
-/// milliseconds.
+/// Delay before retrying a replica whose ring is older or newer than the coordinator's, in milliseconds.
 pub const RING_WAIT_MS: u64 = 20;
 /// Operations in flight that one node coordinates; one more is answered `busy`.
 pub const OPERATIONS_MAX: usize = 65_536;
-/// The same with the parts of batches: as many as ids tell apart. A part that is one too many is answered `busy`.
+/// The same, counting the parts of batches: as many as ids can tell apart. One part more is answered `busy`.
 pub const PARTS_MAX: usize = 1 << 24;
-/// Client requests that run at a time on a node whose configuration says nothing else: enough to fill every sync of a fast
-/// disk, few enough that each is answered in time. More wait to begin.
+/// Default for the client requests that a node runs at a time: enough to fill every sync of a fast disk, few enough that each is answered in time. Further ones wait for admission.
 pub const RUNNING_MAX_DEFAULT: usize = 4_096;
-/// The longest that a client request waits to begin where the configuration says nothing else, in milliseconds: a tenth
-/// of the default deadline, so that who is turned away can still go elsewhere.
+/// Default for the longest wait for admission, in milliseconds: a tenth of the default deadline, so that a rejected client can still try another node.
 pub const WAITING_MS_MAX_DEFAULT: u64 = 500;
-/// A queue that has not been empty for this long is no burst, in milliseconds.
+/// A queue that has not been empty for this long is a standing queue rather than a burst, in milliseconds.
 pub const STANDING_QUEUE_MS: u64 = 2_000;
-/// The longest wait in such a queue, in milliseconds: what is served is served at the same rate, and sooner.
+/// The longest wait in a standing queue, in milliseconds: throughput stays the same, and latency falls.
 pub const WAITING_MS_STANDING: u64 = 100;
-/// Client requests that may wait to begin. Their bytes are bounded by the shell.
+/// Client requests that may wait for admission. Their bytes are bounded by the shell.
 pub const WAITING_MAX: usize = 16_384;
-/// Reads in flight to one peer at first, at least and at most; between these the limit follows how soon it answers.
+/// Initial limit of reads in flight to one peer. The limit then adapts to the peer's latency.
 pub const PEER_READS_START: f64 = 256.0;
-/// See [`PEER_READS_START`].
+/// The lowest that this limit goes.
 pub const PEER_READS_MIN: f64 = 8.0;
-/// See [`PEER_READS_START`].
+/// The highest that this limit goes.
 pub const PEER_READS_MAX: f64 = 16_384.0;
 /// A peer that answers none of several reads for this long is stalled, in milliseconds: long for a network, short for a
 /// person.
 pub const PEER_STALL_MS: u64 = 250;
-/// A read that still has too few answers after this long asks whom it held back, in milliseconds: as long as a stall, so
-/// that replicas which are merely busy don't make every read ask a replica that answers none.
+/// A read that still has too few replies after this long also asks the replicas that it held back, in milliseconds. It equals the stall time, so that replicas which are merely busy don't make every read ask a stalled one.
 pub const HOLD_BACK_MS_MAX: u64 = 250;
 /// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost or is
 /// late. With more the lowest is closed, and what was missing there is not run any more.
 pub const FORWARD_GAPS_MAX: usize = 1 << 14;
-/// How often a receiver changes the session token that writes must carry, in milliseconds: what is older than two of these can't
-/// bring back what was forgotten since.
+/// How often a receiver rotates the session token that writes must carry, in milliseconds. A write older than two rotations can't resurrect what tombstone GC has collected since.
 pub const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
@@ -143,9 +134,9 @@ pub const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 pub const PULL_RECORDS_MAX: u32 = 250;
 /// Payload bytes of such a page.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
-/// Records and payload bytes of a page that is copied, counted or cleared out beside clients. It takes about as long as a request.
+/// Records and payload bytes of a page that is copied, counted or cleaned up while clients are served. It takes about as long as a request.
 pub const SHORT_PAGE: (u32, usize) = (64, 24 << 10);
-/// Such pages are counted or cleared out so many microseconds apart.
+/// Pause between such pages when counting or cleaning up, in microseconds.
 pub const SHORT_GAP_US: u64 = 8_000;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
 pub const PULLS_MAX: usize = 4;
@@ -153,28 +144,27 @@ pub const PULLS_MAX: usize = 4;
 pub const PULLS_MAX_REBUILDING: usize = 16;
 /// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
 pub const PULLS_GIVEN_MAX: usize = 32;
-/// Fewest and most partitions of a ring.
+/// Fewest partitions of a ring.
 pub const PARTITIONS_MIN: u32 = 1;
-/// See [`PARTITIONS_MIN`]: the partition is two bytes of the key on disk.
+/// Most partitions of a ring: the partition is two bytes of the key on disk.
 pub const PARTITIONS_MAX: u32 = 16_384;
-/// Partitions of a cluster whose configuration says nothing else.
+/// Default number of partitions.
 pub const PARTITIONS_DEFAULT: u32 = 256;
-/// Most copies of a key.
+/// Highest replication factor.
 pub const REPLICAS_MAX: u8 = 9;
-/// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next beat is not late.
+/// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next heartbeat is not late.
 pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;
-/// Bytes of entries under way to one member of a Raft group: what a fast disk takes in a few syncs.
+/// Bytes of entries in flight to one member of a Raft group: what a fast disk takes in a few syncs.
 pub const RAFT_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
 /// Bytes of entries that a Raft leader has proposed and that are not committed; with more it is busy. One entry may reach beyond.
 pub const RAFT_UNCOMMITTED_BYTES_MAX: u64 = 32 << 20;
-/// Most voters of a Raft group: nine copies, and as many that come before these go.
+/// Most voters of a Raft group: nine replicas, and as many successors that join before these leave.
 pub const RAFT_VOTERS_MAX: usize = 18;
-/// Bytes of entries that the consistent buckets of a node keep in memory for members that lag. One that lags more copies the records.
-/// As much may wait for the disk, and as much again as jobs.
+/// Bytes of entries that the consistent buckets of a node keep in memory for lagging members. One that lags further needs a snapshot transfer. As much again may wait for the disk, and as much again as jobs.
 pub const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
-/// If one of so many parts of `memory_max` is less, that is the limit.
+/// If `memory_max` divided by this is less, that is the limit.
 pub const GROUP_MEMORY_PARTS: u64 = 4;
-/// The disk keeps one of so many parts of that: little of a segment of the store, which writes them again with each segment.
+/// The disk keeps that limit divided by this: a small share of a segment of the store, which rewrites these entries with each segment.
 pub const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub const CALLS_MAX: usize = 16_384;
@@ -187,9 +177,7 @@ pub const CLUSTER_MEMBERS_MAX: usize = 4_096;
 /// Longest name or address of a member, data centre or rack, in bytes: the longest host name there can be.
 pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 
-/// How long all replicas must have held a record before it may be forgotten, in milliseconds: an operation that has read
-/// something older ends within its deadline, and what it sent then carries a session token that is two rotations old
-/// by now. Clocks that run at different speeds are given some seconds.
+/// How long all replicas must have held a record before tombstone GC may collect it, in milliseconds. An operation that has read something older ends within its deadline, and by now what it sent carries a session token that is two rotations old. Some seconds are added for clock drift.
 pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;
 
 /// A follower answers stale reads only if it has what a leader called committed at most so long ago, in milliseconds.

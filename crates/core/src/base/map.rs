@@ -1,5 +1,4 @@
-//! The only hash map of the core: a fixed hasher, so that two runs of one seed visit entries in one order. Keys come
-//! from bounded sets, such as the requests in flight, so a crafted collision costs a bounded scan.
+//! Deterministic hash map, the only hash map of the core: with a fixed hasher, two runs of one seed visit entries in the same order. Keys come from bounded sets, such as the requests in flight, so a crafted collision costs a bounded scan.
 #![expect(clippy::disallowed_types, reason = "the alias below has a fixed hasher")]
 
 use std::collections::{HashMap, VecDeque};
@@ -8,7 +7,7 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 /// A map with a deterministic hasher.
 pub type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FoldHasher>>;
 
-/// Gives back the room that a rush has left. Few entries in a wide table are never in the processor's cache.
+/// Releases the capacity that a burst has left. A few entries in a wide table always miss the processor's cache.
 pub fn tighten<K: Eq + Hash, V>(map: &mut FastMap<K, V>) {
     map.shrink_to(2 * map.len());
 }

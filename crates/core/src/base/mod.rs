@@ -1,4 +1,4 @@
-//! What everything else is built from: ids, time, randomness, limits, codecs and planted bugs. It imports nothing of the core.
+//! Foundations: ids, time, randomness, limits, codecs and planted bugs. This module imports nothing else of the core.
 
 pub(crate) mod cursor;
 pub(crate) mod deadlines;

@@ -6,7 +6,7 @@
 pub enum Mutant {
     /// Merging drops concurrent siblings.
     MergeDropsSiblings,
-    /// What replaces a request that two replicas have stamped replaces it under one of its names alone.
+    /// Overwriting a request that two replicas have stamped covers only one of its dots.
     ReplacedUnderOneName,
     /// A context covers one counter more than it has seen.
     CoversOffByOne,
@@ -14,17 +14,17 @@ pub enum Mutant {
     QuorumOfOne,
     /// Operation ids start at the same number at every boot.
     OperationIdsRestart,
-    /// A local quorum is formed wherever the replica stands that stamps.
+    /// A local quorum is formed in whichever data centre the stamping replica is.
     LocalQuorumElsewhere,
     /// A repeated acknowledgement counts again.
     DuplicateAcksCount,
-    /// A node whose disk was lost stamps with its old life.
+    /// A node whose disk was lost stamps with its old actor epoch.
     ActorReused,
     /// A write is acknowledged before it is durable.
     AcknowledgeBeforeDurable,
-    /// An update that goes along with another is answered before what carries it is durable.
+    /// A coalesced update is answered before the write that carries it is durable.
     CoalescedAnsweredEarly,
-    /// An update that goes along with another is applied to what was read, not to what the other makes of it.
+    /// A coalesced update is applied to what was read, not to the result of the update that carries it.
     CoalescedSeesOld,
     /// A read answers a state that is not durable.
     ReadUndurable,
@@ -40,7 +40,7 @@ pub enum Mutant {
     ExpiredResurrected,
     /// A put that reads first replaces what its replica holds, read or not.
     UnreadReplaced,
-    /// A message of another ring epoch is taken.
+    /// A message of another ring epoch is accepted.
     StaleEpochAccepted,
     /// A rebuilding replica's answer counts for r.
     RebuildingCounts,
@@ -48,47 +48,47 @@ pub enum Mutant {
     ForwardStampedTwice,
     /// A member is called dead when this node alone fails to reach it.
     DeadOnOneSource,
-    /// A node that stood still takes its own pause for the others' silence.
+    /// A node that was paused mistakes its own pause for the others' silence.
     PauseIsSilence,
-    /// A node that is called dead does not refute it.
+    /// A node that is declared dead does not refute it.
     NeverRefutes,
     /// A damaged record is taken for an absent one.
     DamagedIsAbsent,
     /// A record that could not be read this time is taken for an absent one.
     UnreadableIsAbsent,
-    /// What is answered without an operation is whatever the store shows, though a write of it is under way.
+    /// The fast path answers with whatever the store shows, although a write of the record is in flight.
     AtOnceUndurable,
-    /// A leaf is not changed when a record becomes a tombstone.
+    /// A Merkle leaf is not updated when a record becomes a tombstone.
     LeafForgetsDeletes,
     /// Anti-entropy does not send what one side lacks altogether.
     AbsentIsNotSent,
-    /// A hint is forgotten when it is sent, not when its replica holds it.
+    /// A hint is dropped when it is sent, not when its replica holds it.
     HintDroppedWhenSent,
-    /// A hint that a newer write has changed is forgotten when the older one is delivered.
+    /// A hint that a newer write has changed is dropped when the older one is delivered.
     NewerHintDropped,
-    /// Dead records are forgotten although what was read before they died may still be under way.
+    /// Tombstones are collected although what was read before the delete may still be in flight.
     GcEarly,
-    /// Dead records are forgotten although a node keeps something older for a replica.
+    /// Tombstones are collected although a node keeps an older hint for a replica.
     GcWithHint,
-    /// Dead records are forgotten although a replica is away.
+    /// Tombstones are collected although a replica is unreachable.
     GcWithoutAReplica,
-    /// A node forgets what has expired by its own clock alone.
+    /// A node collects expired records by its own clock alone.
     ExpiryDecidedLocally,
-    /// A node on an older disk keeps what the other replicas have forgotten.
+    /// A node on an older disk keeps what the other replicas have collected.
     NoQuarantine,
     /// What a fallback has stamped counts before it is durable there.
     FallbackCountsUndurable,
     /// Pruning drops the entries of live siblings too.
     PruneLiveActor,
-    /// Whatever merges prunes.
+    /// Every merge prunes the context.
     PruneInMerge,
     /// The entries of dead actors go before the other replicas were asked.
     FoldAlone,
     /// A node's clock follows whatever clients say that they have seen.
     ClockFollowsClients,
-    /// A replica takes what was planned before the ring changed.
+    /// A replica accepts a request that was planned before the ring changed.
     StalePlanTaken,
-    /// What is asked names the newest epoch that the node knows, not that with which it was planned.
+    /// A request names the newest epoch that the node knows, not the one under which it was planned.
     EpochOfNode,
     /// The epoch of a write is checked when it comes, not again once its record is loaded.
     CheckedOnce,
@@ -96,7 +96,7 @@ pub enum Mutant {
     ReadOfOldRing,
     /// A node goes on serving what changes between hearing of the change and acting on it.
     ServesWhileChanging,
-    /// A node that alone holds a key answers alone while another takes its place.
+    /// The only replica of a key answers alone while it is being replaced.
     AloneWhileMoving,
     /// While a replica changes, a write asks only those replicas that reads ask.
     OldSideAlone,
@@ -104,21 +104,21 @@ pub enum Mutant {
     UnionCounts,
     /// While a replica changes, what a strict read returns is written back to those replicas alone that reads ask.
     WriteBackOneSide,
-    /// Who takes a replica's place reads that replica's copy before the replica knows of the change.
+    /// A move's target reads the source's records before the source knows of the change.
     ComparedEarly,
-    /// Somebody else says for a replica that leaves that it knows it.
+    /// Another node confirms, on behalf of a leaving replica, that this replica knows of the change.
     LeaverNotTold,
     /// A node acts on a decision before its disk says that it was taken.
     DecisionForgotten,
     /// A node without a vote in the cluster group never asks what it has decided.
     NewsUnasked,
-    /// A copy that was called off stays on the disk.
+    /// The records of a cancelled move stay on the target's disk.
     CopyKept,
-    /// Dead records are forgotten while a target copies their partition.
+    /// Tombstones are collected while a target copies their partition.
     GcUnderGoal,
-    /// Dead records are forgotten before a former replica or fallback has cleared out.
+    /// Tombstones are collected before a former replica or fallback has cleaned up.
     GcBesideFormer,
-    /// A former fallback says that it has cleared out while it keeps a hint.
+    /// A former fallback reports that it has cleaned up while it keeps a hint.
     HintsStray,
     /// A new replica does not take over what was promised to tombstone GC.
     NewReplicaIsOld,
@@ -126,7 +126,7 @@ pub enum Mutant {
     TwoAtOnce,
     /// A page without records does not count for a first copy.
     EmptyNeverArrives,
-    /// A source that is merely away is taken for gone.
+    /// A source that is merely unreachable is treated as removed.
     GoneUnsaid,
     /// Without a complete source, a target reads only one replica.
     LostSourceUnread,
@@ -134,11 +134,11 @@ pub enum Mutant {
     ShrinkUnread,
     /// A node without a vote names its last leader for ever.
     LostLeaderNamed,
-    /// A node that has cleared out merges the late answer of a comparison.
+    /// A node that has cleaned up merges a late anti-entropy reply.
     FormerTakesWrites,
     /// A write that is planned anew counts the acknowledgements from before the change.
     OldAckCounts,
-    /// A former replica returns before it has cleared out, and takes its old copy for the new one.
+    /// A former replica returns before it has cleaned up, and mistakes its old records for the new ones.
     FormerJoins,
     /// A removed node stays a peer.
     BannedAccepted,
@@ -158,7 +158,7 @@ pub enum Mutant {
     BucketIdReused,
     /// A node with a member's name and another address is taken for that member.
     NameTaken,
-    /// The autoscaler lets nodes go as quickly as it calls them.
+    /// The autoscaler removes nodes as quickly as it adds them.
     NoRest,
     /// A replica takes other replicas' writes however much waits for its disk.
     MergesUnbounded,
@@ -176,13 +176,13 @@ pub enum Mutant {
     LastHintDropped,
     /// A partition has no living replica. The removal of one target dismisses the others.
     HeirsGoTogether,
-    /// The source switches on the word of a target that has lost its disk since.
+    /// The source switches on the report of a target that has lost its disk since.
     OldReadyCounts,
     /// A node that has just started acknowledges writes alone before it has heard a peer.
     WritesOnOldRing,
     /// A partition that is to have fewer replicas loses its fallbacks first.
     FallbacksGoFirst,
-    /// A vote is told before it is on disk.
+    /// A vote is sent before it is on disk.
     VoteNotDurable,
     /// A candidate asks for votes before its own is on disk.
     AsksBeforeOwnVote,
@@ -196,25 +196,25 @@ pub enum Mutant {
     CountsSelfEarly,
     /// An entry of an earlier term is committed by counting.
     OldTermCounted,
-    /// The hint in a refusal counts as acknowledged.
+    /// The conflict hint in a refusal counts as an acknowledgement.
     HintAcknowledges,
-    /// A follower cuts its log where an entry does not differ.
+    /// A follower truncates its log at an entry that does not conflict.
     LateAppendCuts,
     /// A follower commits entries that it has not compared with the leader's.
     CommitWithoutTerm,
-    /// A member without a vote counts for the majority.
+    /// A learner counts for the majority.
     LearnerCounts,
     /// Voters change while the last change is not committed.
     TwoChanges,
     /// Voters change before an entry of the term is committed.
     ChangeBeforeOwnEntry,
-    /// The log is trimmed although a copy needs it.
+    /// The log is trimmed although a snapshot transfer needs it.
     TrimsWhileCopying,
-    /// A copy begins the log anew although it goes on.
+    /// A snapshot transfer restarts the log although the log could continue.
     CopiesNeedlessly,
-    /// A member that lacks records is taken for whole.
+    /// A member that lacks records is treated as caught up.
     PromotedTooEarly,
-    /// A node that has lost or cleared its copy takes its old member id.
+    /// A node that has lost or cleaned up its replica reuses its old member id.
     MemberIdReused,
     /// A node on an older disk keeps its member id.
     OldDiskKeepsMemberId,
@@ -232,7 +232,7 @@ pub enum Mutant {
     RefusalUnlogged,
     /// A read that finds a key expired does not log its deletion.
     ExpiryUnlogged,
-    /// The answer to an earlier call of a slot ends the present one.
+    /// The answer to an earlier call of a lane ends the present one.
     EarlierCallCounts,
     /// A leader runs jobs before its records show the earlier terms.
     ServesEarly,
@@ -250,27 +250,27 @@ pub enum Mutant {
     HighestClockWins,
     /// Each member counts the group's time for itself.
     LogTimeIgnored,
-    /// Ttls end by the leader's calendar.
+    /// TTLs expire by the leader's wall clock.
     ByCalendar,
-    /// A new leader sets the group's time by its calendar.
+    /// A new leader sets the group's time by its wall clock.
     CalendarAtTermStart,
     /// The head of the log calls records stored that follow it.
     MarkerBeforeRecords,
     /// Entries are trimmed before their records are stored.
     TrimsUnstored,
-    /// A copy leaves records that its page does not have.
+    /// A snapshot transfer leaves records behind that its page does not have.
     NotEmptied,
     /// A restart forgets that records are lacking.
     LackNotDurable,
-    /// Entries are applied while a page is under way, and not again over it.
+    /// Entries are applied while a page is in flight, and not again on top of it.
     AppliesDuringPull,
-    /// A copy is whole before it has applied the entries that its pages show.
+    /// A member counts as caught up before it has applied the entries that its snapshot's pages reflect.
     CaughtUpAfterPages,
-    /// A page shows fewer entries than its asker has applied.
+    /// A page reflects fewer entries than the requesting member has applied.
     OldPageGiven,
     /// The answer to an earlier pull is taken.
     LatePageTaken,
-    /// A member gives pages of records that it lacks.
+    /// A member serves pages of records that it lacks.
     GivesWhatItLacks,
     /// A leader runs jobs although it lacks records.
     ServesWhileLacking,
@@ -278,9 +278,9 @@ pub enum Mutant {
     TakesWithoutRoom,
     /// A job takes a record that can't be read for absent.
     UnreadIsNil,
-    /// A former replica clears out before the leader has dismissed it.
+    /// A former replica cleans up before the leader has dismissed it.
     LeavesUndismissed,
-    /// A restart does not go on clearing out.
+    /// Cleanup does not resume after a restart.
     ClearingForgotten,
     /// A move does not wait for the group.
     MovesWithoutGroup,

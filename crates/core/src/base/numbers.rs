@@ -1,5 +1,4 @@
-//! A set of numbers that were drawn one after the other, so that those which are in it lie together as a rule: it is kept as
-//! ranges.
+//! Interval set for sequence numbers. They are drawn in order and so mostly lie together, and the set is stored as ranges.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +37,6 @@ impl Numbers {
         }
     }
 
-    /// True if it is in the set.
     #[must_use]
     pub fn contains(&self, number: u64) -> bool {
         let below = self.ranges.range(..=number).next_back();
@@ -51,7 +49,6 @@ impl Numbers {
         self.ranges.len()
     }
 
-    /// True if nothing is in it.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ranges.is_empty()

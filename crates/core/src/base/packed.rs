@@ -1,5 +1,4 @@
-//! Values as bytes, for the cluster's state and for consistent buckets. Numbers are LEB128, lists have their length before them, and
-//! the first byte is a version. What is read is bounded by what is there.
+//! Binary serialization for the cluster's state and for consistent buckets. Numbers are LEB128, lists are length-prefixed, and the first byte is a version. Every read is bounds-checked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,13 +22,13 @@ pub(crate) fn from_bytes<T: Packed>(version: u8, bytes: &[u8]) -> Option<T> {
     (cursor.left() == 0).then_some(value)
 }
 
-/// A value that has bytes.
+/// A value with a binary encoding.
 pub(crate) trait Packed: Sized {
     fn pack(&self, out: &mut Vec<u8>);
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed>;
 }
 
-/// Fields in their order. One that is forgotten here does not compile.
+/// Encodes a struct as its fields in order. A field that is forgotten here is a compile error.
 macro_rules! structs {
     ($($type:ident { $($field:tt)* })*) => {$(
         impl Packed for $type {
@@ -44,7 +43,7 @@ macro_rules! structs {
     )*};
 }
 
-/// A number for each kind, never used for another one, and its fields.
+/// Encodes an enum as the variant's tag and its fields. A tag is never reused for another variant.
 macro_rules! enums {
     ($($type:ident { $($tag:literal $kind:ident { $($field:tt $name:ident)* })* })*) => {$(
         impl Packed for $type {
@@ -171,7 +170,7 @@ fn pack_all<'a, T: Packed + 'a>(values: impl ExactSizeIterator<Item = &'a T>, ou
     values.for_each(|value| value.pack(out));
 }
 
-/// Each takes a byte at least.
+/// Each item takes at least a byte.
 fn unpack_all<T: Packed, C: FromIterator<T>>(from: &mut Cursor<'_>) -> Result<C, Malformed> {
     let count = from.count(1)?;
     (0..count).map(|_| T::unpack(from)).collect()

@@ -1,5 +1,4 @@
-//! Time as the core sees it: it arrives as `Now`, and a timer is a deadline that is compared with it. `Time` is
-//! monotonic and private to one boot of one node; `Wall` is the calendar; `Hlc` orders writes across nodes.
+//! Clocks. Time reaches the core as `Now`, and a timer is a deadline that is compared with it. `Time` is monotonic and private to one boot of one node; `Wall` is the wall clock; `Hlc`, a hybrid logical clock, orders writes across nodes.
 
 use crate::base::limits::CLOCK_AHEAD_MS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -46,7 +45,7 @@ pub struct Hlc(pub u64);
 impl Hlc {
     /// Before every write.
     pub const ZERO: Self = Self(0);
-    /// No sound clock gets here: it is the year 6429. Who stamps above a reading below it never comes to an end.
+    /// No sound clock gets here: it is the year 6429. Stamping above any lower reading never overflows.
     pub const IMPOSSIBLE: Self = Self(1 << 63);
 
     /// The first reading of a millisecond.
@@ -55,7 +54,7 @@ impl Hlc {
         Self(wall.0 << 16)
     }
 
-    /// The calendar part.
+    /// The wall-clock part.
     #[must_use]
     pub fn wall(self) -> Wall {
         Wall(self.0 >> 16)
@@ -77,15 +76,13 @@ impl Hlc {
         }
     }
 
-    /// True if a clock may follow this reading: it is at most a minute ahead of the wall.
+    /// True if a clock may follow this reading: it is at most a minute ahead of the wall clock.
     fn is_near(self, wall: Wall) -> bool {
         self.wall().0 <= wall.0.saturating_add(CLOCK_AHEAD_MS_MAX)
     }
 }
 
-/// This node's hybrid logical clock. Nothing that it is told moves it more than a minute ahead of the wall: not what other
-/// nodes say, nor what clients send back, nor what its own disk holds. One broken clock, or one forged number, would else
-/// be that of the whole cluster, for ever.
+/// This node's hybrid logical clock. No input moves it more than a minute ahead of the wall clock, whether from other nodes, from clients or from its own disk. Otherwise one broken clock, or one forged number, would infect the whole cluster for ever.
 #[derive(Clone, Debug, Default)]
 pub struct HlcClock {
     last: Hlc,
@@ -117,7 +114,7 @@ impl HlcClock {
         reading
     }
 
-    /// Takes note of another reading.
+    /// Merges a reading from elsewhere.
     pub fn observe(&mut self, wall: Wall, seen: Hlc) {
         if seen.is_near(wall) {
             self.last = self.last.max(seen);
@@ -149,7 +146,7 @@ mod tests {
         assert_eq!(clock.last(), Hlc::at(Wall(61_000)));
     }
 
-    /// A client's context had named the end of time: the clock went there, and no write after it was above another.
+    /// If a client's context could move the clock to the end of time, no later write would be ordered above another.
     #[test]
     fn what_is_stamped_above_a_far_future_is_above_it_and_leaves_the_clock_alone() {
         let mut clock = HlcClock::default();
