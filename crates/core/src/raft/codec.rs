@@ -1,10 +1,10 @@
-//! Entries and the head of a log as bytes, the same on disks and between nodes. Numbers are little-endian.
+//! Encoding of Raft entries and of the log's head, the same on disk and on the wire. Numbers are little-endian.
 //!
 //! ```text
 //! entry: | term u64 | 0 | data |      or | term u64 | 1 | member id … |
 //! start: | term u64 | index u64 | member id … |
-//! head:  | 1 | own member id | term u64 | 0, or 1 and the member id that got the vote | committed u64 | start |
-//! member id:  | node u32 | number u64 |
+//! head:  | 1 | own member id | term u64 | 0, or 1 and the member id voted for | committed u64 | start |
+//! member id: | node u32 | number u64 |
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -18,21 +18,20 @@ const DATA: u8 = 0;
 const VOTERS: u8 = 1;
 const HEAD_VERSION: u8 = 1;
 
-/// What a member finds on its disk beside its entries.
+/// A member's persistent state, apart from its entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Head {
     /// Whose log it is.
     pub member_id: MemberId,
-    /// Of the last save.
+    /// Term and vote as of the last save.
     pub ballot: Ballot,
-    /// Up to here it knew that entries are committed. A node that acts on them must not forget that.
+    /// The commit index that it knew. A node that acts on committed entries must not forget that they are committed.
     pub committed: u64,
     /// Where the log begins.
     pub start: Start,
 }
 
 impl Entry {
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = BytesMut::new();
@@ -50,7 +49,7 @@ impl Entry {
         out.freeze()
     }
 
-    /// Of what [`Entry::to_bytes`] gave, a copy of all but the data.
+    /// Copies the output of [`Entry::to_bytes`] without its data.
     #[must_use]
     pub fn without_data(bytes: &[u8]) -> Bytes {
         let outline = bytes.first_chunk::<9>().filter(|outline| outline[8] == DATA);
@@ -72,7 +71,6 @@ impl Entry {
 }
 
 impl Head {
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let Self {
@@ -123,7 +121,6 @@ impl Head {
 }
 
 impl Start {
-    /// Its bytes.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let mut out = BytesMut::new();
@@ -151,7 +148,6 @@ impl Start {
     }
 }
 
-/// Adds member ids.
 pub(crate) fn push_member_ids(member_ids: &[MemberId], out: &mut impl BufMut) {
     for member_id in member_ids {
         out.put_u32_le(member_id.node.0);
@@ -165,7 +161,7 @@ pub(crate) fn read_member_id(cursor: &mut Cursor<'_>) -> Result<MemberId, Malfor
     Ok(MemberId { node, number })
 }
 
-/// All member ids up to the end.
+/// Reads member ids up to the end.
 pub(crate) fn member_ids(cursor: &mut Cursor<'_>) -> Result<Vec<MemberId>, Malformed> {
     let mut member_ids = Vec::new();
     while cursor.left() > 0 && member_ids.len() < RAFT_VOTERS_MAX {

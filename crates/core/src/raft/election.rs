@@ -1,6 +1,4 @@
-//! Who leads. A member that has not heard a leader for a while first asks whether it would get votes, so that one that was
-//! merely cut off, or removed, ends no term when it returns. A member votes once a term, only for a log that has all of
-//! its own, and says so once the vote is on its disk; a candidate asks once its own vote is on its disk.
+//! Leader election, with pre-vote. A member that has not heard a leader for a while first asks whether it would get votes, so one that was merely cut off, or removed, disrupts no term when it returns. A member votes once per term, only for a log at least as up to date as its own, and replies once the vote is durable. A candidate requests votes once its own vote is durable.
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -8,12 +6,12 @@ use crate::raft::message::{Ballot, Effect, Election, MemberId, Position, Rpc};
 use crate::raft::{Raft, Role, agreed};
 
 impl Raft {
-    /// Whether it would be wrong to vote for another: there is a leader, as far as this member hears.
+    /// True while this member hears from a leader, and so refuses to vote for another.
     pub(super) fn is_loyal(&self, now: Time) -> bool {
         matches!(self.role, Role::Leading(_)) || now < self.loyal_until
     }
 
-    /// Nobody was heard for too long.
+    /// The election timeout has passed: starts a pre-vote.
     pub(super) fn try_to_lead(&mut self, now: Time, out: &mut Vec<Effect>) {
         self.rest(now);
         // A member that is being removed may have the only log that can lead, until its removal is committed.
@@ -32,8 +30,7 @@ impl Raft {
         }
     }
 
-    /// Begins a term to lead in it. Nobody hears of it before it is durable: after a restart this member could vote for another
-    /// in the same term.
+    /// Becomes a candidate in a new term. Nothing is sent before the term and vote are durable: otherwise, after a restart, this member could vote for another in the same term.
     pub(super) fn stand(&mut self, now: Time, election: Election) {
         self.ballot = Ballot {
             term: self.ballot.term + 1,
@@ -59,13 +56,13 @@ impl Raft {
         last: Position,
         out: &mut Vec<Effect>,
     ) {
-        // Of two that want to lead at the same moment, both know which one goes on. Else each would keep its vote for itself.
+        // Two simultaneous candidates agree on which one goes on. Otherwise each would keep its vote for itself.
         let is_better = (last, from) > (self.log.last(), self.member_id);
         let is_pre_vote = election == Election::PreVote;
         match self.role {
             Role::Trying { .. } if is_pre_vote && is_better => self.give_up(),
             Role::Standing { .. } if !is_pre_vote && !is_better => self.try_soon(now),
-            // The asker can't get this vote, and this member may be the only one that can lead.
+            // The candidate can't get this vote, and this member may be the only one that can lead.
             Role::Following(_) | Role::Trying { .. } if last < self.log.last() => self.try_soon(now),
             Role::Following(_) | Role::Trying { .. } | Role::Standing { .. } | Role::Leading(_) => {}
         }
@@ -85,7 +82,7 @@ impl Raft {
         }
     }
 
-    /// The promise of this term is durable: now it may be told.
+    /// This term's vote is durable, so it may be sent now.
     pub(super) fn on_ballot_saved(&mut self, now: Time, out: &mut Vec<Effect>) {
         if let Role::Standing { yes, election } = &mut self.role {
             yes.push(self.member_id);
@@ -121,7 +118,7 @@ impl Raft {
         }
     }
 
-    /// The leader hands over: no pre-vote is needed, and who is loyal to it votes too.
+    /// Leadership transfer (TimeoutNow): the pre-vote is skipped, and members that still hear the leader vote too.
     pub(super) fn on_lead(&mut self, now: Time, from: MemberId) {
         if self.leader() == Some(from) && self.log.voters().contains(&self.member_id) && self.copying.is_none() {
             self.stand(now, Election::HandedOver);

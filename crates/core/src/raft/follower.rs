@@ -1,5 +1,4 @@
-//! How a follower makes its log that of the leader. It cuts off only what differs, and never what is committed. What it has
-//! is acknowledged once it is on its disk.
+//! Log replication, the follower's side. It truncates only entries that conflict with the leader's, never committed ones, and acknowledges entries once they are durable.
 
 use std::iter::once;
 
@@ -12,18 +11,17 @@ use crate::raft::{LEAP_MAX, PATIENCE_MS, Raft, Role};
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Following {
-    /// Whose it is.
     pub leader: Option<MemberId>,
-    /// Up to here this log is the leader's.
+    /// This log matches the leader's up to here.
     pub matched: u64,
-    /// The last one that was heard.
+    /// The last heartbeat received.
     pub heartbeat: u64,
-    /// See `Append::keep_after`.
+    /// The leader's `Append::keep_after`: entries after it must not be trimmed.
     keep_after: u64,
 }
 
 impl Append {
-    /// Makes it a heartbeat that asks for the end of its entries. A member without room for them refuses that, and gets them again.
+    /// Turns this into a heartbeat that probes for the end of its entries. A member with no capacity for them refuses that, and gets them again.
     pub fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
@@ -32,7 +30,7 @@ impl Append {
         }
     }
 
-    /// Whether a leader of this term can have said it: terms never fall.
+    /// Whether a leader of this term can have sent it: terms never decrease.
     fn is_sound(&self, term: u64) -> bool {
         let terms = self.entries.iter().map(|entry| entry.term);
         once(self.previous.term).chain(terms).chain(once(term)).is_sorted()
@@ -41,7 +39,7 @@ impl Append {
 
 impl Raft {
     pub(super) fn on_append(&mut self, now: Time, from: MemberId, append: Append, out: &mut Vec<Effect>) {
-        // A term has one leader: any other member that says so is wrong.
+        // A term has one leader: any other member that claims to be it is wrong.
         if self.leader().is_some_and(|leader| leader != from) || !append.is_sound(self.ballot.term) {
             return;
         }
@@ -102,7 +100,7 @@ impl Raft {
         self.send(leader, Rpc::Refuse { at, hint }, out);
     }
 
-    /// Says what is durable here of the leader's log.
+    /// Tells the leader how much of its log is durable here.
     pub fn acknowledge(&self, out: &mut Vec<Effect>) {
         if let Role::Following(following) = &self.role
             && let Some(leader) = following.leader
@@ -121,8 +119,7 @@ impl Raft {
         }
     }
 
-    /// Takes entries of which another member knows that they are committed, the first one after `previous`: for members to whom no
-    /// leader talks.
+    /// Appends entries that another member knows to be committed, starting after `previous`. This is for members to which no leader replicates.
     pub fn learn(&mut self, previous: u64, entries: Vec<Entry>, out: &mut Vec<Effect>) {
         let term = entries.last().map_or(0, |last| last.term);
         let is_sound = entries.iter().map(|entry| entry.term).is_sorted();
@@ -148,9 +145,7 @@ impl Raft {
         }
     }
 
-    /// The records are being copied from a member that has them all. `start` is what the first page showed, or what this
-    /// member had applied if that is less and only some of its records are copied. Until `on_copied` the log is kept from there
-    /// on, and goes on: a log that ends before it begins anew there, which is answered.
+    /// Begins a snapshot transfer from a member that has all records. `start` is what the first page reflects, or what this member had applied if that is less and only some of its records are transferred. Until `on_copied` the log is kept from there on, and keeps growing. A log that ends before `start` restarts there, which the result reports.
     pub fn copy(&mut self, start: Start, out: &mut Vec<Effect>) -> bool {
         if start
             .at
@@ -162,7 +157,7 @@ impl Raft {
             return false;
         }
         self.copying = Some(start.at.index);
-        // Pages show what is committed. Entries here that are not in that log never were.
+        // Pages reflect only committed entries. Entries here that are not in that log were never committed.
         let is_new = start.at.index > self.commit && (!self.log.has(start.at) || active(Mutant::CopiesNeedlessly));
         if is_new {
             self.commit = start.at.index;
@@ -172,12 +167,12 @@ impl Raft {
         is_new
     }
 
-    /// The records are whole again.
+    /// The snapshot transfer is complete.
     pub fn on_copied(&mut self) {
         self.copying = None;
     }
 
-    /// The leader says what [`Raft::held`] is there.
+    /// Takes the leader's value of [`Raft::held`].
     pub fn on_held(&mut self, index: u64) {
         self.held = index;
     }
@@ -196,8 +191,7 @@ impl Raft {
         self.log.trim(self.log.unloaded().min(on_disk_after));
     }
 
-    /// Entries after this one stay. While a member copies its records, a disk that is lost could take the only other copy of
-    /// them with it.
+    /// Entries after this one must stay. During a member's snapshot transfer, a lost disk could take the only other copy of the records with it.
     #[must_use]
     pub fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.member_id);

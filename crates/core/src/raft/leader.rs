@@ -1,6 +1,4 @@
-//! What a leader does in its term: it gives the others the log without waiting for answers, steps back where one refuses, and
-//! counts an entry as committed once it is of this term and on the disks of a majority, its own disk among them only when
-//! it is done. Beats show that it is still followed, which is all that a read waits for.
+//! Log replication, the leader's side. It pipelines appends, backtracks where a follower refuses, and commits an entry once it is of the current term and durable on a majority; its own disk counts only when its save is done. Heartbeats confirm that it still leads, which is all that a read waits for (ReadIndex).
 
 use bytes::Bytes;
 
@@ -21,16 +19,16 @@ pub struct Leadership {
     pub heartbeat: u64,
     /// The last heartbeat that a majority has answered.
     confirmed: u64,
-    /// What was committed at the last two timed beats, the earlier first.
+    /// The commit index at the last two timed heartbeats, the earlier first.
     pub levels: [u64; 2],
     /// Bytes of the log up to where it was committed when all members were last told so without delay.
     announced_bytes: u64,
     pub peers: Vec<Peer>,
-    /// Who is to lead next.
+    /// The target of a leadership transfer.
     pub heir: Option<Heir>,
 }
 
-/// A member that is to take over, and until when that is tried.
+/// The target of a leadership transfer, and when the attempt is given up.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Heir {
@@ -38,28 +36,28 @@ pub struct Heir {
     pub until: Time,
 }
 
-/// Another member, as its leader knows it.
+/// A follower's replication progress.
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub struct Peer {
     pub member_id: MemberId,
-    /// Up to here it has this log on its disk.
+    /// The match index: it has this log on its disk up to here.
     pub matched: u64,
-    /// What it is sent next. All before that is under way, or was.
+    /// The next index to send. All before it is in flight, or was.
     next: u64,
-    /// Bytes of the log up to where it has answered. What was sent after that is under way, even if it was trimmed since.
+    /// Bytes of the log up to where it has answered. What was sent after that is in flight, even if it was trimmed since.
     answered_bytes: u64,
-    /// It refused: until its log is known to fit before `next`, it is sent no entries.
+    /// It refused an append: it gets no entries until its log is known to match before `next`.
     pub is_probed: bool,
-    /// It has no room for entries.
+    /// It has no capacity for more entries.
     pub is_full: bool,
-    /// It is to hear something now, even if there are no entries for it.
+    /// It is due a message now, even if there are no entries for it.
     is_owed: bool,
-    /// The last one that it has answered.
+    /// The last heartbeat that it has answered.
     pub heartbeat: u64,
-    /// See `Ack::copying`.
+    /// During its snapshot transfer: the index from which it needs the log.
     pub copying: Option<u64>,
-    /// `None` if never in this term.
+    /// `None` if it was not heard in this term.
     pub heard_at: Option<Time>,
 }
 
@@ -68,7 +66,7 @@ impl Leadership {
         self.peers.iter().find(|peer| peer.member_id == member_id)
     }
 
-    /// Whether a majority of these was heard lately.
+    /// Whether a majority of these voters was heard lately.
     pub fn hears(&self, voters: &[MemberId], within_ms: u64, now: Time) -> bool {
         let is_fresh = |at: Time| now < at.plus_ms(within_ms);
         let is_heard = |member_id| {
@@ -113,7 +111,7 @@ impl Raft {
         self.write(Content::Voters(voters), out);
     }
 
-    /// Knows those who are to have the log.
+    /// Sets up progress tracking for the members that are to have the log.
     pub(super) fn meet(&mut self) {
         let last = self.log.last().index;
         let Role::Leading(leadership) = &mut self.role else {
@@ -174,7 +172,7 @@ impl Raft {
         self.leadership().is_ok_and(|leadership| leadership.heir.is_none()) && waiting < RAFT_UNCOMMITTED_BYTES_MAX
     }
 
-    /// Asks a majority whether this member still leads, once for all reads that have come by now.
+    /// ReadIndex: asks a majority whether this member still leads, once for all reads that have come by now.
     pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
         let index = self.leadership()?.first.max(self.commit);
         self.heartbeat(out);
@@ -199,8 +197,7 @@ impl Raft {
         let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
         let patience_ms = if is_late { ABANDONED_MS } else { PATIENCE_MS };
         if !is_new && !leadership.hears(self.log.voters(), patience_ms, now) {
-            // Clients are better served by an error, and by whom the others may choose. If these still hear this member, its
-            // question tells them to wait no longer.
+            // Clients are better served by an error, and by whichever leader the others elect. If those still hear this member, its pre-vote tells them to wait no longer.
             self.give_up();
             self.try_to_lead(now, out);
             return;
@@ -241,7 +238,7 @@ impl Raft {
         Some((after, upto.min(unloaded.end)))
     }
 
-    /// Here they are. False if they are not those of the log.
+    /// Sends entries that the node has read back from its disk. False if they are not those of the log.
     pub fn on_loaded(&mut self, after: u64, entries: &[Entry], out: &mut Vec<Effect>) -> bool {
         let is_own = |(index, entry): (u64, &Entry)| self.log.entry(index).is_some_and(|own| own.term == entry.term);
         let fits = !entries.is_empty() && (after + 1..).zip(entries).all(is_own);
@@ -306,7 +303,7 @@ impl Raft {
         }
     }
 
-    /// A member says whether it has room. It gets no entries while it has none.
+    /// Backpressure: a member reports whether it is full, and gets no entries while it is.
     pub fn on_room(&mut self, member_id: MemberId, is_full: bool) {
         if let Role::Leading(leadership) = &mut self.role
             && let Some(peer) = leadership.peer_mut(member_id)
@@ -329,7 +326,7 @@ impl Raft {
         peer.matched = peer.matched.max(ack.upto);
         peer.next = peer.next.max(peer.matched + 1);
         peer.answered_bytes = peer.answered_bytes.max(self.log.bytes_upto(ack.upto));
-        // An answer that was overtaken may be older than the copy that the last one spoke of.
+        // A reordered reply may predate the snapshot transfer that the latest one reported.
         if ack.heartbeat > peer.heartbeat {
             peer.copying = ack.copying;
         } else if ack.heartbeat == peer.heartbeat {
@@ -346,7 +343,7 @@ impl Raft {
         };
         let Some(peer) = leadership.peer_mut(from) else { return };
         peer.heard_at = Some(now);
-        // It may answer what was said before the last step back, or before something was acknowledged.
+        // It may answer an append from before the last backtrack, or from before a later acknowledgement.
         let is_late = at <= peer.matched || at >= peer.next || (peer.is_probed && at + 1 != peer.next);
         if is_late {
             return;
@@ -361,7 +358,7 @@ impl Raft {
         self.feed(out);
     }
 
-    /// Something is on a disk, or was heard.
+    /// Called when a save is done or a reply has come.
     pub(super) fn on_progress(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
         let matched = |member_id| match leadership.peer(member_id) {
@@ -418,7 +415,7 @@ impl Raft {
     }
 }
 
-/// The next of the moments at which all leaders heartbeat.
+/// The next of the moments at which all leaders send heartbeats.
 fn next_heartbeat(now: Time) -> Time {
     let heartbeat_us = HEARTBEAT_MS * 1_000;
     Time((now.0 / heartbeat_us + 1) * heartbeat_us)

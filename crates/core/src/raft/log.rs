@@ -1,5 +1,4 @@
-//! The log of one member: entries that were not trimmed, who votes by them, and how much of them is durable. An entry
-//! counts as durable once the save that holds this very entry is done, whatever stood in its place before.
+//! The Raft log of one member: its untrimmed entries, the voters that they name, and how much is durable. An entry counts as durable once the save that holds this very entry is done, whatever had its index before.
 
 use std::collections::VecDeque;
 
@@ -21,11 +20,11 @@ pub struct Log {
     entries: VecDeque<Kept>,
     /// The data of the entries up to here are on the disk alone. It may be before the start.
     unloaded: u64,
-    /// Entries that name voters.
+    /// Indices of the entries that name voters.
     changes: VecDeque<u64>,
-    /// It began anew, and no save was asked for since.
+    /// The log was restarted, and no save was requested since.
     is_new: bool,
-    /// Up to here saves were asked for.
+    /// Saves were requested up to here.
     asked: u64,
     /// Saves that are not done: number, and the last entry that they hold and that still stands.
     saving: VecDeque<(u64, u64)>,
@@ -63,7 +62,7 @@ impl Log {
         log
     }
 
-    /// Begins anew: all up to `start` is in the records, or will be.
+    /// Restarts the log: everything up to `start` is in the records, or will be.
     pub fn restart(&mut self, start: Start) {
         let saving = std::mem::take(&mut self.saving);
         *self = Self::new(start, Vec::new());
@@ -73,12 +72,10 @@ impl Log {
         self.saving = saving.into_iter().map(|(number, _)| (number, 0)).collect();
     }
 
-    /// Where it begins.
     pub fn start(&self) -> &Start {
         &self.start
     }
 
-    /// Its end.
     pub fn last(&self) -> Position {
         let index = self.start.at.index + self.entries.len() as u64;
         self.entries.back().map_or(self.start.at, |kept| Position {
@@ -106,7 +103,7 @@ impl Log {
         Some(Position { term, index })
     }
 
-    /// Whether the log has exactly this.
+    /// Whether the log has an entry with this index and term.
     pub fn has(&self, position: Position) -> bool {
         self.position(position.index) == Some(position)
     }
@@ -119,7 +116,6 @@ impl Log {
         self.position(index).unwrap_or(self.start.at)
     }
 
-    /// Adds an entry.
     pub fn push(&mut self, entry: Entry) {
         let bytes = ENTRY_BYTES
             + match &entry.content {
@@ -183,14 +179,14 @@ impl Log {
         (self.unloaded() - self.start.at.index) * UNLOADED_ENTRY_BYTES
     }
 
-    /// How a log begins whose records show all up to this entry.
+    /// The start of a log whose records reflect everything up to this entry.
     pub fn start_at(&self, index: u64) -> Option<Start> {
         let at = self.position(index)?;
         let voters = self.voters_at(index).to_vec();
         Some(Start { at, voters })
     }
 
-    /// Who votes. An entry counts as soon as it is here, and no longer if it is cut off.
+    /// The current voters. A membership entry takes effect as soon as it is appended, and loses it if it is truncated.
     pub fn voters(&self) -> &[MemberId] {
         self.voters_at(u64::MAX)
     }
@@ -243,7 +239,7 @@ impl Log {
         indexes.filter_map(|index| self.entry(index).cloned()).collect()
     }
 
-    /// Whether something here was not asked to be saved.
+    /// Whether there is something for which no save was requested yet.
     pub fn is_unsaved(&self) -> bool {
         self.is_new || self.asked < self.last().index
     }
@@ -269,7 +265,7 @@ impl Log {
         }
     }
 
-    /// Up to here the disk has it.
+    /// The last durable index.
     pub fn durable(&self) -> u64 {
         self.durable
     }

@@ -1,7 +1,4 @@
-//! Who is in the group. Voters change one at a time, so that any majority before a change and any after it have a member in
-//! common; and only while the last entry that named them is committed, which the first entry of each term is
-//! one of: without it two leaders could each know a change of which the other does not (Ongaro 2015). A leader never removes
-//! itself. It hands over, and the next one does.
+//! Membership changes and leadership transfer. Voters change one at a time, so any majority before a change overlaps any majority after it. A change begins only when the last entry that names voters is committed, and each term's first entry is such an entry: otherwise two leaders could each know a change that the other does not (Ongaro 2015). A leader never removes itself. It transfers leadership, and its successor removes it.
 
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -11,7 +8,7 @@ use crate::raft::message::{Content, Effect, MemberId, Rpc};
 use crate::raft::{Goal, PATIENCE_MS, Raft, Role};
 
 impl Raft {
-    /// Says who is to be in the group. Every member is told: the leader goes there step by step.
+    /// Sets the desired membership. Every member is told; the leader moves towards it step by step.
     pub fn change(&mut self, now: Time, goal: Goal, out: &mut Vec<Effect>) {
         self.goal = goal;
         self.meet();
@@ -22,7 +19,7 @@ impl Raft {
     /// Takes the next step to the goal, if the last one is done.
     pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
-        // An heir that has been told to lead would lack the entry, and lose its election.
+        // A transfer target that has been sent TimeoutNow would lack the entry, and lose its election.
         if leadership.heir.is_some() {
             return;
         }
@@ -52,8 +49,7 @@ impl Raft {
         // Nobody leaves before all others are there, with their records: it may have the only ones beside this member's.
         let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
-        // A member id whose node answers as another one has no records, and makes each majority harder. It goes before its successor
-        // comes, unless writes would then need fewer disks than are wanted.
+        // A member id whose node now answers under another id has no records, and makes every majority harder to reach. It is removed before its successor is added, unless writes would then need fewer disks than are wanted.
         let is_heard = |member_id: &MemberId| leadership.hears(&[*member_id], PATIENCE_MS, now);
         let is_dead =
             |old: &&MemberId| !is_heard(old) && wanted.iter().any(|new| new.node == old.node && is_heard(new));
@@ -64,7 +60,7 @@ impl Raft {
             .filter(is_dead)
             .map(without)
             .filter(is_enough);
-        // Without a majority that is there the step could never be committed, nor taken back.
+        // Without a reachable majority the step could never be committed, nor taken back.
         let next = purged
             .chain(larger)
             .chain(smaller.filter(|_| may_leave))
@@ -75,7 +71,7 @@ impl Raft {
         }
     }
 
-    /// Whether a member has said in this term that none of its records are being copied.
+    /// Whether a member has reported in this term that it is receiving no snapshot transfer.
     fn has_records(&self, leadership: &Leadership, member_id: MemberId) -> bool {
         match leadership.peer(member_id) {
             Some(peer) => peer.heartbeat > 0 && (peer.copying.is_none() || active(Mutant::PromotedTooEarly)),
@@ -91,7 +87,7 @@ impl Raft {
         matched >= self.commit.min(leadership.levels[0]) && self.has_records(leadership, member_id)
     }
 
-    /// Lets another lead, as soon as it has the whole log. If it has not taken over after a while, this member goes on.
+    /// Transfers leadership as soon as `to` has the whole log. If it has not taken over after a while, this member goes on leading.
     pub fn hand_over(&mut self, now: Time, to: MemberId, out: &mut Vec<Effect>) {
         if to != self.member_id
             && self.log.voters().contains(&to)
@@ -103,7 +99,7 @@ impl Raft {
         }
     }
 
-    /// Hands over if this member does not vote, or is not to any more, or lacks records.
+    /// Transfers leadership if this member is no voter, is to be removed, or lacks records.
     pub(super) fn abdicate(&mut self, now: Time, out: &mut Vec<Effect>) {
         let may_stay =
             self.is_wanted(self.member_id) && self.log.voters().contains(&self.member_id) && self.copying.is_none();
@@ -135,7 +131,7 @@ impl Raft {
         self.log.voters().iter().copied().filter(can_lead)
     }
 
-    /// Tells the heir to take over, if it has the whole log.
+    /// Sends TimeoutNow to the transfer target, if it has the whole log.
     pub(super) fn press(&mut self, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
         if let Some(heir) = &leadership.heir
@@ -147,7 +143,7 @@ impl Raft {
         }
     }
 
-    /// A node says which member id it has, since it was asked for another one. That one will never answer.
+    /// A node that was addressed under an old member id reports its current one. The old one will never answer.
     pub(super) fn on_other_member_id(&mut self, member_id: MemberId, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &mut self.role else {
             return;

@@ -1,22 +1,18 @@
-//! What members of a group say to one another, and what a member asks of its node. What comes from a member is a claim:
-//! it is checked against what this one knows, and at worst it is ignored.
+//! Raft's RPCs, and the effects that a member requests from its node. A peer's message is not trusted: it is checked against what this member knows, and at worst it is ignored.
 
 use bytes::Bytes;
 
 use crate::base::id::NodeId;
 
-/// A member of a group: a node, and a number that it drew when it began its copy. A node that has lost its disk, or its
-/// log, draws another one: it is a new member, not one that has forgotten what it promised.
+/// A member of a group: a node, and a number that it drew when it created its replica. A node that has lost its disk, or its log, draws another one: it is a new member, not one that has forgotten what it promised.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct MemberId {
-    /// Where it is.
     pub node: NodeId,
     /// Random, never used twice.
     pub number: u64,
 }
 
-/// An entry's place. Logs that have the same position have the same entries up to there. The greater position is that of
-/// the log that may lead.
+/// An entry's term and index. Logs that share a position have the same entries up to there. The log with the greater position is the more up to date.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Position {
     /// The term in which the entry was written.
@@ -30,20 +26,18 @@ pub struct Position {
 pub struct Entry {
     /// The term in which it was written.
     pub term: u64,
-    /// What it says.
     pub content: Content,
 }
 
-/// What an entry says.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Content {
-    /// What the group is there for; this module does not look into it.
+    /// The state machine's payload, opaque to this module.
     Data(Bytes),
     /// Who votes from this entry on. Each term begins with one.
     Voters(Vec<MemberId>),
 }
 
-/// Where a log begins: all up to there is in the records.
+/// Where a log begins: everything up to there is in the records.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Start {
     /// The last entry that the log does not have.
@@ -52,7 +46,7 @@ pub struct Start {
     pub voters: Vec<MemberId>,
 }
 
-/// What a member has promised for a term.
+/// A member's current term and vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Ballot {
     /// The highest term that it knows.
@@ -61,97 +55,92 @@ pub struct Ballot {
     pub vote: Option<MemberId>,
 }
 
-/// Said by one member to another.
+/// An RPC from one member to another.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Message {
-    /// Who says it. The node has checked that it comes from there.
+    /// The sender. The node has checked that the message comes from there.
     pub from: MemberId,
-    /// For whom it is.
     pub to: MemberId,
-    /// The term of who says it.
+    /// The sender's term.
     pub term: u64,
     pub rpc: Rpc,
 }
 
-/// What is said.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Rpc {
-    /// A vote is wanted.
     RequestVote {
-        /// For what.
         election: Election,
-        /// The end of the log of who asks.
+        /// The candidate's last log position.
         last: Position,
     },
-    /// It is given.
+    /// The vote is granted.
     Vote {
-        /// As it was asked for.
+        /// As in the request.
         election: Election,
     },
-    /// The leader's log goes on like this.
+    /// AppendEntries.
     Append(Append),
-    /// The leader is followed, and its log is here.
+    /// AppendEntries succeeded.
     Ack(Ack),
-    /// The leader's log can't go on from there.
+    /// AppendEntries failed: the logs don't match at the previous position.
     Refuse {
-        /// Where it was to go on.
+        /// The previous index of the refused append.
         at: u64,
         /// The last position here that could be in the leader's log. It acknowledges nothing.
         hint: Position,
     },
-    /// The asker is behind: the message's term has begun.
+    /// The receiver's term is stale: this message's term has begun.
     Newer,
-    /// The leader wants this member to lead.
+    /// Leadership transfer: the receiver is to start an election now.
     TimeoutNow,
-    /// The member id that was spoken to is not here: this one is.
+    /// The addressed member id is not on this node any more; the sender's is.
     OtherMemberId,
 }
 
-/// What a vote is wanted for.
+/// The kind of election.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Election {
-    /// To know whether an election could be won. Binds nobody.
+    /// Finds out whether an election could be won. Binds nobody.
     PreVote,
-    /// To lead in the message's term.
+    /// For leadership in the message's term.
     Real,
-    /// The same, and the leader wants it: who hears that leader votes too.
+    /// The same after a leadership transfer: members that still hear the old leader vote too.
     HandedOver,
 }
 
-/// Entries, or none: then it is a heartbeat, which says that the leader is there and asks whether the log is.
+/// AppendEntries. Without entries it is a heartbeat, which asserts leadership and checks that the logs match.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Append {
-    /// What stands before the entries in the leader's log.
+    /// The position just before the entries in the leader's log.
     pub previous: Position,
     /// The leader has nothing before that.
     pub is_start: bool,
-    /// What follows.
     pub entries: Vec<Entry>,
-    /// All up to here is committed.
+    /// The leader's commit index.
     pub commit: u64,
     /// The leader's last heartbeat. Term and number name it for ever, since no member leads in one term twice.
     pub heartbeat: u64,
-    /// What follows this entry may be needed by members whose records are being copied: nobody may trim it.
+    /// Entries after this one may be needed by members during a snapshot transfer: nobody may trim them.
     pub keep_after: u64,
 }
 
-/// What a follower has.
+/// A follower's reply to an accepted append.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Ack {
-    /// The log is the leader's, and durable, up to here.
+    /// The log matches the leader's, and is durable, up to here.
     pub upto: u64,
     /// The last heartbeat that was heard.
     pub heartbeat: u64,
-    /// The records are still being copied, and the log is needed from here on.
+    /// A snapshot transfer is still running, and needs the log from here on.
     pub copying: Option<u64>,
 }
 
 /// What a member asks of its node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// Make this durable, after all that was asked for before, and say so (`Raft::on_saved`).
+    /// Make this durable, after all earlier saves, and then call `Raft::on_saved`.
     Save(Save),
-    /// Say this, now. What must be durable first comes out when it is.
+    /// Send this now. A message that depends on a save is emitted only once that save is done.
     Send(Message),
     /// All entries up to here are committed (`Raft::entry`). They may be stored, but not durably before the entries are.
     Committed(u64),
@@ -159,23 +148,23 @@ pub enum Effect {
     Confirmed(u64),
     /// Somebody else leads, or nobody. Reads that waited are not confirmed, and entries may be cut off.
     Leader(Option<MemberId>),
-    /// Nobody's log goes on from this member's: its records must be copied (`Raft::copy`). Said again until that has begun.
+    /// The leader's log no longer connects to this member's: it needs a snapshot transfer (`Raft::copy`). Repeated until that has begun.
     Behind,
-    /// The node of another member has this member id now. The old one will never answer. Said again until it is replaced.
+    /// The node of another member has this member id now. The old one will never answer. Repeated until it is replaced.
     Replaced(MemberId),
 }
 
-/// What must be durable at once, all of it or nothing.
+/// What must become durable atomically.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Save {
     /// Rises by one.
     pub number: u64,
-    /// Replaces the one before.
+    /// Replaces the stored term and vote.
     pub ballot: Ballot,
-    /// The whole log is dropped and begins anew here. With it must be noted that the records are being copied.
+    /// The whole log is dropped and restarts here. The same write must record that a snapshot transfer is running.
     pub start: Option<Start>,
-    /// What stood in the log after this entry is dropped.
+    /// The log is truncated after this entry.
     pub after: u64,
-    /// What stands there now.
+    /// Appended in place of what was truncated.
     pub entries: Vec<Entry>,
 }

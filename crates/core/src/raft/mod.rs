@@ -1,6 +1,4 @@
-//! Raft (Ongaro, Ousterhout 2014) for one group: which entries a majority of its members has, in one order, for ever.
-//! A member is a state machine: messages, finished saves and time in, effects out. All that it promises is durable before
-//! it is told. Nothing here judges by a clock: time decides only when somebody wants to lead, and when a leader gives up.
+//! Raft (Ongaro, Ousterhout 2014) for one group, with pre-vote, ReadIndex, learners and leadership transfer. A member is a state machine without IO: messages, finished saves and time go in, effects come out. Whatever it promises is durable before it is sent. Safety never depends on a clock: time decides only when an election starts and when a leader steps down.
 
 mod codec;
 mod election;
@@ -31,51 +29,48 @@ pub use crate::raft::message::{
 };
 pub use crate::raft::timing::Timing;
 
-/// How often a leader says that it is there, in milliseconds. All groups of a node do so at the same moments, so that their
-/// beats can travel together.
+/// The heartbeat interval, in milliseconds. All groups of a node send their heartbeats at the same moments, so that these can travel together.
 pub const HEARTBEAT_MS: u64 = 250;
-/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six beats. A leader that has not
-/// heard a majority for as long gives up.
+/// A member that has not heard a leader for this long, in milliseconds, would vote for another: six heartbeats. A leader that has not heard a majority for as long steps down.
 const PATIENCE_MS: u64 = 1_500;
-/// A member that has heard none for this long and up to as long again wants to lead, in milliseconds. Chance spreads them, so that two
-/// seldom ask at once.
+/// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom start at once.
 const SILENCE_MS: u64 = PATIENCE_MS;
 /// The same if the connection to the leader broke: it has most likely died.
 const BROKEN_MS: u64 = 100;
-/// A leader that is new, or has stood still itself, waits so long for a majority, in milliseconds.
+/// A leader that is new, or was paused itself, waits this long for a majority, in milliseconds.
 const ABANDONED_MS: u64 = 3_000;
-/// A term or an index that is further ahead than this is damage: after the last one nobody could ever lead or write.
+/// A term or an index that is further ahead than this is corrupt: after the highest one nobody could ever lead or write.
 const LEAP_MAX: u64 = 1 << 48;
 
 /// What a member finds on its disk.
 #[derive(Clone, Hash, Debug, Default)]
 pub struct Stored {
-    /// Of the last save.
+    /// Term and vote as of the last save.
     pub ballot: Ballot,
     /// Where the log begins. All founders name the same first voters here. Other members leave it empty.
     pub start: Start,
     pub entries: Vec<Entry>,
     /// All entries up to here are in the records.
     pub applied: u64,
-    /// The records are still being copied, and need all entries after this one.
+    /// A snapshot transfer is still running, and needs all entries after this one.
     pub copying: Option<u64>,
 }
 
-/// Who is to be in the group.
+/// The desired membership.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Goal {
-    /// These are to vote. Each gets the log first, and a vote once it lacks nothing.
+    /// Each of these starts as a learner, and is promoted once it has caught up.
     pub voters: Vec<MemberId>,
-    /// These are to have the log.
+    /// These get the log but no vote.
     pub learners: Vec<MemberId>,
 }
 
 /// A read that may be answered once its heartbeat is confirmed and its entry applied.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Read {
-    /// See `Effect::Confirmed`.
+    /// The heartbeat that `Effect::Confirmed` must reach.
     pub heartbeat: u64,
-    /// The last entry that it must show.
+    /// The read index: the last entry that the read must reflect.
     pub index: u64,
 }
 
@@ -97,12 +92,12 @@ pub struct Raft {
     log: Log,
     commit: u64,
     role: Role,
-    /// See `Stored::copying`.
+    /// During a snapshot transfer: the index after which all entries are needed.
     copying: Option<u64>,
-    /// See `Raft::held`.
+    /// What the leader last reported as [`Raft::held`].
     held: u64,
     goal: Goal,
-    /// Bytes of entries that may be under way to one member.
+    /// Bytes of entries that may be in flight to one member.
     window_bytes: u64,
     /// Until then this member would vote for nobody but its leader.
     loyal_until: Time,
@@ -115,11 +110,11 @@ pub struct Raft {
 #[cfg_attr(test, derive(Clone, Hash))]
 enum Role {
     Following(Following),
-    /// Asks who would vote for it. These would.
+    /// Pre-candidate, with the pre-votes granted so far.
     Trying {
         yes: Vec<MemberId>,
     },
-    /// Asks for votes. These were given.
+    /// Candidate, with the votes granted so far.
     Standing {
         yes: Vec<MemberId>,
         election: Election,
@@ -173,7 +168,7 @@ impl Raft {
         (commit <= raft.log.last().index).then_some(raft)
     }
 
-    /// Another member says something.
+    /// Handles a message from another member.
     pub fn on(&mut self, now: Time, message: Message, out: &mut Vec<Effect>) {
         let Message { from, to, term, rpc } = message;
         if rpc == Rpc::OtherMemberId {
@@ -202,7 +197,7 @@ impl Raft {
         {
             self.on_leader_gone(now);
         }
-        // A member that was removed or cut off asks in vain, and its term ends nobody's term.
+        // A member that was removed or cut off asks in vain, and its higher term deposes no leader.
         let is_unasked = matches!(rpc, Rpc::RequestVote { election, .. } if *election != Election::HandedOver);
         if is_unasked && self.is_loyal(now) || term > self.ballot.term.saturating_add(LEAP_MAX) {
             return false;
@@ -257,7 +252,7 @@ impl Raft {
         }
     }
 
-    /// When time is due.
+    /// When `on_time` is next due.
     #[must_use]
     pub fn deadline(&self) -> Time {
         self.deadline
@@ -288,19 +283,19 @@ impl Raft {
         self.deadline = self.deadline.min(now.plus_ms(wait_ms));
     }
 
-    /// Lowers the bytes of entries that may be under way to one member. One entry always may.
+    /// Lowers the bytes of entries that may be in flight to one member. One entry always may.
     pub fn set_window(&mut self, bytes: u64) {
         self.window_bytes = bytes.clamp(1, RAFT_IN_FLIGHT_BYTES_MAX);
     }
 
-    /// Another member leads in this term, and does not speak to this one. It is told if that term is over.
+    /// Another member leads in this term, and does not replicate to this one. It is told if that term is over.
     pub fn on_other_leader(&self, leader: MemberId, term: u64, out: &mut Vec<Effect>) {
         if term < self.ballot.term {
             self.send(leader, Rpc::Newer, out);
         }
     }
 
-    /// A member that knows no leader asks by then whether it would get votes. That binds nobody.
+    /// A member that knows no leader starts a pre-vote by then.
     pub fn hurry(&mut self, by: Time) {
         if self.leader().is_none() && !matches!(self.role, Role::Standing { .. }) {
             self.deadline = self.deadline.min(by);
@@ -317,7 +312,7 @@ impl Raft {
         }
     }
 
-    /// Up to here entries are committed, and on this disk.
+    /// Entries up to here are committed, and on this disk.
     #[must_use]
     pub fn settled(&self) -> u64 {
         self.commit.min(self.log.durable())
@@ -335,18 +330,18 @@ impl Raft {
         self.log.voters()
     }
 
-    /// How the log of a copy begins whose records show all up to this entry.
+    /// The start of the log after a snapshot that reflects everything up to this entry.
     #[must_use]
     pub fn start_at(&self, index: u64) -> Option<Start> {
         self.log.start_at(index)
     }
 
-    /// Follows nobody.
+    /// Becomes a follower without a leader.
     fn give_up(&mut self) {
         self.role = Role::Following(Following::default());
     }
 
-    /// Waits for a leader, this one or the next, before it wants to lead itself.
+    /// Resets the election timer.
     fn rest(&mut self, now: Time) {
         let wait_ms = SILENCE_MS + self.random.below(SILENCE_MS);
         self.deadline = now.plus_ms(wait_ms);

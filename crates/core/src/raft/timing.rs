@@ -1,5 +1,4 @@
-//! How long the voters take to make an entry durable, as their leader sees it. Disks are compared with one another and with no
-//! fixed limit: if all are slow, nobody would be a better leader. None of this bears on what is committed.
+//! Slow-disk detection: how long the voters take to make an entry durable, as their leader sees it. Disks are compared with one another and with no fixed limit: if all are slow, nobody would be a better leader. None of this affects what is committed.
 
 use crate::base::time::Time;
 use crate::raft::{MemberId, Raft, Role};
@@ -11,7 +10,7 @@ const SLOW_VOTER: (u64, u64) = (40, 2);
 /// A leader that is slow for a shorter time has had a hiccup, in milliseconds.
 const SLOW_FOR_MS: u64 = 2_000;
 
-/// See the module. It begins anew with each term.
+/// The leader's measurements. They start afresh with each term.
 #[derive(Debug, Default)]
 pub struct Timing {
     term: u64,
@@ -25,11 +24,11 @@ struct Voter {
     entries: Stopwatch,
     /// A heartbeat is answered without the disk, so this is the time of the network.
     heartbeats: Stopwatch,
-    /// Beside this voter, all of the leader's saves were slow since then.
+    /// Compared with this voter, all of the leader's saves have been slow since then.
     faster_since: Option<Time>,
 }
 
-/// Times how long one count takes to get where another one is.
+/// Times how long one counter takes to reach the value of another.
 #[derive(Debug, Default)]
 struct Stopwatch {
     running: Option<(u64, Time)>,
@@ -107,7 +106,7 @@ impl Timing {
         self.voters.iter().find(|voter| voter.member_id == member_id)
     }
 
-    /// True if the leader has been slow beside this voter for a while.
+    /// True if the leader has been slow compared with this voter for a while.
     #[must_use]
     pub fn is_much_faster(&self, member_id: MemberId) -> bool {
         let since = self.voter(member_id).and_then(|voter| voter.faster_since);

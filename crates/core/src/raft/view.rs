@@ -1,4 +1,4 @@
-//! What a member's node may want to know of the log and of the other members.
+//! Read-only accessors: what a node may ask its Raft member about the log and the other members.
 
 use crate::raft::message::{MemberId, Position};
 use crate::raft::{Raft, Role, agreed};
@@ -70,7 +70,7 @@ impl Raft {
         self.log.index_keeping(bytes)
     }
 
-    /// At the leader: an entry would be committed, since a majority has room for it.
+    /// At the leader: an entry would be committed, since a majority has capacity for it.
     #[must_use]
     pub fn has_room(&self) -> bool {
         let Role::Leading(leadership) = &self.role else {
@@ -99,7 +99,7 @@ impl Raft {
         )
     }
 
-    /// A majority has the log up to here, not counting members that lack records. So no copy needs these entries to be kept.
+    /// A majority has the log up to here, not counting members that lack records. So no snapshot transfer needs these entries to be kept.
     #[must_use]
     pub fn held(&self) -> u64 {
         let Role::Leading(leadership) = &self.role else {

@@ -1,4 +1,4 @@
-//! What a broken or lying peer may say: it ends no node, and no bound is passed for its sake.
+//! Tests with messages from a broken or lying peer: none crashes a node or makes it exceed a bound.
 
 use bytes::Bytes;
 
@@ -101,7 +101,7 @@ fn no_message_ends_a_node() {
         let mut random = Random::new(seed);
         let mut world = World::new(3, 3);
         world.stand(0);
-        world.rpc(&[0, 1, 2]);
+        world.talk(&[0, 1, 2]);
         let mut raft = world.hosts[random.below(2) as usize].raft.clone();
         let mut saves = 10;
         for _ in 0..100 {
@@ -139,7 +139,7 @@ fn a_term_from_nowhere_is_not_believed() {
     assert_eq!(world.hosts[0].raft.ballot.term, 0);
 }
 
-/// These say something to node 0, which leads.
+/// Sends an RPC from each of these nodes to node 0, which leads.
 fn tell_leader(world: &mut World, nodes: &[usize], rpc: &Rpc) {
     for &node in nodes {
         let message = Message {
@@ -229,7 +229,7 @@ fn votes_are_kept_once_and_only_of_voters() {
 fn a_silent_member_is_sent_no_more_than_it_may_have_under_way() {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.rpc(&[0, 1, 2]);
+    world.talk(&[0, 1, 2]);
     let data = vec![0; RAFT_APPEND_BYTES_MAX as usize / 2];
     let count = 2 * RAFT_UNCOMMITTED_BYTES_MAX / data.len() as u64;
     let results: Vec<_> = (0..count).map(|_| world.propose(0, data.clone())).collect();
@@ -252,7 +252,7 @@ fn a_silent_member_is_sent_no_more_than_it_may_have_under_way() {
     assert!(taken.len() > sent, "both bounds were met");
 }
 
-/// What it needs next was trimmed meanwhile, so its records must be copied first.
+/// What it needs next was trimmed meanwhile, so it needs a snapshot transfer first.
 #[test]
 fn a_silent_member_is_not_sent_what_it_could_not_use() {
     let mut world = settled();
@@ -265,7 +265,7 @@ fn a_silent_member_is_not_sent_what_it_could_not_use() {
                 bytes += append.entries.len() * data.len();
             }
         }
-        world.rpc(&[0, 2]);
+        world.talk(&[0, 2]);
         world.host(0).raft.trim(u64::MAX);
     }
     assert!(bytes as u64 <= RAFT_IN_FLIGHT_BYTES_MAX, "{bytes} bytes were sent");
@@ -278,10 +278,10 @@ fn a_member_that_lacks_much_gets_it_in_portions() {
     let data = vec![0; RAFT_APPEND_BYTES_MAX as usize / 2];
     for _ in 0..4 * RAFT_IN_FLIGHT_BYTES_MAX / data.len() as u64 {
         world.propose(0, data.clone()).expect("it leads");
-        world.rpc(&[0, 1]);
+        world.talk(&[0, 1]);
     }
     world.stand(1);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.read(1);
     let mut entries = 0;
     while !world.sent.is_empty() {

@@ -1,5 +1,4 @@
-//! Every order of events within small bounds: three members, of which any may want to lead, write, read, crash or finish a
-//! save at any time. What was said once may arrive now, later, often or never, in any order. The world checks each step.
+//! Bounded model checking: every order of events among three members, any of which may start an election, write, read, crash or finish a save at any time. A message may arrive now, later, often or never, in any order. The world checks each step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -33,11 +32,11 @@ struct State {
     world: World,
     /// The members' hashes, since a step changes one of them.
     hashes: [u64; 3],
-    /// All that was said and could still matter, by its hash.
+    /// All messages sent that could still matter, by their hash.
     said: Rc<BTreeMap<u64, Rc<Message>>>,
     left: Bounds,
-    /// How it came to this.
-    story: Option<Rc<Event>>,
+    /// The events that led here.
+    trace: Option<Rc<Event>>,
 }
 
 /// One event, and those before it.
@@ -166,8 +165,7 @@ impl State {
         }
     }
 
-    /// Whether a follower refuses only because it was not told yet what the leader has said before. To say that again in other
-    /// portions brings nothing new.
+    /// Whether a follower refuses only because the leader's earlier appends have not reached it yet. Resending them in other batches brings nothing new.
     fn is_overtaken(&self, refusal: &Message) -> bool {
         let log = &self.world.hosts[refusal.from.node.0 as usize].raft.log;
         self.said.values().any(|message| {
@@ -212,7 +210,7 @@ fn explore(world: World, left: Bounds) -> usize {
         hashes: [0; 3],
         said: Rc::default(),
         left,
-        story: None,
+        trace: None,
     };
     (0..3).for_each(|node| first.settle(node));
     let mut seen: FastMap<u64, ()> = FastMap::default();
@@ -220,13 +218,13 @@ fn explore(world: World, left: Bounds) -> usize {
     while let Some(state) = waiting.pop_front() {
         for step in state.steps() {
             let next = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| state.after(&step)));
-            let before = state.story.clone();
-            let story = Rc::new(Event { step, before });
+            let before = state.trace.clone();
+            let trace = Rc::new(Event { step, before });
             let Ok(mut next) = next else {
-                panic!("this led to it:\n{}", story.tell());
+                panic!("this led to it:\n{}", trace.tell());
             };
             if seen.insert(next.fingerprint(), ()).is_none() {
-                next.story = Some(story);
+                next.trace = Some(trace);
                 waiting.push_back(next);
             }
         }
@@ -245,7 +243,7 @@ impl Event {
 fn settled() -> World {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.rpc(&[0, 1, 2]);
+    world.talk(&[0, 1, 2]);
     world
 }
 

@@ -1,4 +1,4 @@
-//! Members that come and go, and records that are copied: what the group may do meanwhile, and what not.
+//! Tests of membership changes and snapshot transfers: what the group may and may not do while they run.
 
 use crate::raft::tests::traps::{is_append, settled};
 use crate::raft::tests::world::{World, member_id};
@@ -7,10 +7,10 @@ use crate::raft::{Ack, Append, Content, Goal, Message, Position, Rpc};
 const ALL: [usize; 3] = [0, 1, 2];
 
 #[test]
-fn a_member_that_was_removed_while_it_was_away_ends_no_leadership() {
+fn a_member_that_was_removed_while_it_was_away_ends_no_term() {
     let mut world = settled();
     world.change(0, &[member_id(0), member_id(1)]);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
     world.pass_ms(10_000, &[0, 1]);
     world.pass_ms(10_000, &ALL);
@@ -20,7 +20,7 @@ fn a_member_that_was_removed_while_it_was_away_ends_no_leadership() {
 
 /// One link is cut one way. The member asks for votes, and its log is as good as the others'.
 #[test]
-fn a_member_that_hears_no_leader_ends_no_leadership_while_others_hear_it() {
+fn a_member_that_hears_no_leader_ends_no_term_while_others_hear_it() {
     let mut world = settled();
     let is_cut = |message: &Message| message.from == member_id(0) && message.to == member_id(2);
     world.pass_ms_of(10_000, &ALL, |message| !is_cut(message));
@@ -33,25 +33,25 @@ fn a_member_that_hears_no_leader_ends_no_leadership_while_others_hear_it() {
 fn a_learner_counts_for_no_majority() {
     let mut world = World::new(5, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     let goal = Goal {
         voters: Vec::new(),
         learners: vec![member_id(3), member_id(4)],
     };
     world.act(0, |raft, now, out| raft.change(now, goal, out));
-    world.rpc(&[0, 3, 4]);
+    world.talk(&[0, 3, 4]);
     world.propose(0, "for learners alone").expect("it leads");
-    world.rpc(&[0, 3, 4]);
+    world.talk(&[0, 3, 4]);
     assert_eq!(world.hosts[3].raft.log.last().index, 2);
     assert_eq!(world.hosts[0].raft.commit, 1);
 }
 
 /// Found in 2015 by the author of Raft: two leaders change the members, and neither knows of the other's change.
 #[test]
-pub fn a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committed() {
+pub fn a_leader_changes_no_members_before_an_entry_of_its_term_is_committed() {
     let mut world = World::new(5, 4);
     world.stand(0);
-    world.rpc(&[0, 1, 2, 3, 4]);
+    world.talk(&[0, 1, 2, 3, 4]);
     let larger: Vec<_> = (0..5).map(member_id).collect();
     world.change(0, &larger);
     world.talk_of(&[0, 4], |_| true);
@@ -59,7 +59,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committe
     world.stand(1);
     world.talk_of(&[1, 2, 3], |message| !is_append(message));
     assert_eq!(world.leader(), Some(1));
-    // Those who are to stay answer its beats, so nothing else holds the change back.
+    // Those who are to stay answer its heartbeats, so nothing else holds the change back.
     world.change(1, &[member_id(1), member_id(2)]);
     world.pass_ms(600, &[1, 2]);
     assert_eq!(
@@ -68,7 +68,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committe
         "two of four can't commit, and two of three must not"
     );
     world.stand(0);
-    world.rpc(&[0, 3, 4]);
+    world.talk(&[0, 3, 4]);
     world.pass_ms(10_000, &[0, 1, 2, 3, 4]);
     assert!(world.leader().is_some());
 }
@@ -78,7 +78,7 @@ pub fn a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committe
 fn a_member_leads_until_its_removal_is_committed() {
     let mut world = World::new(2, 2);
     world.stand(0);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.change(0, &[member_id(0)]);
     for message in std::mem::take(&mut world.sent) {
         world.deliver(message);
@@ -101,7 +101,7 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     assert_eq!(world.hosts[0].raft.voters().len(), 3, "it was heard, but not lately");
     // A new leader has not heard yet who is there.
     world.stand(0);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.pass_ms(2_000, &ALL);
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(1), member_id(2)]);
     let new = world
@@ -114,12 +114,12 @@ fn no_change_begins_that_a_majority_could_not_commit() {
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), new]);
 }
 
-/// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a copy.
+/// Nodes 0 and 1 have ten entries and have trimmed most of them. Node 2 has missed that, and begins a snapshot transfer.
 fn copying() -> (World, u64) {
     let mut world = settled();
     for _ in 0..8 {
         world.propose(0, "missed").expect("it leads");
-        world.rpc(&[0, 1]);
+        world.talk(&[0, 1]);
     }
     world.pass_ms(500, &[0, 1]);
     for node in [0, 1] {
@@ -130,7 +130,7 @@ fn copying() -> (World, u64) {
     world.propose(0, "in vain").expect("it leads");
     let is_for_it = |message: &Message| message.to == member_id(2) && is_append(message);
     assert!(!world.sent.iter().any(is_for_it), "it could not use it");
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     let start = world.hosts[0].raft.start_at(9).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
     world.pass_ms(500, &ALL);
@@ -146,7 +146,7 @@ pub fn nobody_trims_what_a_copy_needs() {
     world.pass_ms(500, &ALL);
     assert_eq!(world.hosts[2].raft.commit, 12, "it takes part already");
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
-    // Messages from before the copy that come now change nothing.
+    // Late messages from before the transfer change nothing.
     let (from, to, term) = (member_id(0), member_id(1), 1);
     let previous = Position { term, index: 12 };
     let ack = Ack {
@@ -167,7 +167,7 @@ pub fn nobody_trims_what_a_copy_needs() {
     let (from, to, rpc) = (member_id(2), member_id(0), Rpc::Ack(ack));
     world.deliver(Message { from, to, term, rpc });
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
-    // A new leader must first hear who copies.
+    // A new leader must first hear who is receiving a snapshot.
     world.stand(1);
     world.talk_of(&ALL, |message| !is_append(message));
     assert_eq!(trim(&mut world, 1), needed);
@@ -184,7 +184,7 @@ pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
     let start = world.hosts[0].raft.start_at(1).expect("it was not trimmed");
     world.act(2, |raft, _, out| raft.copy(start, out));
     assert_eq!(world.host(2).raft.trim(u64::MAX).at.index, 1, "the copy needs the rest");
-    // Nor if the leader's beats have not told yet what is committed.
+    // Nor if the leader's heartbeats have not told yet what is committed.
     world.propose(0, "third").expect("it leads");
     world.talk_of(
         &ALL,
@@ -199,7 +199,7 @@ pub fn a_log_that_goes_on_is_kept_when_records_are_copied() {
 #[test]
 pub fn who_lacks_records_neither_joins_nor_leads() {
     let (mut world, _) = copying();
-    // Node 2 leaves, and is to return before its copy is complete.
+    // Node 2 leaves, and is to return before its transfer is complete.
     world.change(0, &[member_id(0), member_id(1)]);
     world.pass_ms(500, &ALL);
     world.change(0, &ALL.map(member_id));
@@ -222,16 +222,16 @@ pub fn who_lacks_records_neither_joins_nor_leads() {
     );
 }
 
-/// One that stays still copies, so the one that goes has the only records beside the leader's.
+/// One that stays is still receiving a snapshot, so the one that goes has the only records besides the leader's.
 #[test]
 fn no_member_leaves_while_those_who_stay_lack_records() {
     let (mut world, _) = copying();
     world.change(0, &[member_id(0), member_id(2)]);
     world.pass_ms(2_000, &ALL);
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
-    // A new leader must first hear who copies.
+    // A new leader must first hear who is receiving a snapshot.
     world.stand(0);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.pass_ms(1_000, &[0, 1]);
     assert_eq!(world.hosts[0].raft.voters().len(), 3);
     world.host(2).raft.on_copied();
@@ -239,12 +239,12 @@ fn no_member_leaves_while_those_who_stay_lack_records() {
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0), member_id(2)]);
 }
 
-/// In an earlier term it may have said that it copies.
+/// In an earlier term it may have reported a snapshot transfer.
 #[test]
 fn no_member_leaves_before_those_who_stay_were_heard() {
     let mut world = World::new(4, 4);
     world.stand(0);
-    world.rpc(&[0, 1, 3]);
+    world.talk(&[0, 1, 3]);
     world.change(0, &[0, 2, 3].map(member_id));
     world.pass_ms(1_000, &[0, 1, 3]);
     assert_eq!(world.hosts[0].raft.voters().len(), 4);
@@ -257,7 +257,7 @@ fn no_member_leaves_before_those_who_stay_were_heard() {
 fn of_those_who_leave_the_silent_one_goes_first() {
     let mut world = settled();
     world.stand(0);
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.change(0, &[member_id(0)]);
     world.pass_ms(1_000, &[0, 1]);
     assert_eq!(world.hosts[0].raft.voters(), [member_id(0)]);
@@ -267,7 +267,7 @@ fn of_those_who_leave_the_silent_one_goes_first() {
 fn a_member_joins_once_the_log_is_on_its_disk() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.change(0, &[0, 1, 2, 3].map(member_id));
     for _ in 0..10 {
         world.read(0);
@@ -284,7 +284,7 @@ fn a_member_joins_once_the_log_is_on_its_disk() {
 pub fn no_change_begins_before_the_last_one_is_committed() {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.change(0, &[member_id(0)]);
     world.pass_ms(500, &[0]);
     assert_eq!(world.hosts[0].raft.voters().len(), 2);
@@ -294,7 +294,7 @@ pub fn no_change_begins_before_the_last_one_is_committed() {
 fn a_member_is_replaced_by_adding_the_other_first() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.change(0, &[0, 1, 3].map(member_id));
     world.pass_ms(1_000, &[0, 1, 2, 3]);
     assert_eq!(world.hosts[0].raft.voters(), [0, 1, 3].map(member_id));
@@ -310,20 +310,20 @@ fn a_member_is_replaced_by_adding_the_other_first() {
 fn a_member_that_loses_its_disk_before_it_joins_is_replaced_too() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.change(0, &[0, 1, 2, 3].map(member_id));
     world.wipe(3);
     world.pass_ms(500, &[0, 1, 2, 3]);
     assert_eq!(world.replaced.pop(), Some(world.hosts[3].member_id));
 }
 
-/// The old member id stayed until every other voter had spoken. Beside one dead node it counted for ever, as a second one.
+/// If the old member id stayed until every other voter had answered, it would count for ever beside one dead node, as a second one.
 #[test]
 fn the_member_id_of_a_lost_disk_goes_although_another_voter_is_down() {
     let mut world = World::new(5, 5);
     let up = [0, 1, 2, 3];
     world.stand(0);
-    world.rpc(&up);
+    world.talk(&up);
     world.wipe(3);
     world.pass_ms(1_000, &up);
     let wanted = [
@@ -338,7 +338,7 @@ fn the_member_id_of_a_lost_disk_goes_although_another_voter_is_down() {
     assert_eq!(world.hosts[0].raft.voters(), wanted);
 }
 
-/// The new member id came first. If its node took yet another one just then, two of four voters were gone for good.
+/// If the new member id were added first and its node took yet another one just then, two of four voters would be gone for good.
 #[test]
 fn a_node_never_has_two_member_ids_among_three_copies() {
     let mut world = settled();
@@ -355,20 +355,20 @@ fn a_node_never_has_two_member_ids_among_three_copies() {
     assert_eq!((sizes.max(), log.voters()), (Some(3), &wanted[..]));
 }
 
-/// The entry for the target left the heir's log short. It ended the term and lost its election, and the others waited 1.5 s.
+/// A membership entry would leave the transfer target's log short. It would end the term and lose its election, and the others would wait 1.5 s.
 #[test]
 fn a_leader_that_hands_over_changes_no_members() {
     let mut world = World::new(4, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.change(0, &[1, 2, 3].map(member_id));
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.act(0, |raft, now, out| raft.hand_over(now, member_id(1), out));
     std::mem::take(&mut world.sent)
         .into_iter()
         .for_each(|message| world.deliver(message));
-    // The heir's disk takes a while for its vote.
+    // The transfer target's disk takes a while for its vote.
     world.pass_ms(300, &[0, 2, 3]);
-    world.rpc(&[0, 1, 2, 3]);
+    world.talk(&[0, 1, 2, 3]);
     assert_eq!(world.leader(), Some(1));
 }

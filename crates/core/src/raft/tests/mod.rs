@@ -1,5 +1,4 @@
-//! What the group promises, tried in three ways: every order of events within small bounds, long random runs, and the known
-//! traps one by one.
+//! Tests of Raft's guarantees, in three ways: bounded model checking, long randomized runs, and the known pitfalls one by one.
 
 mod claims;
 mod explore;

@@ -16,7 +16,7 @@ fn each_planted_bug_fails_its_test() {
     let missed = [
         passes(
             Mutant::OldTermCounted,
-            traps::an_entry_of_an_old_leadership_is_not_committed_by_counting,
+            traps::an_entry_of_an_old_term_is_not_committed_by_counting,
         ),
         passes(Mutant::LateAppendCuts, traps::a_late_message_cuts_off_nothing),
         passes(
@@ -25,7 +25,7 @@ fn each_planted_bug_fails_its_test() {
         ),
         passes(
             Mutant::ChangeBeforeOwnEntry,
-            members::a_leader_changes_no_members_before_an_entry_of_its_leadership_is_committed,
+            members::a_leader_changes_no_members_before_an_entry_of_its_term_is_committed,
         ),
         passes(Mutant::TrimsWhileCopying, members::nobody_trims_what_a_copy_needs),
         passes(

@@ -1,6 +1,4 @@
-//! Long runs of up to five nodes in bad weather: messages late, lost and repeated, links cut one way or both, nodes down, disks
-//! slow or lost, members changed, logs trimmed and records copied, all at once. Then the weather clears, and the group must
-//! serve again, with the members that were wanted last.
+//! Randomized runs of up to five nodes under faults: messages late, lost and repeated, links cut one way or both, nodes down, disks slow or lost, membership changes, log trimming and snapshot transfers, all at once. Then the faults stop, and the group must serve again, with the membership that was requested last.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -16,14 +14,14 @@ const CALM_TICKS: u64 = 2_000;
 struct Weather {
     world: World,
     random: Random,
-    /// Under way, until then.
+    /// In flight, with their arrival times.
     messages: Vec<(Time, Message)>,
     /// Whether messages from one node to another are lost.
     is_cut: Vec<Vec<bool>>,
     down_until: Vec<Time>,
     /// A save takes so many ticks on average.
     disk_ticks: Vec<u64>,
-    /// Records are being copied, until then and at least up to this entry.
+    /// Snapshot transfers: each runs until then, and at least up to this entry.
     copies: Vec<Option<(Time, u64)>>,
     goal: Vec<MemberId>,
     /// Until then the goal stays.
@@ -111,7 +109,7 @@ impl Weather {
         self.world.act(node, |raft, _, out| raft.learn(previous, entries, out));
     }
 
-    /// Sends what was said, and delivers what has arrived.
+    /// Sends new messages, and delivers those that have arrived.
     fn carry(&mut self) {
         for message in std::mem::take(&mut self.world.sent) {
             let copies = if self.random.rng(self.loss_percent, 100) {
@@ -139,7 +137,7 @@ impl Weather {
         }
     }
 
-    /// What the node does beside: stores records, trims the log, copies records that it lacks.
+    /// The node's own work: stores records, trims the log, and fetches a snapshot if it lacks records.
     fn keep_records(&mut self, node: usize, counts: &mut Counts) {
         let now = self.world.now;
         let source = self.any();
@@ -234,7 +232,7 @@ impl Weather {
 
     fn crash(&mut self, node: usize) {
         self.world.crash(node);
-        // A copy goes on after a restart, or begins anew if it was not noted.
+        // A snapshot transfer resumes after a restart, or begins again if it was not recorded.
         let copying = self.world.hosts[node].disk.copying;
         self.copies[node] = copying.map(|_| (self.world.now, self.world.truth.len() as u64));
         for other in 0..self.world.hosts.len() {

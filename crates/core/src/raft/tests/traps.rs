@@ -1,4 +1,4 @@
-//! The ways in which Raft was got wrong before, each as a short story. Node 0 leads first.
+//! Known pitfalls of Raft implementations, each as a short test. Node 0 leads first.
 
 use std::cell::Cell;
 
@@ -13,9 +13,9 @@ const ALL: [usize; 3] = [0, 1, 2];
 pub fn settled() -> World {
     let mut world = World::new(3, 3);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.propose(0, "first").expect("it leads");
-    world.rpc(&ALL);
+    world.talk(&ALL);
     world.pass_ms(500, &ALL);
     assert_eq!(commits(&world), [2, 2, 2]);
     world
@@ -31,15 +31,15 @@ pub fn is_append(message: &Message) -> bool {
 
 /// Figure 8 of the paper: an entry of an old term is on a majority, and is cut off nevertheless.
 #[test]
-pub fn an_entry_of_an_old_leadership_is_not_committed_by_counting() {
+pub fn an_entry_of_an_old_term_is_not_committed_by_counting() {
     let mut world = World::new(5, 5);
     world.stand(0);
-    world.rpc(&[0, 1, 2, 3, 4]);
+    world.talk(&[0, 1, 2, 3, 4]);
     // So large that it travels alone.
     world
         .propose(0, vec![0; RAFT_APPEND_BYTES_MAX as usize])
         .expect("it leads");
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.stand(4);
     world.talk_of(&[2, 3, 4], |message| !is_append(message));
     assert_eq!(world.leader(), Some(4));
@@ -64,7 +64,7 @@ pub fn an_entry_of_an_old_leadership_is_not_committed_by_counting() {
     // It learns of the newer terms, and then wins.
     for _ in 0..2 {
         world.stand(4);
-        world.rpc(&[2, 3, 4]);
+        world.talk(&[2, 3, 4]);
     }
     world.pass_ms(5_000, &[0, 1, 2, 3, 4]);
     assert_eq!(
@@ -85,7 +85,7 @@ fn a_member_that_restarts_before_its_vote_is_durable_has_not_voted() {
     let early = std::mem::take(&mut world.sent);
     world.crash(2);
     world.stand(1);
-    world.rpc(&[1, 2]);
+    world.talk(&[1, 2]);
     assert_eq!(world.leader(), Some(1));
     early.into_iter().for_each(|message| world.deliver(message));
 }
@@ -106,7 +106,7 @@ fn a_candidate_leads_no_term_of_which_its_disk_knows_nothing() {
     assert_eq!(world.leader(), None);
     world.crash(0);
     world.stand(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert_eq!(world.leader(), Some(0));
 }
 
@@ -129,7 +129,7 @@ fn a_leader_counts_itself_once_its_own_disk_has_the_entry() {
 fn a_leader_that_was_cut_off_answers_no_read() {
     let mut world = settled();
     world.read(0);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert_eq!(world.reads_done, 1);
     // The answer to an earlier heartbeat says nothing about what has happened since.
     world.act(0, |raft, _, out| raft.read(out)).expect("it leads");
@@ -139,20 +139,20 @@ fn a_leader_that_was_cut_off_answers_no_read() {
     heartbeats.into_iter().for_each(|message| world.deliver(message));
     let old_answers = std::mem::take(&mut world.sent);
     world.stand(1);
-    world.rpc(&[1, 2]);
+    world.talk(&[1, 2]);
     world.propose(1, "newer").expect("it leads");
-    world.rpc(&[1, 2]);
+    world.talk(&[1, 2]);
     world.read(0);
     old_answers.into_iter().for_each(|message| world.deliver(message));
     assert_eq!(world.reads_done, 1);
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert!(world.hosts[0].reads.is_empty(), "it leads no more, and says so");
     assert_eq!(world.reads_done, 1);
 }
 
 /// It does not know yet what the last leader has told its clients.
 #[test]
-fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_leadership() {
+fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_term() {
     let mut world = settled();
     world
         .propose(0, "committed, and only the leader knows")
@@ -168,14 +168,14 @@ fn a_read_at_a_new_leader_waits_for_the_first_entry_of_its_leadership() {
     assert!(read.index >= 3, "{read:?}");
 }
 
-/// A member that hears the leader refuses to vote, and the one that is ahead can't go back: without a word nobody would ever move.
+/// A member that hears the leader refuses to vote, and the one that is ahead can't go back: without a message about the newer term nothing would ever change.
 #[test]
 fn a_member_with_a_newer_term_finds_back_to_the_others() {
     let mut world = settled();
     world.stand(2);
-    world.rpc(&[2]);
+    world.talk(&[2]);
     world.propose(0, "meanwhile").expect("it leads");
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.pass_ms(10_000, &ALL);
     let commits = commits(&world);
     assert!(
@@ -188,7 +188,7 @@ fn a_member_with_a_newer_term_finds_back_to_the_others() {
 fn a_late_refusal_makes_the_leader_say_nothing_twice() {
     let mut world = settled();
     world.propose(0, "lost").expect("it leads");
-    world.rpc(&[0, 1]);
+    world.talk(&[0, 1]);
     world.pass_ms(300, &[0, 1]);
     world.propose(0, "kept").expect("it leads");
     let is_refusal = |message: &Message| matches!(message.rpc, Rpc::Refuse { .. });
@@ -200,7 +200,7 @@ fn a_late_refusal_makes_the_leader_say_nothing_twice() {
         .find(|message| is_refusal(message))
         .cloned()
         .expect("node 2 lacks an entry");
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert_eq!(world.hosts[2].raft.log.last(), world.hosts[0].raft.log.last());
     world.deliver(refusal);
     assert!(world.sent.is_empty(), "{:?}", world.sent);
@@ -235,7 +235,7 @@ pub fn a_late_message_cuts_off_nothing() {
     let late = world.sent.clone();
     // Both are sent before the first is committed: followers skip what they know as committed.
     world.propose(0, "fourth").expect("it leads");
-    world.rpc(&ALL);
+    world.talk(&ALL);
     late.into_iter().for_each(|message| world.deliver(message));
     assert_eq!(world.hosts[1].raft.log.last().index, 4);
     assert_eq!(world.hosts[2].raft.log.last().index, 4);
@@ -259,7 +259,7 @@ fn a_leader_that_stood_still_reads_its_answers_before_it_gives_up() {
     assert_eq!(world.leader(), Some(0));
 }
 
-/// Of five, two candidates have two votes each. Both waited for up to three seconds.
+/// Of five members, two candidates have two votes each. Left to their timeouts, both would wait for up to three seconds.
 #[test]
 fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
     let mut world = World::new(5, 5);
@@ -272,13 +272,13 @@ fn a_split_vote_is_repeated_soon_and_by_one_candidate() {
             .find(|ask| (ask.from, ask.to) == (member_id(candidate), member_id(voter)));
         world.deliver(ask.expect("it asks all").clone());
     }
-    world.rpc(&[0, 1, 2, 3]);
+    world.talk(&[0, 1, 2, 3]);
     assert_eq!(world.leader(), None);
     world.pass_ms(400, &[0, 1, 2, 3]);
     assert_eq!(world.leaders, [(2, member_id(2))].into());
 }
 
-/// All leaders heartbeat at the same moments: the first one may come before any answer can.
+/// All leaders send heartbeats at the same moments: the first one may come before any answer can.
 #[test]
 fn a_leader_gives_the_others_time_to_answer() {
     let mut world = World::new(3, 3);
@@ -295,7 +295,7 @@ fn a_leader_hands_over_at_once() {
     let mut world = settled();
     world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
     assert_eq!(world.propose(0, "too late"), Err(Refusal::Busy));
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert_eq!(world.leader(), Some(2));
     world.act(2, |raft, now, out| raft.hand_over(now, member_id(1), out));
     world.pass_ms(2_000, &[0, 2]);
@@ -309,7 +309,7 @@ fn a_member_that_is_alone_leads_at_once() {
     assert_eq!(world.leader(), Some(0));
     world.propose(0, "its own").expect("it leads");
     world.read(0);
-    world.rpc(&[0]);
+    world.talk(&[0]);
     assert_eq!((world.truth.len(), world.reads_done), (2, 1));
 }
 
@@ -321,7 +321,7 @@ fn an_heir_leads_once_it_has_the_whole_log() {
     world.act(0, |raft, now, out| raft.hand_over(now, member_id(2), out));
     assert!(world.sent.is_empty(), "{:?}", world.sent);
     on_its_way.into_iter().for_each(|message| world.deliver(message));
-    world.rpc(&ALL);
+    world.talk(&ALL);
     assert_eq!(world.leader(), Some(2));
 }
 
@@ -367,13 +367,13 @@ fn logs_that_differ_are_brought_together_in_a_few_messages() {
     let mut world = settled();
     for _ in 0..500 {
         world.propose(0, "for nobody").expect("it leads");
-        world.rpc(&[0]);
+        world.talk(&[0]);
     }
     world.stand(1);
-    world.rpc(&[1, 2]);
+    world.talk(&[1, 2]);
     for _ in 0..500 {
         world.propose(1, "for both").expect("it leads");
-        world.rpc(&[1, 2]);
+        world.talk(&[1, 2]);
     }
     let refusals = Cell::new(0);
     world.read(1);

@@ -1,5 +1,4 @@
-//! A group in a world without time of its own: messages, disks and crashes happen when a test says so. Whatever happens, the
-//! world watches what Raft promises (Ongaro, Ousterhout 2014, figure 3) and that no read misses what was committed before.
+//! Test harness for one Raft group: messages, saves and crashes happen only when a test says so. After every step it checks Raft's safety properties (Ongaro, Ousterhout 2014, figure 3), and that no read misses what was committed before it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -23,7 +22,7 @@ pub struct Host {
     pub saves: VecDeque<Save>,
     /// Reads that wait, with how much was committed when they came.
     pub reads: Vec<(Read, u64)>,
-    /// The leader has nothing that goes on from this log.
+    /// The leader's log no longer connects to this one.
     pub is_behind: bool,
 }
 
@@ -192,7 +191,7 @@ impl World {
         self.act(node, |raft, now, out| raft.on(now, message, out));
     }
 
-    /// These nodes talk until nothing is left to say, and their disks work. What is not wanted is lost.
+    /// These nodes exchange messages until none is left, and their disks work. Messages that are not wanted are lost.
     pub fn talk_of(&mut self, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
         let is_here = |member_id: MemberId| nodes.contains(&(member_id.node.0 as usize));
         loop {
@@ -213,12 +212,12 @@ impl World {
         }
     }
 
-    /// The same, and all is wanted.
-    pub fn rpc(&mut self, nodes: &[usize]) {
+    /// The same, and no message is lost.
+    pub fn talk(&mut self, nodes: &[usize]) {
         self.talk_of(nodes, |_| true);
     }
 
-    /// Time passes while these nodes talk; the others stand still.
+    /// Time passes while these nodes exchange messages; the others are paused.
     pub fn pass_ms(&mut self, ms: u64, nodes: &[usize]) {
         self.pass_ms_of(ms, nodes, |_| true);
     }
@@ -235,7 +234,7 @@ impl World {
         }
     }
 
-    /// Begins a new term, which this node wants to lead, whatever the others think.
+    /// Makes this node a candidate in a new term, without a pre-vote.
     pub fn stand(&mut self, node: usize) {
         self.act(node, |raft, now, out| {
             raft.stand(now, Election::HandedOver);
